@@ -58,7 +58,15 @@ fn versions() {
 
 #[test]
 fn only_absolute_unix_sockets() {
-    for host in ["tcp://1.2.3.4:2375", "ssh://host", "unix://a/b", "unix://", "/run/x", ""] {
+    for host in [
+        "tcp://1.2.3.4:2375",
+        "ssh://host",
+        "npipe:////./pipe/docker_engine",
+        "unix://a/b",
+        "unix://",
+        "/run/x",
+        "",
+    ] {
         let error = Engine::connect(Some(host)).unwrap_err();
         assert!(matches!(error, EngineError::BadHost(_)), "{host}: {error}");
         assert!(error.way_out().contains("unix:///var/run/docker.sock"));

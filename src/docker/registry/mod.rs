@@ -301,7 +301,7 @@ impl RegistryClient {
             onward.url = target;
             answer = self
                 .routes
-                .send_verified(&onward)
+                .send_verified(site, &onward)
                 .map_err(|cause| RegistryError::unreachable(&endpoint.name, &cause))?;
         }
         Ok(answer)
@@ -331,5 +331,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+#[cfg(test)]
+#[cfg(feature = "tls")]
+mod redirects;
 #[cfg(test)]
 mod tests;

@@ -86,6 +86,13 @@ pub(super) fn redirect_target(head: &Head) -> Option<String> {
     }
 }
 
+/// Whether a site has to prove who it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Proof {
+    Required,
+    Waived,
+}
+
 /// One way to a site.
 #[derive(Debug, Clone)]
 struct Route {
@@ -118,7 +125,22 @@ impl Routes {
     /// Sends a request whose URL is only a path, by the way that worked before, or by the first of
     /// the permitted ones that leads to an answer.
     pub(super) fn send(&self, site: &Site, request: &Request) -> Result<Response, HttpError> {
-        let key = format!("{:?} {}", site.scheme, site.authority);
+        self.send_with(site, self.proof_of(site), request)
+    }
+
+    fn proof_of(&self, site: &Site) -> Proof {
+        if self.is_insecure(site) { Proof::Waived } else { Proof::Required }
+    }
+
+    fn send_with(
+        &self,
+        site: &Site,
+        proof: Proof,
+        request: &Request,
+    ) -> Result<Response, HttpError> {
+        let insecure = proof == Proof::Waived;
+        // A way that worked without proof is none where proof is required.
+        let key = format!("{proof:?} {:?} {}", site.scheme, site.authority);
         let known = self.known().get(&key).cloned();
         if let Some(route) = known {
             return route.send(site, request);
@@ -126,7 +148,7 @@ impl Routes {
         let mut failure = HttpError::Tls("there is no permitted way to it".to_owned());
         let clock = SystemClock::default();
         let began = clock.monotonic();
-        let mut ways = self.ways(site).into_iter().peekable();
+        let mut ways = self.ways(site, proof).into_iter().peekable();
         while let Some(way) = ways.next() {
             let (scheme, trust) = match way {
                 Ok(way) => way,
@@ -139,7 +161,7 @@ impl Routes {
             // All ways share the time of the request. One that may hang while another would lead to an
             // answer leaves it a third.
             let left = request.timeout.saturating_sub(clock.monotonic().saturating_sub(began));
-            let others = self.is_insecure(site) && ways.peek().is_some();
+            let others = insecure && ways.peek().is_some();
             let timeout = if others { left * 2 / 3 } else { left };
             let sent = route.send(site, &Request { timeout, ..request.clone() });
             match sent.map_err(|cause| whole(cause, request.timeout)) {
@@ -148,7 +170,6 @@ impl Routes {
                     return Ok(answer);
                 }
                 Err(cause) => {
-                    let insecure = self.is_insecure(site);
                     let untrusted = matches!(cause, HttpError::Tls(_));
                     failure = cause;
                     // A dead host is as dead the second time, unless the other way is another port.
@@ -161,24 +182,37 @@ impl Routes {
         Err(failure)
     }
 
-    /// Sends a request to a whole https URL that only a verified host may answer.
-    pub(super) fn send_verified(&self, request: &Request) -> Result<Response, HttpError> {
+    /// Sends a request to a whole https URL that the registry at `from` named. Any other site needs a
+    /// verified certificate, also on this host or the insecure list: a registry must not steer us there.
+    pub(super) fn send_verified(
+        &self,
+        from: &Site,
+        request: &Request,
+    ) -> Result<Response, HttpError> {
         let Some((site, path)) = split_url(&request.url) else {
             return Err(HttpError::Protocol("not a URL".to_owned()));
         };
         let mut below = request.clone();
         below.url = path;
-        self.send(&site, &below)
+        if site.authority.eq_ignore_ascii_case(&from.authority) {
+            return self.send(&site, &below);
+        }
+        match self.send_with(&site, Proof::Required, &below) {
+            Err(HttpError::Tls(why)) => {
+                Err(HttpError::Tls(format!("redirected to {}: {why}", site.authority)))
+            }
+            other => other,
+        }
     }
 
     /// The permitted ways, the best first. As docker does: with certificates from its own folder
     /// and the system's, and for insecure registries without any, then over plain http.
-    fn ways(&self, site: &Site) -> Vec<Result<(Scheme, Trust), HttpError>> {
+    fn ways(&self, site: &Site, proof: Proof) -> Vec<Result<(Scheme, Trust), HttpError>> {
         let mut ways = Vec::new();
         if site.scheme == Some(Scheme::Http) && self.mirrors.contains(site) {
             // So the engine was told.
             ways.push(Ok((Scheme::Http, Trust::Public)));
-        } else if self.is_insecure(site) {
+        } else if proof == Proof::Waived {
             ways.push(Ok((Scheme::Https, Trust::Anyone)));
             ways.push(Ok((Scheme::Http, Trust::Public)));
         } else {
@@ -239,5 +273,24 @@ impl Route {
         let mut whole = request.clone();
         whole.url = format!("{}{}{}", self.scheme.prefix(), site.authority, request.url);
         self.client.send(&whole)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{Wallet, client};
+    use super::{Scheme, Site};
+    use crate::sys::http::Trust;
+
+    #[test]
+    fn a_name_that_is_not_loopback_by_its_letters_gets_verified_https_only() {
+        let routes = client(Wallet(None)).routes;
+        for name in
+            ["localhost.example", "127.0.0.1.example:5000", "a.localhost", "127.1", "0.0.0.0"]
+        {
+            let site = Site::of(name);
+            let ways = routes.ways(&site, routes.proof_of(&site));
+            assert!(matches!(ways.as_slice(), [Ok((Scheme::Https, Trust::Public))]), "{name}");
+        }
     }
 }

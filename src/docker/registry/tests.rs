@@ -130,6 +130,8 @@ fn a_registry_may_want_rest_until_a_time_of_its_own_clock() {
         (now, "Sun, 06 Nov 1994 08:00:00 GMT", None),
         ("now", "Sun, 06 Nov 1994 08:51:00 GMT", None),
         (now, "soon", None),
+        (now, "18446744073709551615", Some(u64::MAX)),
+        (now, "18446744073709551616", None),
     ] {
         let headers = [("Date", now), ("Retry-After", wanted)];
         let found = digest(Wallet(None), move |_, out| answer(out, 429, &headers, "")).1;
@@ -304,4 +306,21 @@ fn sizes_through_an_index() {
     assert_eq!(log.lines().len(), 2);
     assert!(size("s390x").unwrap_err().to_string().contains("does not match the digest"));
     assert!(size("riscv64").unwrap_err().to_string().contains("linux/riscv64"));
+}
+
+#[test]
+fn answers_beyond_all_measure_are_errors() {
+    let (_, found) = digest(Wallet(None), |_, out| {
+        let many = "A: b\r\n".repeat(200_000);
+        let _ = write!(out, "HTTP/1.1 200 OK\r\n{many}Content-Length: 0\r\n\r\n");
+    });
+    assert!(matches!(found, Err(RegistryError::Unreachable { silent: false, .. })), "{found:?}");
+    for start in ["", r#"{"unknown":"#, r#"{"manifests":"#] {
+        let body = format!("{start}{}", "[".repeat(2_000_000));
+        let (port, _) = fake::tcp(move |_, out| answer(out, 200, &[], &body));
+        let image = name(&format!("127.0.0.1:{port}/a:t"));
+        let found =
+            client(Wallet(None)).pull_size(&image, &Platform::from_machine("linux", "x86_64"));
+        assert!(matches!(found, Err(RegistryError::Unexpected { .. })), "{start}: {found:?}");
+    }
 }
