@@ -20,6 +20,8 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 const LINGER: Duration = Duration::from_secs(1);
 /// How often what it sends nevertheless is read.
 const LINGER_READS_MAX: usize = 64;
+/// What `Host` may say, if it is there.
+const HOSTS: [&[u8]; 2] = [b"renew", b"localhost"];
 
 /// What is asked.
 #[derive(Debug, PartialEq, Eq)]
@@ -90,6 +92,15 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Request, usize, usize)>, Fau
             parsed.headers.iter().filter(move |field| field.name.eq_ignore_ascii_case(name));
         named.map(|field| field.value).collect::<Vec<_>>()
     };
+    // Where somebody has put a proxy before the socket, a web page must not get through it.
+    if !of("origin").is_empty() {
+        return Err(Fault::Bad(403, "a request with an Origin is not taken"));
+    }
+    match of("host").as_slice() {
+        [] => {}
+        [one] if HOSTS.iter().any(|host| host.eq_ignore_ascii_case(one)) => {}
+        _ => return Err(Fault::Bad(403, "the Host has to be `renew` or `localhost`")),
+    }
     if !of("transfer-encoding").is_empty() {
         return Err(Fault::Bad(501, "send the body with a Content-Length"));
     }
@@ -160,6 +171,7 @@ fn phrase(status: u16) -> &'static str {
     match status {
         200 => "OK",
         202 => "Accepted",
+        403 => "Forbidden",
         404 => "Not Found",
         405 => "Method Not Allowed",
         408 => "Request Timeout",
@@ -234,7 +246,10 @@ mod tests {
     #[test]
     fn what_is_taken() {
         for (text, method, path) in [
-            ("GET /health HTTP/1.1\r\nHost: x\r\n\r\n", "GET", "/health"),
+            ("GET /health HTTP/1.1\r\nHost: renew\r\n\r\n", "GET", "/health"),
+            ("GET /health HTTP/1.1\r\nhost: LocalHost\r\n\r\n", "GET", "/health"),
+            ("GET /health HTTP/1.1\r\n\r\nPOST /reload HTTP/1.1\r\n\r\n", "GET", "/health"),
+            ("GET http://x/health HTTP/1.1\r\n\r\n", "GET", "http://x/health"),
             ("GET /status?a=b HTTP/1.0\r\n\r\n", "GET", "/status"),
             ("POST /reload HTTP/1.1\r\ncontent-length: 3\r\n\r\nabc", "POST", "/reload"),
         ] {
@@ -246,6 +261,7 @@ mod tests {
     fn what_is_not() {
         let many = format!("GET / HTTP/1.1\r\n{}\r\n", "A: b\r\n".repeat(65));
         let long = format!("GET / HTTP/1.1\r\nA: {}\r\n\r\n", "b".repeat(17_000));
+        let blank = format!("{}GET / HTTP/1.1\r\n\r\n", "\r\n".repeat(9_000));
         let endless = "x".repeat(1_000_000);
         for (text, status) in [
             ("", None),
@@ -257,6 +273,16 @@ mod tests {
             ("POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\na", Some(400)),
             ("POST / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", Some(413)),
             ("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", Some(501)),
+            ("GET / HTTP/1.1\r\nHost : renew\r\n\r\n", Some(400)),
+            ("GET / HTTP/1.1\r\nA: b\r\n c\r\n\r\n", Some(400)),
+            ("GET / HTTP/1.1\r\nA: b\0c\r\n\r\n", Some(400)),
+            ("GET / HTTP/1.1\r\nOrigin: null\r\n\r\n", Some(403)),
+            ("GET / HTTP/1.1\r\nHost: renew\r\norigin: http://renew\r\n\r\n", Some(403)),
+            ("GET / HTTP/1.1\r\nHost: renew.example\r\n\r\n", Some(403)),
+            ("GET / HTTP/1.1\r\nHost: localhost:8080\r\n\r\n", Some(403)),
+            ("GET / HTTP/1.1\r\nHost: renew\r\nHost: x\r\n\r\n", Some(403)),
+            ("GET /\0 HTTP/1.1\r\n\r\n", Some(400)),
+            (&blank, Some(431)),
             (&many, Some(431)),
             (&long, Some(431)),
             (&endless, Some(400)),

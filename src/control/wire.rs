@@ -139,6 +139,9 @@ mod tests {
             ("GET", "/health/", 404),
             ("POST", "/services//sync", 404),
             ("POST", "/services/app/explode", 404),
+            ("GET", "http://x/health", 404),
+            ("POST", "/services/../../x/sync", 404),
+            ("POST", "/services/../reload", 404),
             ("DELETE", "/health", 405),
             ("GET", "/services/app/sync", 405),
         ] {

@@ -73,6 +73,7 @@ fn a_run_is_asked_for_and_its_outcome_is_told() {
     let (line, refused) = ask(&sandbox, "POST /services/ap/sync");
     assert_eq!(line, "HTTP/1.1 404 Not Found");
     assert_eq!(refused["errors"][0]["resolution"], "did you mean `app`?", "{refused}");
+    assert_eq!(ask(&sandbox, "POST /services/../sync").0, "HTTP/1.1 404 Not Found");
     assert_eq!(ask(&sandbox, "POST /everything").0, "HTTP/1.1 404 Not Found");
 
     let (_, next) = ask(&sandbox, "POST /services/app/sync");

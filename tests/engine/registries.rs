@@ -313,7 +313,9 @@ fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
     // Somebody who asks for a run wants to know.
     sandbox.publish("web:1");
     let mut control = UnixStream::connect(sandbox.state().join("renew.sock")).expect("a daemon");
-    control.write_all(b"POST /services/app/sync HTTP/1.1\r\nHost: x\r\n\r\n").expect("a request");
+    control
+        .write_all(b"POST /services/app/sync HTTP/1.1\r\nHost: renew\r\n\r\n")
+        .expect("a request");
     let mut said = String::new();
     control.read_to_string(&mut said).expect("an answer");
     assert!(said.starts_with("HTTP/1.1 202"), "{said}");
