@@ -162,10 +162,15 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     let made = gpg_home(&world).join(format!("openpgp-revocs.d/{gone}.rev"));
     let text = fs::read_to_string(made).unwrap().replace(":-----BEGIN", "-----BEGIN");
     write(&world.root.path().join("revoked"), &text);
+    // The keyring that signs is put back as it was, for a thief's does not learn of it.
+    let keyring = gpg_home(&world).join("pubring.kbx");
+    let unrevoked = fs::read(&keyring).unwrap();
     gpg(&world, &["--import", "revoked"]);
     let keys = export(&world, &[], &[&good, &gone]);
+    fs::write(&keyring, unrevoked).unwrap();
     let problem = verdict(&world, &keys, &id).unwrap_err();
     assert_eq!(Err(&*problem.reason), by_gone.expected);
+    play(&world, &keys, &[signer(&good, &[], IN_2024, Ok(())), by_gone]);
     // A signed message is no signature of a commit, whatever its armor says.
     write(&world.root.path().join("message"), "hello");
     let out = ["--armor", "--output", "message.asc", "--local-user", &good, "--sign", "message"];

@@ -191,3 +191,36 @@ fn old_histories_are_fetched_and_cloned() {
     let told = site.refused();
     assert!(told.message.contains("gitmodules"), "{told:?}");
 }
+
+#[test]
+fn neither_observing_nor_accepting_takes_a_malformed_tree() {
+    let site = Site::with(&[("shop/c.yml", "1")]);
+    let world = &site.world;
+    site.synced();
+    let good = site.head();
+    let victim = site.path("victim");
+    fs::create_dir(&victim).unwrap();
+    let blob = object(world, "blob", b"evil");
+    let link = object(world, "blob", victim.as_os_str().as_encoded_bytes());
+    let absolute = victim.join("file").into_os_string().into_encoded_bytes();
+    let configure = |service: serde_json::Value| {
+        let repo = json!({ "dir": "host" });
+        site.config(&json!({ "repo": repo, "state_dir": "state", "services": [service] }));
+    };
+    for evil in [
+        tree(world, &[("100644", &absolute, &blob)]),
+        tree(world, &[("100644", b"../victim/file", &blob)]),
+        tree(world, &[("120000", b"x", &link), ("100644", b"x/evil", &blob)]),
+    ] {
+        publish(world, &evil, &good);
+        configure(json!({ "name": "shop", "compose_files": ["shop/c.yml"], "mode": "observe" }));
+        let said = site.renew("sync --json");
+        assert_eq!(reason(&said), "git_tree_malformed", "{said:?}");
+        assert_eq!(said.json()["commit"]["target"], good.as_str(), "{said:?}");
+        configure(json!({ "name": "shop", "compose_files": ["shop/c.yml"] }));
+        let said = site.renew("accept shop");
+        assert!(said.err.contains("is not one that git makes"), "{said:?}");
+        assert_eq!(fs::read_dir(&victim).unwrap().count(), 0);
+        assert_eq!(site.head(), good);
+    }
+}

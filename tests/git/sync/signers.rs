@@ -81,3 +81,66 @@ fn only_ssh_keys_of_the_list_lead_on() {
     assert_eq!((told.reason.as_str(), site.head()), ("unknown_signer", by_ada), "{told:?}");
     assert!(told.resolution.contains(&signers.display().to_string()), "{told:?}");
 }
+
+#[test]
+fn a_signed_tag_as_the_tip_of_the_branch_vouches_for_nothing() {
+    let site = Site::with(&[("shop/c.yml", "1")]);
+    let world = &site.world;
+    let ada = ssh_key(world, "ada");
+    site.configure(json!({ "allowed_signers": list(world, &format!("ada@example.org {ada}")) }));
+    let by_ada = publish_by_ssh(world, "ada");
+    site.synced();
+    world.publish(&[("shop/c.yml", "2")]);
+    let key = format!("user.signingKey={}", site.path("ada").display());
+    world.git(
+        &world.remote,
+        &["-c", "gpg.format=ssh", "-c", &key, "tag", "-sm", "v1", "v1", "main"],
+    );
+    // By hand, for git lets no branch be a tag.
+    let tag = world.git(&world.remote, &["rev-parse", "v1"]);
+    std::fs::write(world.remote.join("refs/heads/main"), format!("{tag}\n")).unwrap();
+    let told = site.refused();
+    assert_eq!((told.reason.as_str(), site.head()), ("unsigned", by_ada), "{told:?}");
+}
+
+/// Has the host's repository name a program that agrees to everything and leaves the file `seen`.
+fn name_a_verifier(site: &Site) {
+    site.program("agree", &format!("#!/bin/sh\ntouch '{}'\n", site.path("seen").display()));
+    let program = site.path("bin/agree");
+    for key in ["gpg.program", "gpg.ssh.program"] {
+        site.world.git(&site.world.host, &["config", key, program.to_str().unwrap()]);
+    }
+}
+
+#[test]
+fn the_repository_names_neither_verifier_nor_signers_for_ssh() {
+    let site = Site::with(&[("shop/c.yml", "1")]);
+    let world = &site.world;
+    let [ada, eve] = ["ada", "eve"].map(|name| ssh_key(world, name));
+    site.configure(json!({ "allowed_signers": list(world, &format!("ada@example.org {ada}")) }));
+    name_a_verifier(&site);
+    let own = site.path("own");
+    std::fs::write(&own, format!("* {eve}")).unwrap();
+    world.git(&world.host, &["config", "gpg.ssh.allowedSignersFile", own.to_str().unwrap()]);
+    let by_ada = publish_by_ssh(world, "ada");
+    site.synced();
+    publish_by_ssh(world, "eve");
+    let told = site.refused();
+    assert_eq!((told.reason.as_str(), site.head()), ("unknown_signer", by_ada), "{told:?}");
+    assert!(!site.path("seen").exists(), "its program is never run");
+}
+
+#[test]
+fn the_repository_names_no_verifier_for_openpgp() {
+    let site = Site::with(&[("shop/c.yml", "1")]);
+    let _agent = Agent(&site.world);
+    let [ada, eve] = ["Ada", "Eve"].map(|name| gpg_key(&site.world, name));
+    site.configure(json!({ "allowed_signers": export(&site.world, &[], &[&ada]) }));
+    name_a_verifier(&site);
+    let by_ada = publish_by_gpg(&site.world, &ada);
+    site.synced();
+    publish_by_gpg(&site.world, &eve);
+    let told = site.refused();
+    assert_eq!((told.reason.as_str(), site.head()), ("unknown_signer", by_ada), "{told:?}");
+    assert!(!site.path("seen").exists(), "its program is never run");
+}
