@@ -54,6 +54,12 @@ pub const BAD: &[Case] = &[
         "volumes: ['data:/data']",
         "volumes: {data: {name: 'SANDBOX-${A}', external: true}}",
     ),
+    (
+        "outside",
+        "network_missing",
+        "networks: [back]",
+        "networks: {back: {name: 'SANDBOX-${A}', external: true}}",
+    ),
     ("command", "cannot_start", "command: ['/${A}', '${B}']", ""),
     ("user", "cannot_start", "user: '${A}'", ""),
     // It says all that it knows, in every way that its shell has, and dies.
@@ -145,6 +151,7 @@ impl Stage {
     /// Asks for all that can be asked for afterwards.
     #[track_caller]
     pub fn ask(&mut self, names: &[&str]) {
+        self.hear(["validate"]);
         self.hear(["plan"]);
         self.hear(["status"]);
         self.hear(["status", "--json"]);
@@ -171,6 +178,10 @@ impl Stage {
             let error = &document["services"][index]["error"];
             assert_eq!(error["reason"], *reason, "{name}: {error:#}");
         }
+        // Once more in plain text, as if it were news.
+        self.sandbox.forget_told();
+        let plain = self.hear(["sync"]);
+        assert_ne!(plain.code, 0, "{plain}");
     }
 
     /// Fails where a secret is in what was said, in a file of the state that has no models, or in an argument.

@@ -118,3 +118,26 @@ fn a_stack_that_took_the_place_of_another_is_not_taken_for_it() {
     sandbox.plan_then_sync(0).did("two recreate config");
     sandbox.settled();
 }
+
+#[test]
+fn a_dot_env_neither_names_another_engine_nor_allows_includes_from_elsewhere() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let env = "COMPOSE_EXPERIMENTAL_GIT_REMOTE=true\nDOCKER_HOST=tcp://127.0.0.1:1\nREAD=yes\n";
+    let stack = "services:\n  \
+        web: {image: 'IMAGES/web:1', network_mode: none, environment: ['READ=${READ}']}\n";
+    sandbox.commit(&[("compose.yaml", stack), (".env", env)], "Settings for compose itself");
+    sandbox.plan_then_sync(0).result("app", "changed");
+    assert!(sandbox.has_env("web", "READ=yes"));
+    // The stack is resolved once more, now that the tree has the file.
+    sandbox.plan_then_sync(0).did("web none settled");
+    sandbox.settled();
+
+    let (before, gits) = (sandbox.ids(), sandbox.writes_down_gits());
+    let stack = format!("include: ['https://127.0.0.1:1/elsewhere.git#main']\n{stack}");
+    sandbox.commit(&[("compose.yaml", &stack)], "A stack from an address");
+    assert_eq!(sandbox.plan_then_sync(1).trouble().reason, "remote_include");
+    let gits = fs::read_to_string(gits).expect("a log");
+    assert!(!gits.contains("elsewhere.git"), "{gits}");
+    sandbox.only_changed(&before, &[]);
+}

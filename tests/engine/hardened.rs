@@ -1,0 +1,129 @@
+//! The packaged unit under a real systemd, with not a line of it changed: within its bounds a whole change
+//! works, from a fetch over ssh as the owner of the tree to the script that cleans up.
+
+use serde_json::json;
+
+use crate::support::{Machine, Sandbox, text, wait_for};
+
+const STACK: &str = "\
+name: SANDBOX
+services:
+  web: {image: 'IMAGES/web:1', network_mode: none, volumes: ['./site:/site:ro']}
+";
+
+/// Asks the engine, and writes down which bounds it meets. `/tmp/outside` is in the machine's own `/tmp`.
+const SCRIPT: &str = r#"#!/bin/sh
+said="$RENEW_SCRIPT $(docker exec SANDBOX-web-1 cat /site/page)"
+touch /usr/written || said="$said read-only"
+[ -e /tmp/outside ] || said="$said private"
+grep -q '^NoNewPrivs:.1' /proc/self/status && ! unshare --mount true && said="$said confined"
+echo "$said" >>"/srv/ran-$RENEW_COMMIT"
+"#;
+
+/// Keeps the unit from starting with the boot; [`INSTALL`] takes it away.
+const NOT_YET: &str = "[Unit]\nConditionPathExists=/nowhere\n";
+
+/// What an operator does. The unit does not see the sandbox, which lies in `/tmp`: it reaches remote and
+/// registry over the machine's loopback interface, and has everything else where a host has it.
+const INSTALL: &str = r#"
+sandbox=$1 compose=$2 registry=$3
+umask 022
+cd /
+touch /tmp/outside /run/docker.sock
+mount --bind "$sandbox/engine/docker.sock" /run/docker.sock
+cp --remove-destination "$sandbox/machine/renew.json" /etc/renew/renew.json
+mkdir -p /root/.docker /run/sshd /srv
+cp "$compose" /srv/docker-compose
+mount -t tmpfs -o mode=700 tmpfs /root/.docker
+mkdir /root/.docker/cli-plugins
+ln -s /srv/docker-compose /root/.docker/cli-plugins/
+systemd-run --quiet -E "REGISTRY_HTTP_ADDR=$registry" docker-registry serve "$sandbox/registry/config.yml"
+
+useradd --create-home --home-dir /home/renew-owner renew-owner
+owner() { setpriv --reuid renew-owner --regid renew-owner --clear-groups --reset-env "$@"; }
+keys=/home/renew-owner/.ssh
+owner mkdir -m 700 $keys
+owner ssh-keygen -q -t ed25519 -N '' -f $keys/id_ed25519
+ssh-keygen -q -t ed25519 -N '' -f /run/host-key
+echo "127.0.0.1 $(cat /run/host-key.pub)" >$keys/known_hosts
+systemd-run --quiet --service-type=notify /usr/sbin/sshd -D -f /dev/null -h /run/host-key \
+    -o AuthorizedKeysFile=$keys/id_ed25519.pub -o StrictModes=no
+install -d -o renew-owner -g renew-owner /srv/stacks
+owner git clone -q "ssh://root@127.0.0.1$sandbox/remote.git" /srv/stacks
+
+rm -r /etc/systemd/system/renew.service.d
+systemctl daemon-reload
+"#;
+
+/// A machine on which renew has only to be started.
+fn installed(sandbox: &Sandbox) -> Machine {
+    let config = json!({
+        "repo": { "dir": "/srv/stacks" }, "state_dir": "/var/lib/renew", "disk_floor": "0",
+        "run_on_start": true,
+        "defaults": { "verify": { "soak": "0s" } },
+        "services": [{
+            "name": "app", "compose_files": ["compose.yaml"], "schedule": "@every 2s",
+            "pre_script": "script.sh", "clean_script": "script.sh",
+        }],
+    });
+    let machine = sandbox.boot(&config.to_string(), NOT_YET);
+    let (root, compose) =
+        (sandbox.root().to_string_lossy(), sandbox.real_compose().to_string_lossy());
+    let address = sandbox.registry_address();
+    machine.call(&["sh", "-euc", INSTALL, "install", &root, &compose, &address]).expect(0);
+    let registry = format!("http://{address}/v2/");
+    wait_for("the registry", 120, || {
+        let asked = machine.call(&["busybox", "wget", "-Y", "off", "-qO-", &registry]);
+        (asked.code == 0).then_some(())
+    });
+    machine
+}
+
+/// What the scripts of a commit wrote down, once the last of them has.
+fn ran(machine: &Machine, commit: &str) -> String {
+    wait_for("the script that cleans up", 120, || {
+        let ran = machine.call(&["cat", &format!("/srv/ran-{commit}")]).stdout;
+        ran.contains("clean_script").then_some(ran)
+    })
+}
+
+#[test]
+fn a_whole_change_works_within_the_bounds_of_the_packaged_unit() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    sandbox.on_a_small_engine(64);
+    sandbox.kill_engine();
+    sandbox.publish("web:1");
+    sandbox.publish("web:2");
+    let files = [("compose.yaml", STACK), ("script.sh", SCRIPT), ("site/page", "one")];
+    let first = sandbox.commit(&files, "A site");
+    let machine = installed(&sandbox);
+
+    // A start ends when the daemon has said that it is ready.
+    machine.call(&["systemctl", "start", "renew"]).expect(0);
+    assert_eq!([machine.renew("Type"), machine.renew("DropInPaths")], ["notify", ""]);
+    let fed = machine.renew("WatchdogTimestampMonotonic");
+    ran(&machine, &first);
+
+    let stack = STACK.replace("web:1", "web:2");
+    let second = sandbox.commit(&[("compose.yaml", &stack), ("site/page", "two")], "Another");
+    let bounds = "read-only private confined";
+    let expected = format!("pre_script one {bounds}\nclean_script two {bounds}\n");
+    assert_eq!(ran(&machine, &second), expected);
+    sandbox.comes_up_as("web", "web:2");
+    assert_eq!(text(&sandbox.the("web"), "/Mounts/0/Source"), "/srv/stacks/site");
+
+    wait_for("a word to the watchdog", 120, || {
+        std::thread::sleep(std::time::Duration::from_millis(250));
+        (machine.renew("WatchdogTimestampMonotonic") != fed).then_some(())
+    });
+    assert_eq!([machine.renew("ActiveState"), machine.renew("NRestarts")], ["active", "0"]);
+    let warned = machine.call(&["journalctl", "-q", "-p", "warning", "-t", "renew"]);
+    // A run may take longer than from one tick to the next.
+    assert!(warned.stdout.lines().all(|line| line.contains("ticks skipped")), "{warned}");
+    machine.call(&["systemctl", "stop", "renew"]).expect(0);
+    assert_eq!(machine.renew("Result"), "success");
+    for (place, owner) in [("/srv/stacks", "renew-owner"), ("/var/lib/renew", "root")] {
+        let others = machine.call(&["find", place, "!", "-user", owner]).expect(0);
+        assert_eq!(others.stdout, "", "all of {place} belongs to {owner}");
+    }
+}
