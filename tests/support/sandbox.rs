@@ -119,7 +119,7 @@ impl Sandbox {
             return None;
         }
         let turn = Turn::take();
-        let root = tempfile::Builder::new().prefix("renew-test-").tempdir().expect("a folder");
+        let root = root_folder();
         let seed =
             format!("{}{:?}", root.path().display(), SystemTime::now().duration_since(UNIX_EPOCH));
         let id = format!("rt{}", &image::digest(seed.as_bytes())[7..17]);
@@ -387,6 +387,18 @@ impl Drop for Sandbox {
             }
         }
         let _ = reaper.wait();
+    }
+}
+
+/// Makes a folder whose name has no digits. renew hides a value such as `/tmp/x7Kq2a` of an env file, and shows
+/// one of plain words: chance must not decide which of the two a story sees.
+fn root_folder() -> TempDir {
+    loop {
+        let root = tempfile::Builder::new().prefix("renew-test-").tempdir().expect("a folder");
+        let name = root.path().file_name().expect("a name");
+        if !name.as_encoded_bytes().iter().any(u8::is_ascii_digit) {
+            return root;
+        }
     }
 }
 
