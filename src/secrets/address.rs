@@ -21,7 +21,8 @@ pub(super) fn places(text: &str) -> Vec<Range<usize>> {
         // A quote may be a part of a password.
         let wide = rest.find(|c: char| c.is_whitespace() || "/?#".contains(c));
         // Nor does a text of JSON go on in the next one.
-        let wide = wide.unwrap_or(rest.len()).min(rest.find(r#"",""#).unwrap_or(rest.len()));
+        let wide = wide.unwrap_or(rest.len());
+        let wide = rest[..wide].find(r#"",""#).unwrap_or(wide);
         let host = rest[..wide].rfind('@').unwrap_or(0);
         let address = &rest[..rest[host..].find(ends).map_or(rest.len(), |end| host + end)];
         let (authority, tail) =
