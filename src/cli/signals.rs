@@ -46,11 +46,11 @@ impl Signals {
             } else if told.stop.ask() {
                 leave(told.clone(), Duration::ZERO);
             } else {
+                leave(told.clone(), DRAIN);
                 let limit = DRAIN.as_secs();
                 log::info!(
                     "stopping once the change is made, at most {limit} s; a second signal stops now"
                 );
-                leave(told.clone(), DRAIN);
             }
         });
         signals
@@ -122,9 +122,13 @@ fn leave(signals: Signals, pause: Duration) {
         clock.sleep(pause);
         signals.stop.cancel().set();
         clock.sleep(CANCELLED);
-        log::error!(
-            "left while it waits for something that does not end; the next run takes it up"
-        );
+        // On a thread of its own: what does not end may be the reader of this very log.
+        let _ = std::thread::Builder::new().spawn(|| {
+            log::error!(
+                "left while it waits for something that does not end; the next run takes it up"
+            );
+        });
+        clock.sleep(Duration::from_secs(1));
         signal_hook::low_level::exit(signals.exit_code().unwrap_or(143).into());
     });
     if let Err(cause) = thread {
