@@ -18,6 +18,11 @@
 //! - `secrets`: takes out of every text what must not be said.
 //! - `gather`, `harmless`, `nearest`, `steady`: small tools that know nothing of renew.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "tests lay out files as anybody would")
+)]
+
 pub mod cli;
 pub mod config;
 pub mod control;

@@ -1,5 +1,6 @@
 //! The rules of renew.json, one line a case: what is written, and what is said about it where.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
 use std::fs;
@@ -595,13 +596,15 @@ fn the_last_good_copy_stands_in_for_a_broken_file() {
     let text =
         r#"{"state_dir": "state", "services": [{"name": "web", "compose_files": ["c.yml"]}]}"#;
     fs::write(&path, text).expect("a file");
-    let Outcome::Good(loaded) = config::load_or_last_good(&path) else { panic!("must load") };
+    let Outcome::Good(loaded) = config::load_or_last_good(&config::ConfigFile::named(&path)) else {
+        panic!("must load")
+    };
     assert_eq!(fs::read_dir(dir.path()).expect("a list").count(), 1, "loading writes nothing");
     last_good::store(&loaded.config.state_dir, &path, text).expect("a copy");
 
     for broken in [text.replace("\"web\"", "5"), text.replace("]}]}", "]]"), String::new()] {
         fs::write(&path, &broken).expect("a file");
-        let outcome = config::load_or_last_good(&path);
+        let outcome = config::load_or_last_good(&config::ConfigFile::named(&path));
         let found_state = !broken.is_empty();
         match outcome {
             Outcome::LastGood { loaded, errors } => {
@@ -616,7 +619,10 @@ fn the_last_good_copy_stands_in_for_a_broken_file() {
     // A copy of another file is nobody's.
     let other = dir.path().join("other.json");
     fs::write(&other, "{\"state_dir\": \"state\"").expect("a file");
-    assert!(matches!(config::load_or_last_good(&other), Outcome::Bad(_)));
+    assert!(matches!(
+        config::load_or_last_good(&config::ConfigFile::named(&other)),
+        Outcome::Bad(_)
+    ));
 }
 
 #[test]
@@ -626,7 +632,7 @@ fn the_file_is_found_upwards() {
     fs::create_dir_all(&below).expect("directories");
     let path = dir.path().join("renew.json");
     fs::write(&path, "{}").expect("a file");
-    assert_eq!(config::find(&below), Some(path));
+    assert_eq!(config::ConfigFile::find(&below).map(|found| found.path), Some(path));
 }
 
 #[test]
@@ -639,7 +645,6 @@ fn a_thousand_services_are_resolved_quickly() {
     };
     let services: Vec<String> = (0..1_000).map(entry).collect();
     let text = format!("{{\"services\": [{}]}}", services.join(","));
-    #[expect(clippy::disallowed_methods, reason = "a test may look at the clock")]
     let start = Instant::now();
     let loaded = config::parse(text.as_bytes(), Path::new(FILE)).expect("a good configuration");
     assert_eq!(loaded.config.services.len(), 1_000);

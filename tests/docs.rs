@@ -2,6 +2,7 @@
 //! every field, reason and flag has its place, every command and link leads somewhere, and the
 //! published schema is the one the program prints.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -187,7 +188,6 @@ fn headings(text: &str) -> BTreeSet<String> {
 }
 
 /// What `renew` prints when asked for help in this way.
-#[expect(clippy::disallowed_methods, reason = "the binary is what is documented")]
 fn help(args: &[&str]) -> String {
     let done = Command::new(env!("CARGO_BIN_EXE_renew")).args(args).output().expect("renew");
     assert!(done.status.success(), "renew {args:?}: {done:?}");
@@ -287,4 +287,20 @@ fn every_command_line_in_the_pages_exists() {
         }
     }
     assert!(calls >= 15, "only {calls} command lines were found");
+}
+
+#[test]
+fn every_attack_names_tests_that_exist() {
+    let page = read("docs/reliability.md");
+    let (_, table) = page.split_once("## Attacks").expect("the table of attacks");
+    let named: Vec<(&str, &str)> =
+        table.split('`').filter_map(|code| code.split_once("::")).collect();
+    assert!(named.len() > 50, "{named:?}");
+    for (file, test) in named {
+        let folder = if file.starts_with("engine/") { "tests/" } else { "" };
+        assert!(
+            read(&format!("{folder}{file}")).contains(&format!("fn {test}(")),
+            "{file}::{test}"
+        );
+    }
 }

@@ -2,6 +2,7 @@
 //! configuration, which wakes it. What it holds after the last tick it held after the first thousands.
 //! Alone in its process, whose memory is looked at.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it reads files")]
 #![allow(clippy::unwrap_used, reason = "a test says no by panicking")]
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,7 @@
 //! The engine's socket and registries for real: an engine, a registry, images made on the spot.
 //! Without an engine these tests pass over; with RENEW_ENGINE_TIER=required that is a failure.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -140,7 +141,7 @@ impl Registry {
         let file = dir.path().join("config.yml");
         std::fs::write(&file, config).unwrap();
         let cancel = Cancel::default();
-        let exec = SystemExec { cancel: cancel.clone() };
+        let exec = SystemExec::until(cancel.clone());
         let job = Job::new("docker-registry", MINUTE * 10)
             .arg("serve")
             .arg(&file)

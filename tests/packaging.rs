@@ -1,6 +1,7 @@
 //! What is packaged beside the program: the man page and the completions know all that its help tells, and
 //! every unit has the same narrow sandbox.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,6 @@ fn packaging() -> &'static Path {
 }
 
 /// What a program prints that has to succeed.
-#[expect(clippy::disallowed_methods, reason = "scripts and the binary are what is tested")]
 fn output(program: impl AsRef<std::ffi::OsStr>, args: &[&str]) -> String {
     let done = Command::new(program).args(args).output().expect("a program");
     assert!(done.status.success(), "{args:?}: {done:?}");

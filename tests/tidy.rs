@@ -1,6 +1,7 @@
 //! Style as a test: what the architecture document promises and text can show. Each rule names the
 //! file, the line and the way out.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
 use std::fs;
@@ -351,4 +352,19 @@ fn the_changelog_has_this_version() {
         changelog.lines().any(|line| line.starts_with(&heading)),
         "CHANGELOG.md has no `{heading}`: say what this version brings its users"
     );
+}
+
+#[test]
+fn no_unit_test_outside_of_sys_sleeps() {
+    // Clippy lets unit tests make the calls that it bans, for the sake of their files.
+    for (path, text) in sources("src").iter().filter(|(path, _)| module_of(path) != "sys") {
+        assert!(!text.contains("thread::sleep"), "{}: use a played clock", path.display());
+    }
+}
+
+#[test]
+fn what_ships_checks_for_overflow() {
+    let mut sections = include_str!("../Cargo.toml").split("\n[");
+    let release = sections.find(|one| one.starts_with("profile.release]")).expect("a profile");
+    assert!(release.contains("\noverflow-checks = true"));
 }

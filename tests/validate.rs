@@ -1,5 +1,6 @@
 //! `renew validate` as a person and as a script see it, on files in a real directory.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
 use std::fs;
@@ -7,6 +8,7 @@ use std::path::PathBuf;
 
 use chrono::{DateTime, FixedOffset, Utc};
 use renew::cli::validate::{Report, ValidateOptions, report, run};
+use renew::config::ConfigFile;
 use tempfile::TempDir;
 
 /// A directory with a renew.json and files of the repository.
@@ -36,13 +38,14 @@ impl Sandbox {
 
     fn report(&self) -> Report {
         let zone = FixedOffset::east_opt(3_600).expect("an offset");
-        report(&self.config(), now(), &zone, &["node1".to_owned()])
+        report(&ConfigFile::named(self.config()), now(), &zone, &["node1".to_owned()])
     }
 
     /// Exit code, standard output, standard error.
     fn run(&self, json: bool) -> (u8, String, String) {
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        let options = ValidateOptions { config: Some(self.config()), json, schema: false };
+        let options =
+            ValidateOptions { config: Some(ConfigFile::named(self.config())), json, schema: false };
         let code = run(&options, now(), &mut out, &mut err);
         let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
         (code, text(out), text(err))
@@ -197,7 +200,6 @@ fn a_thousand_services_and_their_files() {
     for n in 0..1_000 {
         sandbox.write(&format!("s{n}/compose.yml"), "services: {}\n");
     }
-    #[expect(clippy::disallowed_methods, reason = "a test may look at the clock")]
     let start = std::time::Instant::now();
     let report = sandbox.report();
     let took = start.elapsed();
@@ -277,5 +279,23 @@ fn a_schedule_that_never_fires_in_a_window_is_told() {
         ("\"Mon 02:00-04:00\"", "*/3 * * * *"),
     ] {
         assert_eq!(warnings(windows, schedule), [""; 0], "{windows} {schedule}");
+    }
+}
+
+#[test]
+fn what_lets_others_take_over_the_host_is_warned_about() {
+    use std::os::unix::fs::PermissionsExt;
+    let config = r#"{"repo": {"url": "http://git.example.org/x"},
+        "services": [{"name": "a", "compose_files": ["a/compose.yml"], "env_file": "a.env"}]}"#;
+    let sandbox = Sandbox::new(config, &[]);
+    sandbox.write("a/compose.yml", "services: {web: {volumes: ['.:/own', '..:/all']}}");
+    sandbox.write("a.env", "");
+    let open = std::fs::Permissions::from_mode(0o666);
+    std::fs::set_permissions(sandbox.config().with_file_name("a.env"), open).expect("a mode");
+    let warnings = said(&sandbox.report().warnings);
+    assert_eq!(warnings.len(), 3, "{warnings:?}");
+    for words in ["without encryption", "a.env can be written", "\"..\" reaches the git directory"]
+    {
+        assert!(warnings.iter().any(|warning| warning.contains(words)), "{words}: {warnings:?}");
     }
 }

@@ -1,21 +1,21 @@
 //! `renew accept`: a person lets the next run make a change that renew refuses to make by itself.
 
 use std::io::{self, Write};
-use std::path::Path;
 
 use super::args::SyncArgs;
 use super::signals::Signals;
 use super::sync::{EXIT_SETUP, host, incoming, load, order};
 use super::{NO_CONFIG, ended, render};
+use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted, Report, Restart};
 use crate::sys::clock::SystemClock;
 
-/// Runs the command and returns the exit code. `path` is the configuration file, if there is one.
-pub fn run(path: Option<&Path>, service: &str, signals: &Signals) -> u8 {
-    let accepted = match path {
-        Some(path) => accept(path, service, signals),
+/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
+pub fn run(file: Option<&ConfigFile>, service: &str, signals: &Signals) -> u8 {
+    let accepted = match file {
+        Some(file) => accept(file, service, signals),
         None => {
             let (message, resolution) = NO_CONFIG;
             Err(vec![Problem::setup("config", message, resolution)])
@@ -31,9 +31,9 @@ pub fn run(path: Option<&Path>, service: &str, signals: &Signals) -> u8 {
     ended(written, signals.exit_code().unwrap_or(code))
 }
 
-fn accept(path: &Path, name: &str, signals: &Signals) -> Result<Accepted, Vec<Problem>> {
+fn accept(file: &ConfigFile, name: &str, signals: &Signals) -> Result<Accepted, Vec<Problem>> {
     let args = SyncArgs { services: vec![name.to_owned()], dry_run: true, ..SyncArgs::default() };
-    let first = load(path, &args)?;
+    let first = load(file, &args)?;
     let clock = SystemClock::default();
     let host = host(&clock, &first.config, signals);
     let ready = incoming(&host, first, &args);

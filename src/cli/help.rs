@@ -243,6 +243,10 @@ says what it accepts, and changes nothing itself. It holds for exactly what is
 refused now, until that is done or git says something else. Volumes are never
 removed: a changed one goes on as it is.
 
+A writable mount of the git directory or the state directory (such as .:/app)
+lets that container take over this host. Once accepted, it stays accepted for
+as long as the compose service has such a mount.
+
 Exit codes: 0, also if nothing is refused; 1 if no plan could be made.
 
 Example:

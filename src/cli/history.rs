@@ -1,7 +1,5 @@
 //! `renew history`: what runs changed or tried to, as it was written down. Asks nobody.
 
-use std::path::Path;
-
 use serde::Serialize;
 
 use super::heard;
@@ -11,6 +9,7 @@ use super::sync::EXIT_SETUP;
 use super::table::Table;
 use super::text::{folded, one_line};
 use super::when::minute;
+use crate::config::ConfigFile;
 use crate::decide::plan::BACK;
 use crate::gather::sort_by_key;
 use crate::problem::Problem;
@@ -32,9 +31,9 @@ struct ServicePart {
     entries: Vec<Entry>,
 }
 
-/// Runs the command and returns the exit code. `path` is the configuration file, if there is one.
-pub fn run(path: Option<&Path>, names: &[String], json: bool) -> u8 {
-    let (services, problems) = read(path, names);
+/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
+pub fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
+    let (services, problems) = read(file, names);
     if json {
         let errors: Vec<Told> = problems.iter().map(Told::from).collect();
         let code = if errors.is_empty() { 0 } else { EXIT_SETUP };
@@ -49,8 +48,8 @@ pub fn run(path: Option<&Path>, names: &[String], json: bool) -> u8 {
     stored::print_text(&text, problems)
 }
 
-fn read(path: Option<&Path>, names: &[String]) -> (Vec<ServicePart>, Vec<Problem>) {
-    let stored = match stored::load(path) {
+fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<Problem>) {
+    let stored = match stored::load(file) {
         Ok(stored) => stored,
         Err(problems) => return (Vec::new(), problems),
     };

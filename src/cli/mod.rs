@@ -23,17 +23,18 @@ mod when;
 mod why;
 
 use std::io::{self, Write};
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use args::{Command, Line};
 
-use crate::config;
+use crate::config::ConfigFile;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
 
 /// Exit: the command line itself is wrong (`EX_USAGE` of sysexits.h).
 const EXIT_USAGE: u8 = 64;
+/// Exit: the helper could not start its program, as a shell says it (sh(1)).
+const EXIT_CANNOT_RUN: u8 = 126;
 /// What to say, and what to do, when there is no configuration file.
 const NO_CONFIG: (&str, &str) = (
     "no renew.json here, in any folder above, or in /etc/renew",
@@ -43,6 +44,9 @@ const NO_CONFIG: (&str, &str) = (
 /// Runs the command that the process was started with.
 #[must_use]
 pub fn main() -> ExitCode {
+    if let Err(cause) = sys::exec::helper::take_over(std::env::args_os().skip(1)) {
+        return ExitCode::from(ended(writeln!(io::stderr(), "renew: {cause}"), EXIT_CANNOT_RUN));
+    }
     let parsed = args::parse(std::env::args_os().skip(1));
     let is_daemon = matches!(&parsed, Ok(line) if line.command == Command::Run);
     logging::start(if is_daemon { logging::Table::Never } else { logging::Table::Comes });
@@ -57,7 +61,10 @@ pub fn main() -> ExitCode {
 }
 
 fn obey(line: &Line) -> u8 {
-    let config = line.config.clone().or_else(find_config);
+    let config = match &line.config {
+        Some(path) => Some(ConfigFile::named(path)),
+        None => ConfigFile::find(&sys::env::current_dir()),
+    };
     match &line.command {
         Command::Help(topic) => ended(say(help::text(*topic)), 0),
         Command::Version => ended(say(format!("renew {}\n", env!("CARGO_PKG_VERSION"))), 0),
@@ -68,29 +75,27 @@ fn obey(line: &Line) -> u8 {
             validate::run(&options, now, &mut out, &mut err)
         }
         Command::Accept { service } => {
-            accept::run(config.as_deref(), service, &signals::Signals::listen())
+            accept::run(config.as_ref(), service, &signals::Signals::listen())
         }
-        Command::Status { json: true, .. } => status::json(config.as_deref()),
+        Command::Status { json: true, .. } => status::json(config.as_ref()),
         Command::Status { watch: true, .. } => {
-            status::watch(config.as_deref(), &signals::Signals::listen())
+            status::watch(config.as_ref(), &signals::Signals::listen())
         }
-        Command::Status { .. } => status::once(config.as_deref()),
-        Command::Why { service } => {
-            why::run(config.as_deref(), service, &signals::Signals::listen())
-        }
+        Command::Status { .. } => status::once(config.as_ref()),
+        Command::Why { service } => why::run(config.as_ref(), service, &signals::Signals::listen()),
         Command::Retry { service } => {
-            steer::retry(config.as_deref(), service, &signals::Signals::listen())
+            steer::retry(config.as_ref(), service, &signals::Signals::listen())
         }
         Command::Rollback { service, to } => {
-            steer::rollback(config.as_deref(), service, *to, &signals::Signals::listen())
+            steer::rollback(config.as_ref(), service, *to, &signals::Signals::listen())
         }
-        Command::History { services, json } => history::run(config.as_deref(), services, *json),
+        Command::History { services, json } => history::run(config.as_ref(), services, *json),
         Command::Pause { whose, hold, reason } => {
-            pause::pause(config.as_deref(), whose, *hold, reason.as_deref())
+            pause::pause(config.as_ref(), whose, *hold, reason.as_deref())
         }
-        Command::Resume { whose } => pause::resume(config.as_deref(), whose),
-        Command::Run => run::run(config.as_deref()),
-        Command::Sync(args) => sync::run(config.as_deref(), args, &signals::Signals::listen()),
+        Command::Resume { whose } => pause::resume(config.as_ref(), whose),
+        Command::Run => run::run(config.as_ref()),
+        Command::Sync(args) => sync::run(config.as_ref(), args, &signals::Signals::listen()),
     }
 }
 
@@ -109,8 +114,4 @@ fn ended(written: io::Result<()>, code: u8) -> u8 {
         }
         Ok(()) | Err(_) => code,
     }
-}
-
-fn find_config() -> Option<PathBuf> {
-    config::find(&sys::env::current_dir())
 }

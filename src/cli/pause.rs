@@ -1,7 +1,6 @@
 //! `renew pause` and `renew resume`: a person takes services out of renew's hands, and gives them
 //! back. Neither touches a container.
 
-use std::path::Path;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
@@ -9,14 +8,15 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::args::Whose;
 use super::stored::{self, Stored};
 use super::text::one_line;
+use crate::config::ConfigFile;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::pause_in_words;
 use crate::state::{Pause, StateDir};
 use crate::sys::clock::{Clock, SystemClock};
 
-/// Pauses services and returns the exit code. `path` is the configuration file, if there is one.
+/// Pauses services and returns the exit code. `file` is the configuration file, if there is one.
 pub fn pause(
-    path: Option<&Path>,
+    file: Option<&ConfigFile>,
     whose: &Whose,
     hold: Option<Duration>,
     reason: Option<&str>,
@@ -24,18 +24,18 @@ pub fn pause(
     let clock = SystemClock::default();
     let now = clock.now();
     let pause = Pause::new(now, hold.and_then(|hold| end_of(now, hold)), reason.map(str::to_owned));
-    told(load(path).and_then(|stored| pause_all(&stored, whose, &pause, &clock)))
+    told(load(file).and_then(|stored| pause_all(&stored, whose, &pause, &clock)))
 }
 
-/// Ends pauses and returns the exit code. `path` is the configuration file, if there is one.
-pub fn resume(path: Option<&Path>, whose: &Whose) -> u8 {
+/// Ends pauses and returns the exit code. `file` is the configuration file, if there is one.
+pub fn resume(file: Option<&ConfigFile>, whose: &Whose) -> u8 {
     let clock = SystemClock::default();
-    told(load(path).and_then(|stored| resume_all(&stored, whose, &clock)))
+    told(load(file).and_then(|stored| resume_all(&stored, whose, &clock)))
 }
 
 /// The configuration; a file that does not load is told, and stands in nobody's way.
-fn load(path: Option<&Path>) -> Result<Stored, Vec<Problem>> {
-    let stored = stored::load(path)?;
+fn load(file: Option<&ConfigFile>) -> Result<Stored, Vec<Problem>> {
+    let stored = stored::load(file)?;
     for problem in &stored.broken {
         log::warn!("{problem}");
     }

@@ -10,9 +10,9 @@ use crate::sys;
 
 /// The engine that the docker command would talk to, unless the configuration names one.
 pub fn place(config: &Config) -> DockerPlace {
+    let home = sys::trust::home();
     let config_dir = config.docker.config_dir.clone().unwrap_or_else(|| {
-        let [own, home] = ["DOCKER_CONFIG", "HOME"].map(sys::env::var);
-        default_config_dir(own.as_deref().map(Path::new), home.as_deref().map(Path::new))
+        default_config_dir(sys::env::var("DOCKER_CONFIG").as_deref().map(Path::new), Some(&home))
     });
     // Empty is the same as not set, to docker as well.
     let said = |name: &str| sys::env::text(name).filter(|text| !text.is_empty());
@@ -29,9 +29,10 @@ pub fn place(config: &Config) -> DockerPlace {
         },
         config_dir,
         auth_config: sys::env::text("DOCKER_AUTH_CONFIG"),
-        helper_env: ["HOME", "DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"]
+        helper_env: ["DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"]
             .into_iter()
             .filter_map(|name| Some((name.into(), sys::env::var(name)?)))
+            .chain([("HOME".into(), home.into())])
             .collect(),
     }
 }

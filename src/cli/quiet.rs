@@ -38,10 +38,11 @@ pub enum Worth {
 
 /// Weighs a report against what was told before, and takes down what will be now.
 pub fn weigh(report: &Report, state: Option<&Path>, reader: Reader, now: DateTime<Utc>) -> Worth {
-    let state = state.map(StateDir::at).filter(|state| state.root().exists());
+    let state =
+        state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
     let before = state.as_ref().map(StateDir::said).unwrap_or_default();
     let (worth, after) = judge(report, &before, reader, now);
-    if let Some(state) = state.filter(|state| after != before && state.check().is_ok())
+    if let Some(state) = state.filter(|_| after != before)
         && let Err(problem) = state.store_said(after)
     {
         log::debug!("{problem}");

@@ -1,23 +1,23 @@
 //! `renew run`: the daemon, with what it needs from this process: signals, the configuration file and
 //! the way to the engine.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use super::args::SyncArgs;
 use super::signals::{Asked, Signals};
 use super::sync::{self, EXIT_SETUP};
 use super::{NO_CONFIG, ended, logging, render};
-use crate::config::{self, Loaded};
+use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, Job, Message, Outcome, Setup};
 use crate::problem::Problem;
 use crate::reconcile::{self, Order, Report, Shared, Synced};
 use crate::sys::clock::SystemClock;
+use crate::sys::temp::sweep_shared;
 use crate::sys::zone::{self, ZoneError};
 
 /// Runs until it is asked to stop, and returns the exit code.
-pub fn run(path: Option<&Path>) -> u8 {
-    match path.ok_or_else(no_config).and_then(begin) {
+pub fn run(file: Option<&ConfigFile>) -> u8 {
+    match file.ok_or_else(no_config).and_then(begin) {
         Ok(()) => 0,
         Err(problems) => {
             let report = Report { problems, ..Report::default() };
@@ -31,19 +31,20 @@ fn no_config() -> Vec<Problem> {
     vec![Problem::setup("config", message, resolution)]
 }
 
-fn begin(path: &Path) -> Result<(), Vec<Problem>> {
+fn begin(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     let bad_zone = |bad: ZoneError| {
         vec![Problem::setup("time_zone", bad.to_string(), "correct TZ or /etc/localtime")]
     };
     zone::check().map_err(bad_zone)?;
-    let ready = sync::load(path, &SyncArgs::default())?;
+    let ready = sync::load(file, &SyncArgs::default())?;
     if !ready.broken.is_empty() {
-        let path = path.display();
+        let path = file.path.display();
         log::warn!("{path} does not load: working from a copy of the last one that did");
     }
     for problem in &ready.broken {
         log::error!("{problem}");
     }
+    sweep_shared();
     // A fault in one run is a line, as everything else is.
     std::panic::set_hook(Box::new(|fault| log::error!("a fault in renew: {fault}")));
     let (clock, shared) = (SystemClock::default(), Arc::new(Shared::default()));
@@ -58,11 +59,11 @@ fn begin(path: &Path) -> Result<(), Vec<Problem>> {
         let _ = told.send(message);
     });
     let setup = Setup {
-        path,
+        path: &file.path,
         config: ready.config,
         rejected: !ready.broken.is_empty(),
-        load: &|| load(path),
-        keep: &|config, text| sync::keep_last_good(config, path, text),
+        load: &|| load(file),
+        keep: &|config, text| sync::keep_last_good(config, &file.path, text),
         work: Arc::new(move |job: &Job| work(job, &clock, &shared)),
         clock: Arc::new(clock),
         inbox,
@@ -71,8 +72,8 @@ fn begin(path: &Path) -> Result<(), Vec<Problem>> {
 }
 
 /// The file as it is now: a daemon has the last good one in its hands.
-fn load(path: &Path) -> Result<Loaded, Vec<Problem>> {
-    let loaded = config::load(path).map_err(|wrong| sync::problems_of(&wrong.errors))?;
+fn load(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
+    let loaded = config::load(file).map_err(|wrong| sync::problems_of(&wrong.errors))?;
     for warning in &loaded.warnings {
         log::warn!("{}", warning.headline());
     }

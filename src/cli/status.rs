@@ -4,13 +4,13 @@
 mod shown;
 
 use std::io::{self, IsTerminal, Write};
-use std::path::Path;
 use std::time::Duration;
 
 use super::signals::Signals;
 use super::stored;
 use super::sync::EXIT_SETUP;
 use super::{EXIT_USAGE, ended};
+use crate::config::ConfigFile;
 use crate::control;
 use crate::standing::{HumanPart, Seen};
 use crate::sys::clock::{Clock, SystemClock};
@@ -23,27 +23,27 @@ const STEP: Duration = Duration::from_millis(100);
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 
 /// Prints one JSON document and returns the exit code.
-pub fn json(path: Option<&Path>) -> u8 {
-    let seen = look(path);
+pub fn json(file: Option<&ConfigFile>) -> u8 {
+    let seen = look(file);
     let code = if seen.problems.is_empty() { 0 } else { EXIT_SETUP };
     stored::print_json(&seen.document(), code)
 }
 
 /// Prints it for a person and returns the exit code.
-pub fn once(path: Option<&Path>) -> u8 {
-    let seen = look(path);
+pub fn once(file: Option<&ConfigFile>) -> u8 {
+    let seen = look(file);
     stored::print_text(&shown::text(&seen, SystemClock::default().now()), seen.problems)
 }
 
 /// Prints it anew until somebody has seen enough, and returns the exit code.
-pub fn watch(path: Option<&Path>, signals: &Signals) -> u8 {
+pub fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
     if !io::stdout().is_terminal() {
         let said = writeln!(io::stderr(), "renew: status --watch needs a terminal");
         return ended(said, EXIT_USAGE);
     }
     let clock = SystemClock::default();
     loop {
-        let seen = look(path);
+        let seen = look(file);
         let mut shown = String::from(CLEAR);
         shown.push_str(&shown::text(&seen, SystemClock::default().now()));
         let mut out = io::stdout().lock();
@@ -63,9 +63,9 @@ pub fn watch(path: Option<&Path>, signals: &Signals) -> u8 {
     }
 }
 
-fn look(path: Option<&Path>) -> Seen {
+fn look(file: Option<&ConfigFile>) -> Seen {
     let now = SystemClock::default().now();
-    let stored = match stored::load(path) {
+    let stored = match stored::load(file) {
         Ok(stored) => stored,
         Err(problems) => return Seen { problems, at: now, ..Seen::default() },
     };

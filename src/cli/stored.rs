@@ -2,13 +2,12 @@
 //! are meant. They ask neither git nor the network.
 
 use std::io::{self, Write};
-use std::path::Path;
 
 use serde::Serialize;
 
 use super::sync::{EXIT_SETUP, problems_of};
 use super::{NO_CONFIG, ended, render};
-use crate::config::{self, Config, Service};
+use crate::config::{self, Config, ConfigFile, Service};
 use crate::problem::Problem;
 use crate::reconcile::Report;
 use crate::state::StateDir;
@@ -25,12 +24,12 @@ pub struct Stored {
 ///
 /// # Errors
 /// When there is neither.
-pub fn load(path: Option<&Path>) -> Result<Stored, Vec<Problem>> {
-    let Some(path) = path else {
+pub fn load(file: Option<&ConfigFile>) -> Result<Stored, Vec<Problem>> {
+    let Some(file) = file else {
         let (message, resolution) = NO_CONFIG;
         return Err(vec![Problem::setup("config", message, resolution)]);
     };
-    match config::load_or_last_good(path) {
+    match config::load_or_last_good(file) {
         config::Outcome::Good(loaded) => Ok(Stored { config: loaded.config, broken: Vec::new() }),
         config::Outcome::LastGood { loaded, errors } => {
             Ok(Stored { config: loaded.config, broken: problems_of(&errors) })

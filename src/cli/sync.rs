@@ -9,7 +9,7 @@ use super::place::place;
 use super::quiet::{Reader, Worth, weigh};
 use super::signals::Signals;
 use super::{NO_CONFIG, ended, logging, render};
-use crate::config::{self, Config, Diagnostic, Loaded, Service};
+use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::{self, Commits, Host, Order, Report, Restart, Synced};
@@ -28,10 +28,10 @@ const EXIT_ENGINE: u8 = 2;
 /// Exit: refused.
 const EXIT_REFUSED: u8 = 3;
 
-/// Runs the command and returns the exit code. `path` is the configuration file, if there is one.
-pub fn run(path: Option<&Path>, args: &SyncArgs, signals: &Signals) -> u8 {
-    let passed = match path {
-        Some(path) => pass(path, args, signals),
+/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
+pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 {
+    let passed = match file {
+        Some(file) => pass(file, args, signals),
         None => {
             let (message, resolution) = NO_CONFIG;
             Err(vec![Problem::setup("config", message, resolution)])
@@ -61,13 +61,14 @@ struct Answer {
 /// The report of a pass, or why there could be none.
 type Passed = Result<Answer, Vec<Problem>>;
 
-fn pass(path: &Path, args: &SyncArgs, signals: &Signals) -> Passed {
-    let first = load(path, args)?;
+fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> Passed {
+    let first = load(file, args)?;
+    sys::temp::sweep_shared();
     let clock = SystemClock::default();
     let host = host(&clock, &first.config, signals);
     match args.dry_run {
         true => foretell(&host, first, args),
-        false => carry_out(&host, first, path, args),
+        false => carry_out(&host, first, file, args),
     }
 }
 
@@ -78,7 +79,7 @@ pub fn host<'c>(clock: &'c SystemClock, config: &Config, signals: &Signals) -> H
 
 /// The same, with another way to be asked to stop.
 pub fn at<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Host<'c> {
-    let exec = SystemExec { cancel: stop.cancel().clone() };
+    let exec = SystemExec::until(stop.cancel().clone());
     Host::new(std::sync::Arc::new(exec), clock, stop, place(config))
 }
 
@@ -102,11 +103,11 @@ impl Ready {
 }
 
 /// Loads the configuration, or the last one that did.
-pub fn load(path: &Path, args: &SyncArgs) -> Result<Ready, Vec<Problem>> {
-    match config::load_or_last_good(path) {
+pub fn load(file: &ConfigFile, args: &SyncArgs) -> Result<Ready, Vec<Problem>> {
+    match config::load_or_last_good(file) {
         config::Outcome::Good(loaded) => {
             if !args.dry_run {
-                keep_last_good(&loaded.config, path, &loaded.text);
+                keep_last_good(&loaded.config, &file.path, &loaded.text);
             }
             logging::format(loaded.config.log_format);
             warn(&loaded, args);
@@ -115,7 +116,7 @@ pub fn load(path: &Path, args: &SyncArgs) -> Result<Ready, Vec<Problem>> {
         config::Outcome::LastGood { loaded, errors } => {
             logging::format(loaded.config.log_format);
             if someone_looks(args) {
-                let path = path.display();
+                let path = file.path.display();
                 log::warn!("{path} does not load: working from a copy of the last one that did");
             }
             Ok(Ready { config: loaded.config, broken: problems_of(&errors) })
@@ -175,7 +176,7 @@ fn elsewhere(config: &Config, args: &SyncArgs) {
 }
 
 /// A sync; once more from the start when the fetch brought another configuration.
-fn carry_out(host: &Host<'_>, first: Ready, path: &Path, args: &SyncArgs) -> Passed {
+fn carry_out(host: &Host<'_>, first: Ready, file: &ConfigFile, args: &SyncArgs) -> Passed {
     let unknown = unknown(&first.config, args);
     if let Some(problem) = &unknown
         && !arrives(host, &first.config, args)
@@ -188,8 +189,8 @@ fn carry_out(host: &Host<'_>, first: Ready, path: &Path, args: &SyncArgs) -> Pas
             Ok(first.finish(report, args))
         }
         Synced::ConfigMoved(moved) => {
-            log::info!("{} came with the fetch: starting again with it", path.display());
-            again(host, load(path, args)?, &moved, args)
+            log::info!("{} came with the fetch: starting again with it", file.path.display());
+            again(host, load(file, args)?, &moved, args)
         }
     }
 }

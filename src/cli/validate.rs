@@ -13,7 +13,7 @@ use crate::cli::table::{Table, wrap};
 use crate::cli::text::one_line;
 use crate::cli::{NO_CONFIG, ended};
 use crate::config::value::Problem;
-use crate::config::{self, Diagnostic, LoadError, Service, disk};
+use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
 use crate::gather::sort_by_key;
 use crate::sys::{env, zone};
 
@@ -27,7 +27,7 @@ const EXIT_BAD: u8 = 1;
 #[derive(Debug, Clone, Default)]
 pub struct ValidateOptions {
     /// The file, named or found; nothing when there is none.
-    pub config: Option<PathBuf>,
+    pub config: Option<ConfigFile>,
     /// `--json`
     pub json: bool,
     /// `--schema`: print the JSON Schema and nothing else.
@@ -78,10 +78,11 @@ pub fn run(
     if options.schema {
         return ended(out.write_all(config::schema::text().as_bytes()), EXIT_GOOD);
     }
-    let Some(path) = &options.config else {
+    let Some(file) = &options.config else {
         return ended(not_found(options, out, err), EXIT_BAD);
     };
-    let mut report = report(path, now, &Local, &[env::hostname()]);
+    let path = &file.path;
+    let mut report = report(file, now, &Local, &[env::hostname()]);
     if let Err(bad) = zone::check() {
         // The times below it would be those of UTC without a word.
         report.errors.push(Diagnostic::of_file(path, Problem::from(bad.to_string())));
@@ -95,7 +96,7 @@ pub fn run(
 
 /// Resolves one configuration file into a report. `hostnames` are those of this host.
 pub fn report<Z: TimeZone>(
-    path: &Path,
+    file: &ConfigFile,
     now: DateTime<Utc>,
     zone: &Z,
     hostnames: &[String],
@@ -103,7 +104,8 @@ pub fn report<Z: TimeZone>(
 where
     Z::Offset: std::fmt::Display,
 {
-    let loaded = match config::load(path) {
+    let path = &file.path;
+    let loaded = match config::load(file) {
         Ok(loaded) => loaded,
         Err(LoadError { errors }) => {
             return Report { services: Vec::new(), warnings: Vec::new(), errors };

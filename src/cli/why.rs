@@ -2,7 +2,6 @@
 //! renew. Reads stored state, and asks docker if it answers.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
@@ -13,6 +12,7 @@ use super::stored;
 use super::sync::host;
 use super::text::{self, folded};
 use super::when::{ago, minute, took};
+use crate::config::ConfigFile;
 use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::{Finding, Happened, inquire, pause_in_words, short};
@@ -40,9 +40,9 @@ struct Facts {
     now: DateTime<Utc>,
 }
 
-/// Runs the command and returns the exit code. `path` is the configuration file, if there is one.
-pub fn run(path: Option<&Path>, name: &str, signals: &Signals) -> u8 {
-    let (text, problems) = match look(path, name, signals) {
+/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
+pub fn run(file: Option<&ConfigFile>, name: &str, signals: &Signals) -> u8 {
+    let (text, problems) = match look(file, name, signals) {
         Ok((facts, broken)) => (story(&facts), broken),
         Err(problems) => (String::new(), problems),
     };
@@ -50,11 +50,11 @@ pub fn run(path: Option<&Path>, name: &str, signals: &Signals) -> u8 {
 }
 
 fn look(
-    path: Option<&Path>,
+    file: Option<&ConfigFile>,
     name: &str,
     signals: &Signals,
 ) -> Result<(Facts, Vec<Problem>), Vec<Problem>> {
-    let stored = stored::load(path)?;
+    let stored = stored::load(file)?;
     let clock = SystemClock::default();
     let now = clock.now();
     let host = host(&clock, &stored.config, signals);

@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
+use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{Problem, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, Service, Subject};
 use crate::sys::fs;
@@ -43,6 +44,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> Checked {
     let projects: Vec<Vec<String>> = config.services.iter().map(project).collect();
     if config.repo.dir.is_dir() {
         files(loaded, &mut found);
+        exposing(loaded, &mut found);
         share(loaded, &projects, &mut found);
     } else {
         // Not an error: a reviewer checks the file on another machine than the one it is for.
@@ -50,6 +52,10 @@ pub fn check(loaded: &Loaded, file: &Path) -> Checked {
         let hint = "the compose files were not looked at";
         let warning = Diagnostic::of_file(file, Problem::new(message, hint));
         found.warnings.push(Diagnostic { path: "repo.dir".to_owned(), ..warning });
+    }
+    for (field, risk) in risks::of(config) {
+        let warning = Diagnostic::of_file(file, Problem::new(&risk.message, &risk.resolution));
+        found.warnings.push(Diagnostic { path: field.to_owned(), ..warning });
     }
     Checked { errors: found.errors, warnings: found.warnings, projects }
 }
@@ -120,6 +126,40 @@ fn unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Found) {
                     Problem::new(message, hint),
                 ));
             }
+        }
+    }
+}
+
+/// Mounts that reach the git directory or the state directory, as far as the listed compose files tell.
+fn exposing(loaded: &Loaded, found: &mut Found) {
+    let config = &loaded.config;
+    let sensitive = Sensitive::of(config, [tree_top(&config.repo.dir).join(".git")]);
+    for place in &loaded.places {
+        let Subject::ComposeFile(file) = &place.subject else { continue };
+        let stack =
+            config.services[place.service].stacks.iter().position(|files| files.contains(file));
+        let Some(project) = stack.and_then(|stack| project_dir(config, (place.service, stack)))
+        else {
+            continue;
+        };
+        for source in risks::mounts_in(&text_of(&config.repo.dir.join(file)).unwrap_or_default()) {
+            let reached =
+                sensitive.reached_by(&fs::real(&config.repo.dir.join(project).join(&source)));
+            if reached.is_empty() {
+                continue;
+            }
+            let message = format!(
+                "exposes_repository: the mount of {source:?} reaches {}",
+                reached.join(" and ")
+            );
+            let hint = format!(
+                "{MOUNT_LESS}: read-only it shows secrets, writable it is refused until `renew accept`"
+            );
+            found.warnings.push(Diagnostic::of_place(
+                found.file,
+                place,
+                Problem::new(message, hint),
+            ));
         }
     }
 }

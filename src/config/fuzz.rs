@@ -35,6 +35,7 @@ pub(crate) const PARSERS: &[Parser] = &[
         name: "setting",
         sources: &[
             "config/disk.rs",
+            "config/risks.rs",
             "config/value/choice.rs",
             "config/value/duration.rs",
             "config/value/glob.rs",
@@ -150,6 +151,7 @@ fn as_json(node: &Node) -> Json {
 
 /// One text, read as each kind of value that a configuration has.
 fn setting(input: &[u8]) -> Option<u64> {
+    assert!(super::risks::mounts_in(&text(input)).iter().all(|path| path.starts_with(['.', '/'])));
     let text = text(input);
     let duration = duration::parse(&text).ok();
     if let Some(read) = duration {

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::FILE_BYTES_MAX;
 use crate::config::value::path;
+use crate::sys::files::Files;
 use crate::sys::fs;
+use crate::sys::trust::{self, Owners, ReadError};
 
 /// Read by later versions too: a change of meaning needs another number.
 const VERSION: u32 = 1;
@@ -34,7 +36,8 @@ pub fn store(state_dir: &Path, path: &Path, text: &str) -> io::Result<()> {
     if load(state_dir).as_ref() == Some(&copy) {
         return Ok(());
     }
-    fs::create_private_dir(state_dir)?;
+    Files::OWN.create_private_dirs(state_dir)?;
+    trust::check(state_dir, Owners::Root).map_err(ReadError::Distrusted)?;
     let content = serde_json::to_vec(&copy).map_err(io::Error::other)?;
     fs::replace(&state_dir.join(FILE), &content)
 }
@@ -43,7 +46,8 @@ pub fn store(state_dir: &Path, path: &Path, text: &str) -> io::Result<()> {
 #[must_use]
 pub fn load(state_dir: &Path) -> Option<LastGood> {
     // Escapes can make the stored text longer than the text: at most six bytes for one.
-    let content = fs::read_bounded(&state_dir.join(FILE), 6 * FILE_BYTES_MAX + 8_192).ok()?;
+    let content =
+        trust::read(&state_dir.join(FILE), Owners::Root, 6 * FILE_BYTES_MAX + 8_192).ok()?;
     let copy: LastGood = serde_json::from_slice(&content).ok()?;
     (copy.version == VERSION).then_some(copy)
 }

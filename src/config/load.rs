@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use crate::config::value::{Problem, path};
 use crate::config::{Diagnostic, FILE_BYTES_MAX, Loaded, last_good, parse};
-use crate::sys::{fs, trust};
+use crate::sys::env;
+use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name that is searched.
 const FILE_NAME: &str = "renew.json";
@@ -49,26 +50,47 @@ pub enum Outcome {
     Bad(Vec<Diagnostic>),
 }
 
-/// Looks for renew.json from a directory upwards, then in `/etc/renew`.
-#[must_use]
-pub fn find(start_dir: &Path) -> Option<PathBuf> {
-    let upwards = start_dir.ancestors().map(|dir| dir.join(FILE_NAME));
-    upwards.chain([PathBuf::from(SYSTEM_FILE)]).find(|path| path.is_file())
+/// A configuration file, and whose it may be when root reads it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfigFile {
+    /// Where it is.
+    pub path: PathBuf,
+    owners: Owners,
+}
+
+impl ConfigFile {
+    /// A file that somebody named. It may belong to the user who typed `sudo`: they vouch for it.
+    #[must_use]
+    pub fn named(path: impl Into<PathBuf>) -> ConfigFile {
+        ConfigFile {
+            path: path.into(),
+            owners: env::sudo_user().map_or(Owners::Root, Owners::RootAnd),
+        }
+    }
+
+    /// Looks for renew.json from a directory upwards, then in `/etc/renew`. Nobody vouches for what is found, so
+    /// root reads it only if it is root's.
+    #[must_use]
+    pub fn find(start_dir: &Path) -> Option<ConfigFile> {
+        let upwards = start_dir.ancestors().map(|dir| dir.join(FILE_NAME));
+        let path = upwards.chain([PathBuf::from(SYSTEM_FILE)]).find(|path| path.is_file())?;
+        Some(ConfigFile { path, owners: Owners::Root })
+    }
 }
 
 /// Loads a configuration file.
 ///
 /// # Errors
 /// A file that cannot be read, that others can write (as root), or that is not valid.
-pub fn load(path: &Path) -> Result<Loaded, LoadError> {
-    read(path).and_then(|text| parse(&text, path)).map_err(|errors| LoadError { errors })
+pub fn load(file: &ConfigFile) -> Result<Loaded, LoadError> {
+    read(file).and_then(|text| parse(&text, &file.path)).map_err(|errors| LoadError { errors })
 }
 
 /// Loads a configuration file, or the copy that last loaded from this very path. Never writes:
 /// who runs with a good configuration stores it with [`last_good::store`].
 #[must_use]
-pub fn load_or_last_good(path: &Path) -> Outcome {
-    let text = read(path);
+pub fn load_or_last_good(file: &ConfigFile) -> Outcome {
+    let (path, text) = (&file.path, read(file));
     let errors = match text.as_deref().map_err(Clone::clone).and_then(|text| parse(text, path)) {
         Ok(loaded) => return Outcome::Good(loaded),
         Err(errors) => errors,
@@ -80,15 +102,17 @@ pub fn load_or_last_good(path: &Path) -> Outcome {
 }
 
 /// Reads the text of a configuration file, trusted and bounded.
-///
-/// # Errors
-/// One entry: why it cannot be read.
-pub fn read(path: &Path) -> Result<Vec<u8>, Vec<Diagnostic>> {
-    let fail = |problem: Problem| vec![Diagnostic::of_file(path, problem)];
-    let content =
-        fs::read_bounded(path, FILE_BYTES_MAX).map_err(|cause| fail(unreadable(path, &cause)))?;
-    trust::check(path).map_err(|distrust| fail(distrust.into()))?;
-    Ok(content)
+fn read(file: &ConfigFile) -> Result<Vec<u8>, Vec<Diagnostic>> {
+    trust::read(&file.path, file.owners, FILE_BYTES_MAX).map_err(|error| {
+        let problem = match error {
+            ReadError::Distrusted(distrust) => {
+                let elsewhere = "copy it to /etc/renew, or run renew as the user who owns it";
+                Problem::new(distrust.why, distrust.mend.as_deref().unwrap_or(elsewhere))
+            }
+            ReadError::Io(cause) => unreadable(&file.path, &cause),
+        };
+        vec![Diagnostic::of_file(&file.path, problem)]
+    })
 }
 
 fn unreadable(path: &Path, cause: &io::Error) -> Problem {
@@ -112,7 +136,6 @@ fn stored(config_path: &Path, text: &[u8]) -> Option<Loaded> {
     let dirs = last_good::likely_state_dirs(text, &absolute);
     dirs.iter().find_map(|dir| {
         let copy = last_good::load(dir).filter(|copy| copy.path == absolute)?;
-        trust::check(dir).ok()?;
         let loaded = parse(copy.text.as_bytes(), &copy.path).ok()?;
         // A copy that was carried to another state directory is not this one's.
         (loaded.config.state_dir == *dir).then_some(loaded)

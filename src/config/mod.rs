@@ -1,5 +1,5 @@
 //! renew.json, from text with positions to validated types. [`parse`] is a pure function of the
-//! text and its path; only `load`, `last_good` and `disk` look at the machine.
+//! text and its path; only `load`, `last_good`, `disk` and `risks` look at the machine.
 //!
 //! In reading order: [`fields`] is the one table of what exists; [`tree`] is JSON with positions;
 //! `shape` holds a document against the table; `read` gives typed access; `host`, `service`,
@@ -15,6 +15,7 @@ pub mod kind;
 pub mod last_good;
 pub mod load;
 pub mod lookup;
+pub mod risks;
 pub mod schema;
 pub mod tree;
 pub mod value;
@@ -34,7 +35,7 @@ mod windows;
 pub use diagnostic::{Diagnostic, Extent};
 pub use disk::tree_top;
 pub use host::{Docker, Heartbeat, Listen, Notify, NotifyTarget, Repo, Retention};
-pub use load::{LoadError, Outcome, find, load, load_or_last_good};
+pub use load::{ConfigFile, LoadError, Outcome, load, load_or_last_good};
 pub use peers::unreachable_peers;
 pub use policy::{EffectivePolicy, PerService};
 pub use service::{Health, Lease, Service, Timeouts, Verify};

@@ -3,15 +3,16 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use crate::problem::Problem;
+use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
-use crate::sys::{self, trust};
+use crate::sys::trust;
 
 /// Its owner and its group may connect; to connect is to write (unix(7)).
 const MODE: u32 = 0o660;
@@ -38,12 +39,9 @@ impl Socket {
             unusable(format!("cannot {what} {}: {cause}", path.display()))
         };
         let dir = path.parent().unwrap_or(Path::new("/"));
-        sys::fs::create_private_dir(dir).map_err(|cause| fail("make the folder of", cause))?;
-        trust::check_way(dir).map_err(|distrust| {
-            let message = format!("{} {}", dir.display(), distrust.why);
-            let mend = distrust.mend.unwrap_or_else(|| "name another control.socket".to_owned());
-            Problem::setup("control_socket", message, mend)
-        })?;
+        check_folder(dir)?;
+        Files::OWN.create_private_dirs(dir).map_err(|cause| fail("make the folder of", cause))?;
+        check_folder(dir)?;
         let mut lock_path = path.as_os_str().to_owned();
         lock_path.push(".lock");
         let lock = Lock::try_take(Path::new(&lock_path)).map_err(|error| match error {
@@ -55,8 +53,8 @@ impl Socket {
         let mut socket = Socket { listener, path: path.to_owned(), made: None, _lock: lock };
         let set_up = || -> io::Result<(u64, u64)> {
             // Whoever may look into the folder may connect.
-            chown(path, None, Some(fs::metadata(dir)?.gid()))?;
-            fs::set_permissions(path, fs::Permissions::from_mode(MODE))?;
+            Files::OWN.copy_group(dir, path)?;
+            Files::OWN.set_mode(path, MODE)?;
             socket.listener.set_nonblocking(true)?;
             let meta = fs::symlink_metadata(path)?;
             Ok((meta.dev(), meta.ino()))
@@ -72,9 +70,18 @@ impl Drop for Socket {
         let there = fs::symlink_metadata(&self.path).map(|meta| (meta.dev(), meta.ino())).ok();
         if self.made.is_some() && there == self.made {
             // One that stays is a stale one, which the next start replaces.
-            let _ = fs::remove_file(&self.path);
+            let _ = Files::OWN.remove(&self.path);
         }
     }
+}
+
+/// Refuses a folder in which somebody else could put another socket.
+fn check_folder(dir: &Path) -> Result<(), Problem> {
+    trust::check_before_making(dir).map_err(|distrust| {
+        let message = format!("{} {}", dir.display(), distrust.why);
+        let mend = distrust.mend.unwrap_or_else(|| "name another control.socket".to_owned());
+        Problem::setup("control_socket", message, mend)
+    })
 }
 
 /// Removes a socket that nobody listens on.
@@ -93,7 +100,8 @@ fn clear(path: &Path) -> Result<(), Problem> {
         Ok(()) => Err(taken(path, "somebody listens there")),
         Err(cause) if cause.kind() == io::ErrorKind::ConnectionRefused => {
             log::info!("{} is of a daemon that is gone: replaced", path.display());
-            fs::remove_file(path)
+            Files::OWN
+                .remove(path)
                 .map_err(|cause| unusable(format!("cannot remove {}: {cause}", path.display())))
         }
         // Its queue is full, or it is not ours to ask: somebody is there.

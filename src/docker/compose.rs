@@ -15,6 +15,7 @@ use crate::problem::Problem;
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::fs::Stamp;
+use crate::sys::trust::{self, Owners};
 
 /// Where the docker CLI looks for plugins, after its configuration directory
 /// (docker/cli `cli-plugins/manager`).
@@ -62,16 +63,25 @@ impl<'a> Compose<'a> {
     /// Finds the plugin. Starts no process.
     ///
     /// # Errors
-    /// When there is no compose v2 plugin on this host.
+    /// When there is no compose v2 plugin on this host, or somebody else than root could have written it or docker's
+    /// configuration.
     pub fn find(host: &str, config_dir: &Path, exec: &'a dyn Exec) -> Result<Compose<'a>, Problem> {
         let own = config_dir.join("cli-plugins");
-        let dirs = std::iter::once(own).chain(PLUGIN_DIRS.iter().map(PathBuf::from));
+        let dirs = std::iter::once(own.clone()).chain(PLUGIN_DIRS.iter().map(PathBuf::from));
         let there: Vec<PathBuf> =
             dirs.map(|dir| dir.join("docker-compose")).filter(|path| path.is_file()).collect();
         let program = match there.iter().find(|path| sys::fs::is_executable(path)) {
             Some(program) => program.clone(),
             None => return Err(not_usable(there.first(), config_dir)),
         };
+        // Compose runs other plugins and the helpers that config.json names.
+        for path in [&program, &own, &config_dir.join("config.json")] {
+            trust::check(path, Owners::Root).map_err(|distrust| {
+                let message = format!("{} {}", path.display(), distrust.why);
+                let resolution = format!("{}, or set docker.config_dir", distrust.way_out());
+                Problem::setup("docker_config_open", message, resolution)
+            })?;
+        }
         let stamp = Stamp::of(&program);
         let (host, config_dir) = (host.to_owned(), config_dir.to_path_buf());
         Ok(Compose { exec, program, stamp, host, config_dir })

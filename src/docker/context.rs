@@ -8,7 +8,7 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
 use crate::problem::Problem;
-use crate::sys::fs::read_bounded;
+use crate::sys::trust::{self, Owners};
 
 /// No docker configuration comes near this.
 const BYTES_MAX: u64 = 1024 * 1024;
@@ -59,7 +59,8 @@ pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context
         Some(name) => (name, "DOCKER_CONTEXT"),
         None => {
             // As docker does: a file that cannot be read says nothing.
-            let text = read_bounded(&config_dir.join("config.json"), BYTES_MAX).unwrap_or_default();
+            let text = trust::read(&config_dir.join("config.json"), Owners::Root, BYTES_MAX)
+                .unwrap_or_default();
             let file: ConfigFile = serde_json::from_slice(&text).unwrap_or_default();
             (file.current_context, "config.json")
         }
@@ -76,7 +77,8 @@ pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context
             "choose one of `docker context ls`, or name the engine's socket in docker.host",
         )
     };
-    let text = read_bounded(&path, BYTES_MAX).map_err(|cause| match cause.kind() {
+    let text = trust::read(&path, Owners::Root, BYTES_MAX).map_err(io::Error::from);
+    let text = text.map_err(|cause| match cause.kind() {
         io::ErrorKind::NotFound => bad(format!("{} has none of this name", config_dir.display())),
         _ => bad(format!("{}: {cause}", path.display())),
     })?;

@@ -15,8 +15,9 @@ use serde::Deserialize;
 
 use crate::docker::reference::HUB;
 use crate::secrets::{self, Secrets};
-use crate::sys::exec::{Exec, ExecError, Job};
-use crate::sys::{env, fs};
+use crate::sys::env;
+use crate::sys::exec::{Exec, ExecError, Job, whole_path};
+use crate::sys::trust::{self, Owners, ReadError};
 
 /// Under this name docker keeps what belongs to docker.io.
 const HUB_KEY: &str = "https://index.docker.io/v1/";
@@ -165,7 +166,8 @@ impl Keychain {
             }
         }
         let path = self.config_dir.join("config.json");
-        let text = match fs::read_bounded(&path, CONFIG_BYTES_MAX) {
+        let text = match trust::read(&path, Owners::Root, CONFIG_BYTES_MAX).map_err(io::Error::from)
+        {
             Ok(text) => text,
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(cause) => return Err(CredentialsError::Unreadable(path, cause)),
@@ -198,6 +200,13 @@ impl Keychain {
         }
         job = job.env("DOCKER_CONFIG", &self.config_dir);
         job.stdin = Some(key.as_bytes().to_vec());
+        if let Some(path) = whole_path(&job) {
+            if let Err(distrust) = trust::check(&path, Owners::Root) {
+                let cause = ExecError::Io(path, ReadError::Distrusted(distrust).into());
+                return Err(CredentialsError::Helper(program, cause));
+            }
+            job.program = path;
+        }
         let done = match self.exec.run(&job) {
             Ok(done) => done,
             Err(cause) => return Err(CredentialsError::Helper(program, cause)),

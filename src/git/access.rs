@@ -8,7 +8,7 @@ use super::guard::{self, Guard};
 use super::remote_url::{Way, is_loopback, way_of};
 use crate::problem::Problem;
 use crate::secrets::{self, Secrets};
-use crate::sys;
+use crate::sys::files::Files;
 
 /// Credentials for one repository, as files. What is not given comes from the tree owner's own git
 /// and ssh configuration.
@@ -83,7 +83,7 @@ impl Git<'_> {
         }
         if let Some(token) = &access.token_file {
             guard::check("repo.token_file", token, Guard::Secret, reader)?;
-            check_token(token)?;
+            check_token(self.files(), token)?;
             means.settings = token_settings(url, token)?;
             means.hint = Some(format!(
                 "check that the token in {} is valid and may read the repository",
@@ -143,9 +143,9 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 /// Refuses a token that is none, before it fails in ways that are hard to read.
-fn check_token(path: &Path) -> Result<(), Problem> {
+fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
     let shown = path.display();
-    let content = sys::fs::read_bounded(path, TOKEN_BYTES_MAX).map_err(|cause| {
+    let content = files.read(path, TOKEN_BYTES_MAX).map_err(|cause| {
         Problem::setup(
             "git_credentials",
             format!("cannot read repo.token_file {shown}: {cause}"),

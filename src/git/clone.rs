@@ -3,16 +3,18 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::remote_url::check_url;
+use super::settings::check_way_to_tree;
 use super::unreachable::no_such_branch;
 use super::{Access, Git, Listing, Move, Moves, access, owner_of};
 use crate::problem::Problem;
 use crate::sys::exec::Exec;
-use crate::sys::fs::{TempDir, create_private_dir, sweep_dead};
+use crate::sys::files::Files;
+use crate::sys::temp::TempDir;
+use crate::sys::trust;
 
 /// What is cloned.
 #[derive(Debug, Clone, Copy)]
@@ -46,18 +48,12 @@ impl<'a> Git<'a> {
         exec: &'a dyn Exec,
     ) -> Result<Git<'a>, Problem> {
         check_url(source.url)?;
-        let beside = Beside::of(dir).map_err(|cause| cannot_make(dir, &cause))?;
-        let (identity, home) = owner_of(if dir.exists() { dir } else { beside.temp.path() })?;
-        let temp = beside.temp.path().to_path_buf();
-        if identity.is_none() {
-            super::settings::check_place(dir, &beside.place)?;
-        }
-        if let Some(identity) = &identity {
-            for path in [&beside.place, &temp] {
-                chown(path, Some(identity.uid), Some(identity.gid))
-                    .map_err(|cause| cannot_make(dir, &cause))?;
-            }
-        }
+        let is_there = dir.exists();
+        let (identity, home) = if is_there { owner_of(dir)? } else { (None, trust::home()) };
+        check_way_to_tree(dir, identity)?;
+        let beside =
+            beside(dir, is_there, Files::of(identity)).map_err(|cause| cannot_make(dir, &cause))?;
+        let temp = beside.path().to_path_buf();
         let mut git = Git {
             exec,
             deadline,
@@ -74,12 +70,18 @@ impl<'a> Git<'a> {
             submodules: None,
         };
         git.means = git.means_for(source.url, access)?;
-        match dir.exists() {
+        match is_there {
             true => git.clone_around(source, dir, may_come)?,
             false => git.clone_anew(source, dir, may_come)?,
         }
         let opened = Git::open(dir, deadline, exec)?;
         Ok(Git { means: git.means, ..opened })
+    }
+
+    /// The same git, as the same user, for a repository that it made in `top`. Who owns that path by now is not
+    /// asked: the user could have put a link to somebody else's there.
+    pub(super) fn moved_to(&self, top: &Path) -> Self {
+        Git { top: top.to_path_buf(), git_dir: top.join(".git"), ..self.clone() }
     }
 
     fn clone_anew(
@@ -89,14 +91,14 @@ impl<'a> Git<'a> {
         may_come: &dyn Fn(&Listing) -> Result<(), Problem>,
     ) -> Result<(), Problem> {
         let made = self.run_clone(source, may_come)?;
-        let fresh = Git::open(&made, self.deadline, self.exec)?;
+        let fresh = self.moved_to(&made);
         let fill = ["-c", "core.fsync=all", "read-tree", "--reset", "-u", "HEAD"];
         let done = fresh.run(&fill)?;
         // Files whose filter fails are looked after by the first move of the tree, as ever.
         if !done.ok() && !done.complaint().contains("smudge filter") {
             return Err(fresh.failed(&fill, &done));
         }
-        put(&made, dir).map_err(|cause| cannot_make(dir, &cause))
+        put(self.files(), &made, dir).map_err(|cause| cannot_make(dir, &cause))
     }
 
     /// Only the git directory is put into place, in one step; a run that is killed after it finds a
@@ -115,8 +117,9 @@ impl<'a> Git<'a> {
             ));
         }
         let made = self.run_clone(source, may_come)?;
-        put(&made.join(".git"), &dir.join(".git")).map_err(|cause| cannot_make(dir, &cause))?;
-        let git = Git::open(dir, self.deadline, self.exec)?;
+        put(self.files(), &made.join(".git"), &dir.join(".git"))
+            .map_err(|cause| cannot_make(dir, &cause))?;
+        let git = self.moved_to(dir);
         let standing = git.standing(source.remote, source.branch)?;
         let differences = git.differences(&standing.head)?;
         let moving: Vec<&Move> = differences.iter().collect();
@@ -152,7 +155,7 @@ impl<'a> Git<'a> {
         ];
         let done = self.run(&[&fixed[..], &["--", source.url, &name]].concat())?;
         if done.ok() {
-            let fresh = Git::open(&made, self.deadline, self.exec)?;
+            let fresh = self.moved_to(&made);
             let standing = fresh.standing(source.remote, source.branch)?;
             may_come(&fresh.list(&standing.head.tree)?)?;
             return Ok(made);
@@ -174,38 +177,22 @@ impl<'a> Git<'a> {
     }
 }
 
-/// A temporary folder beside the one to make, on the same file system.
-struct Beside {
-    temp: TempDir,
-    place: PathBuf,
+/// Makes a temporary folder on the file system of `dir`.
+fn beside(dir: &Path, is_there: bool, files: Files) -> io::Result<TempDir> {
+    let name = dir.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
+    let parent = dir.parent().ok_or_else(|| io::Error::other("it has no parent folder"))?;
+    files.create_dirs(parent)?;
+    // A folder that is there may be a file system of its own.
+    let around = if is_there { dir } else { parent };
+    TempDir::create_with_parent(
+        files,
+        &around.join(format!(".{}.renew-clone", name.to_string_lossy())),
+    )
 }
 
-impl Beside {
-    fn of(dir: &Path) -> io::Result<Beside> {
-        let name = dir.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
-        let parent = dir.parent().ok_or_else(|| io::Error::other("it has no parent folder"))?;
-        fs::create_dir_all(parent)?;
-        // A folder that is there may be a file system of its own.
-        let around = if dir.exists() { dir } else { parent };
-        let place = around.join(format!(".{}.renew-clone", name.to_string_lossy()));
-        create_private_dir(&place)?;
-        sweep_dead(&place)?;
-        let temp = TempDir::create_in(&place)?;
-        Ok(Beside { temp, place })
-    }
-}
-
-impl Drop for Beside {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(self.temp.path());
-        // Fails while another clone is under way, which removes it then.
-        let _ = fs::remove_dir(&self.place);
-    }
-}
-
-fn put(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)?;
-    fs::File::open(to.parent().unwrap_or(to))?.sync_all()
+fn put(files: Files, from: &Path, to: &Path) -> io::Result<()> {
+    files.rename(from, to)?;
+    files.sync_dir(to.parent().unwrap_or(to))
 }
 
 fn cannot_make(dir: &Path, cause: &io::Error) -> Problem {

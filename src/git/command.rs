@@ -105,6 +105,10 @@ impl Git<'_> {
         for setting in SETTINGS.iter().copied().chain(own.map(String::as_str)) {
             job = job.arg("-c").arg(setting);
         }
+        if self.runs_as_root() {
+            // Else git would open to a group again what was closed for root's sake.
+            job = job.arg("-c").arg("core.sharedRepository=false");
+        }
         if FILLING.contains(&verb.as_str()) && self.common_dir().join("lfs/objects").is_dir() {
             // What was fetched comes, and the rest stays a pointer: a checkout never waits for a server.
             job = job.env("GIT_LFS_SKIP_SMUDGE", "0").env("GIT_LFS_SKIP_DOWNLOAD_ERRORS", "1");
@@ -125,7 +129,7 @@ impl Git<'_> {
         if CHANGING.contains(&verb.as_str()) {
             job.record.clone_from(&self.record);
         }
-        job.identity.clone_from(&self.identity);
+        job.identity = self.identity;
         let done = self.exec.run(&job).map_err(|error| trouble(&error, args))?;
         match done.exit {
             Exit::Code(_) => Ok(done),

@@ -1,6 +1,7 @@
 //! In which paths the working tree differs from a commit. Looks at content, not at times, and
 //! changes nothing, not even the index.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
@@ -22,7 +23,7 @@ pub struct Move {
     /// What it is in the index, if the index has it.
     pub(super) indexed: Option<Blob>,
     /// What its file was, if it had to be looked into; it was expected to be as in the target.
-    pub(super) on_disk: Option<OnDisk>,
+    pub(super) on_disk: Option<Box<OnDisk>>,
     /// The path to the byte: a name need not be UTF-8.
     pub(super) name: OsString,
     /// Whether the file is as in the target already, and only the index says otherwise.
@@ -65,7 +66,9 @@ impl Git<'_> {
         if raw.is_empty() && submodules.is_empty() {
             return Ok(Vec::new());
         }
-        let index = self.index()?;
+        let names: BTreeSet<&OsStr> =
+            raw.iter().map(|line| &line.name).chain(&submodules).map(OsString::as_os_str).collect();
+        let index = self.index(&|name| names.contains(name))?;
         if let Some(name) = &index.conflict {
             return Err(self.unmerged(name));
         }
@@ -81,7 +84,7 @@ impl Git<'_> {
             path: line.name.to_string_lossy().into_owned(),
             to: line.old.clone(),
             indexed: index.paths.get(&line.name).cloned(),
-            on_disk: disk.get(line.name.as_os_str()).cloned(),
+            on_disk: disk.get(line.name.as_os_str()).cloned().map(Box::new),
             name: line.name.clone(),
             in_place: self.is_in_place(line, disk.get(line.name.as_os_str())),
         };

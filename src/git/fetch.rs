@@ -1,6 +1,5 @@
 //! What the remote branch means now: fetched for a run, looked up without a trace for a plan.
 
-use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 
 use super::unreachable::no_such_branch;
@@ -8,7 +7,7 @@ use super::{Commit, Git};
 use crate::problem::Problem;
 use crate::sys;
 use crate::sys::exec::{Done, Exit};
-use crate::sys::fs::TempDir;
+use crate::sys::temp::TempDir;
 
 /// What every fetch leaves alone: `FETCH_HEAD`, tags, other branches, submodules.
 pub(super) const FETCH: [&str; 6] = [
@@ -124,18 +123,17 @@ impl<'a> Git<'a> {
 
     /// A temporary folder in which the owner of the tree can write.
     fn room_aside(&self) -> Result<TempDir, Problem> {
-        let aside = TempDir::create_in(&std::env::temp_dir()).map_err(|cause| {
+        let parent = sys::trust::temp_dir();
+        TempDir::create_as(self.files(), &parent).map_err(|cause| {
             Problem::setup(
                 "temp_dir",
                 format!("cannot make a temporary folder: {cause}"),
-                format!("make {} writable", std::env::temp_dir().display()),
+                format!(
+                    "make {} writable for the owner of the tree, or set TMPDIR",
+                    parent.display()
+                ),
             )
-        })?;
-        if let Some(identity) = &self.identity {
-            // The fetch runs as the owner of the tree, who must be able to write here.
-            let _ = chown(aside.path(), Some(identity.uid), Some(identity.gid));
-        }
-        Ok(aside)
+        })
     }
 
     /// Fetches what the repository lacks to a place beside, and reads it there from now on.
@@ -195,7 +193,7 @@ impl<'a> Git<'a> {
     /// The git directory that linked working trees share; their own names it (gitrepository-layout(5)).
     #[must_use]
     pub fn common_dir(&self) -> PathBuf {
-        let named = sys::fs::read_bounded(&self.git_dir.join("commondir"), 4096);
+        let named = self.files().read(&self.git_dir.join("commondir"), 4096);
         let named = named.ok().and_then(|text| String::from_utf8(text).ok());
         named.map_or_else(|| self.git_dir.clone(), |text| self.git_dir.join(text.trim()))
     }

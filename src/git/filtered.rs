@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use super::objects::SUBMODULE;
 use super::{Blob, Commit, Entry, Git, Move};
 use crate::problem::{Problem, Trouble};
-use crate::sys::fs::read_bounded;
 
 /// The attributes that change a file on its way to the tree (gitattributes(5)). Line ends do not matter to
 /// who reads it for us.
@@ -22,7 +21,8 @@ impl Git<'_> {
     /// Whether a text with attributes, or those of the repository itself, may change files.
     #[must_use]
     pub fn may_filter(&self, attributes: &[u8]) -> bool {
-        let own = std::fs::read(self.git_dir.join("info/attributes")).unwrap_or_default();
+        let own = self.files().read(&self.git_dir.join("info/attributes"), ATTRIBUTES_BYTES_MAX);
+        let own = own.unwrap_or_default();
         let texts = [attributes, &own].map(String::from_utf8_lossy);
         texts.iter().any(|text| SIGNS.iter().any(|sign| text.contains(sign)))
     }
@@ -79,7 +79,7 @@ impl Git<'_> {
         target: &Commit,
         moving: &[&'m Move],
     ) -> Result<Vec<&'m Move>, Problem> {
-        let there = read_bounded(&self.top.join(".gitattributes"), ATTRIBUTES_BYTES_MAX);
+        let there = self.files().read(&self.top.join(".gitattributes"), ATTRIBUTES_BYTES_MAX);
         let comes = moving.iter().any(|change| change.path.ends_with(".gitattributes"));
         match comes || self.may_filter(&there.unwrap_or_default()) {
             true => self.stuck(target, moving, Storage::LeftAlone),

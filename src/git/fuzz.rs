@@ -154,7 +154,7 @@ fn git_words(input: &[u8]) -> Option<u64> {
     }
     let id = settled(&lossy, "main", "origin/main");
     assert!(id.as_deref().is_none_or(is_id), "{id:?} is no id");
-    let index = parse_index(input);
+    let index = parse_index(input, &|_| true);
     seen(&(whole, objects, id, index, parse_raw(input), changed(&lossy)))
 }
 

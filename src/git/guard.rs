@@ -8,6 +8,7 @@ use std::path::Path;
 use super::Git;
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::trust::{self, Owners};
 
 /// What a file is to us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +60,8 @@ pub(super) fn check(field: &str, path: &Path, guard: Guard, reader: Reader) -> R
         Guard::Secret => check_secret(field, path, &meta, reader)?,
         Guard::Public => check_public(field, path, &meta, reader)?,
     }
+    trust::check(path, Owners::RootAnd(reader.uid))
+        .map_err(|distrust| bad(format!("{field} {shown} {}", distrust.why), distrust.way_out()))?;
     match real.ancestors().skip(1).find(|dir| !may_enter(dir, reader)) {
         Some(dir) => Err(bad(
             format!(

@@ -9,6 +9,8 @@ use super::Git;
 use super::command::LOCKED;
 use crate::problem::Problem;
 use crate::sys::clock::Clock;
+use crate::sys::env::process_name;
+use crate::sys::files::Files;
 
 /// A lock this old is stale when no git holds it, in seconds. The longest that git holds one is a
 /// checkout or a repack of a large repository on a slow card.
@@ -43,16 +45,16 @@ impl Git<'_> {
     /// and has ended that git.
     pub fn clear_left(&self, since: i64) {
         let mut left = self.locks();
-        find_unfinished(&self.common_dir().join("objects"), &mut left);
+        find_unfinished(self.files(), &self.common_dir().join("objects"), &mut left);
         for dir in self.module_dirs() {
-            find_unfinished(&dir.join("objects"), &mut left);
+            find_unfinished(self.files(), &dir.join("objects"), &mut left);
         }
         // The record is written again once the process is known; a lock may be older than that.
         let is_of_it = |path: &PathBuf| {
             path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since.saturating_sub(1))
         };
         for path in left.into_iter().filter(is_of_it) {
-            if self.holder_of(&path).is_none() && fs::remove_file(&path).is_ok() {
+            if self.holder_of(&path).is_none() && self.files().remove(&path).is_ok() {
                 log::warn!("removed {}, which a killed git of ours left", path.display());
             }
         }
@@ -71,7 +73,7 @@ impl Git<'_> {
                 kept.push(format!("{shown} is {} s old", age.max(0)));
             } else if let Some(holder) = self.holder_of(&lock) {
                 kept.push(format!("{shown} may be held by process {holder}"));
-            } else if let Err(cause) = fs::remove_file(&lock) {
+            } else if let Err(cause) = self.files().remove(&lock) {
                 kept.push(format!("{shown} cannot be removed: {cause}"));
             } else {
                 log::warn!("removed {shown}, the lock of a git that is gone, {age} s old");
@@ -100,7 +102,7 @@ impl Git<'_> {
         for dir in dirs {
             let named = LOCKABLE.iter().map(|name| dir.join(format!("{name}.lock")));
             found.extend(named.filter(|path| path.symlink_metadata().is_ok()));
-            find_locks(&dir.join("refs"), &mut found);
+            find_locks(self.files(), &dir.join("refs"), &mut found);
         }
         found
     }
@@ -119,8 +121,7 @@ impl Git<'_> {
     }
 
     fn is_git_here(&self, proc: &Path) -> bool {
-        let name = fs::read_to_string(proc.join("comm")).unwrap_or_default();
-        if !name.starts_with("git") {
+        if !process_name(proc).starts_with("git") {
             return false;
         }
         match fs::read_link(proc.join("cwd")) {
@@ -133,23 +134,21 @@ impl Git<'_> {
 
 /// Objects and packs that were not written to their end: `tmp_obj_*`, `tmp_pack_*`, `tmp_idx_*`
 /// (git `object-file.c`, `pack-write.c`).
-fn find_unfinished(objects: &Path, found: &mut Vec<PathBuf>) {
-    let folders = fs::read_dir(objects).into_iter().flatten().flatten().map(|entry| entry.path());
-    for folder in folders.filter(|path| path.is_dir()) {
-        let files = fs::read_dir(folder).into_iter().flatten().flatten();
-        let unfinished =
-            files.filter(|file| file.file_name().as_encoded_bytes().starts_with(b"tmp_"));
-        found.extend(unfinished.map(|file| file.path()));
+fn find_unfinished(files: Files, objects: &Path, found: &mut Vec<PathBuf>) {
+    for folder in files.list(objects).unwrap_or_default() {
+        for path in files.list(&folder).unwrap_or_default() {
+            if path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"tmp_")) {
+                found.push(path);
+            }
+        }
     }
 }
 
 /// No reference may end in `.lock` (git-check-ref-format(1)), so every such file is one.
-fn find_locks(dir: &Path, found: &mut Vec<PathBuf>) {
-    let Ok(entries) = fs::read_dir(dir) else { return };
-    for entry in entries.flatten() {
-        let path = entry.path();
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() => find_locks(&path, found),
+fn find_locks(files: Files, dir: &Path, found: &mut Vec<PathBuf>) {
+    for path in files.list(dir).unwrap_or_default() {
+        match path.symlink_metadata() {
+            Ok(meta) if meta.is_dir() => find_locks(files, &path, found),
             Ok(_) if path.extension().is_some_and(|ext| ext == "lock") => found.push(path),
             Ok(_) | Err(_) => {}
         }

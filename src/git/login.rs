@@ -3,14 +3,12 @@
 //! So git gets it without them from us, and asks for them. Changes no configuration.
 
 use std::ffi::OsStr;
-use std::path::Path;
 
 use super::Git;
 use super::access::{helper_for, is_plain_host, quoted};
 use super::remote_url::{Way, has_login, user_of, way_of};
 use crate::problem::Problem;
 use crate::sys::exec::Job;
-use crate::sys::fs::read_bounded;
 
 /// No configuration that people write comes near.
 const BYTES_MAX: u64 = 1 << 20;
@@ -66,11 +64,8 @@ impl Git<'_> {
 
     /// Whether a configuration of git has such an address, or includes another that may. It costs no process.
     fn may_have_login(&self) -> bool {
-        let own = [self.common_dir().join("config"), self.git_dir.join("config.worktree")];
-        let of_user = [".gitconfig", ".config/git/config"].map(|name| self.home.join(name));
-        let all = own.iter().chain(&of_user).map(|path| path.as_path());
-        all.chain([Path::new("/etc/gitconfig")]).any(|path| {
-            let text = read_bounded(path, BYTES_MAX).unwrap_or_default();
+        self.config_files().iter().any(|path| {
+            let text = self.files().read(path, BYTES_MAX).unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
             text.to_ascii_lowercase().contains("[includ") || has_login(&text)
         })

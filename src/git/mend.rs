@@ -4,13 +4,13 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::lchown;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::{Git, is_id};
 use crate::gather::sort_by_key;
 use crate::problem::Problem;
-use crate::sys::fs::{TempDir, create_private_dir, sweep_dead};
+use crate::sys::files::Files;
+use crate::sys::temp::TempDir;
 
 /// The reason of a problem with damaged objects, references or index.
 const CORRUPT: &str = "git_corrupt";
@@ -69,25 +69,24 @@ impl Git<'_> {
                 "check the disk",
             )
         };
-        let place = Place::in_dir(&common).map_err(fail)?;
-        if let Some(identity) = &self.identity {
-            for path in [&place.dir, place.temp.path()] {
-                lchown(path, Some(identity.uid), Some(identity.gid)).map_err(fail)?;
-            }
-        }
-        let fresh = self.fetch_anew(place.temp.path(), &common, remote, branch)?;
+        // Before anything is made: a repository that is not believed is not mended either.
+        self.may_ask()?;
+        let files = self.files();
+        let place = TempDir::create_with_parent(files, &common.join("renew-mend")).map_err(fail)?;
+        let fresh = self.fetch_anew(place.path(), &common, remote, branch)?;
         let all = ["cat-file", "--batch-all-objects", "--batch-check=%(objectname)"];
         let known = fresh.check(&all)?.text();
         let objects = common.join("objects");
-        add_packs(&fresh.git_dir.join("objects/pack"), &objects.join("pack")).map_err(fail)?;
+        add_packs(files, &fresh.git_dir.join("objects/pack"), &objects.join("pack"))
+            .map_err(fail)?;
         for id in known.lines().filter(|id| is_id(id)) {
             // The pack that just came has it, checked; a loose copy may be the damaged one.
-            let _ = fs::remove_file(objects.join(&id[..2]).join(&id[2..]));
+            let _ = files.remove(&objects.join(&id[..2]).join(&id[2..]));
         }
         let tracking = common.join("refs/remotes").join(remote).join(branch);
         if fs::metadata(&tracking).is_ok_and(|meta| meta.len() == 0) {
             // It says nothing, and the next fetch writes it.
-            fs::remove_file(&tracking).map_err(fail)?;
+            files.remove(&tracking).map_err(fail)?;
         }
         self.mend_damaged_index()
     }
@@ -100,17 +99,15 @@ impl Git<'_> {
         remote: &str,
         branch: &str,
     ) -> Result<Self, Problem> {
-        self.may_ask()?;
-        let mut fresh = self.clone();
-        fresh.top = dir.to_path_buf();
-        fresh.git_dir = dir.join(".git");
+        let fresh = self.moved_to(dir);
         fresh.check(&["init", "--quiet", "--template=", "."])?;
-        let copied = fs::read(common.join("config"))
-            .and_then(|text| fs::write(fresh.git_dir.join("config"), text));
-        copied.map_err(|cause| {
+        let (files, config) = (self.files(), fresh.git_dir.join("config"));
+        let linked =
+            files.remove(&config).and_then(|()| files.link(&common.join("config"), &config));
+        linked.map_err(|cause| {
             Problem::setup(
                 "git_failed",
-                format!("cannot copy {}: {cause}", common.join("config").display()),
+                format!("cannot link to {}: {cause}", common.join("config").display()),
                 "check the disk",
             )
         })?;
@@ -134,7 +131,7 @@ impl Git<'_> {
         }
         let index = self.git_dir.join("index");
         // Nothing to set aside is fine: then it is missing.
-        let _ = fs::rename(&index, self.git_dir.join("index.damaged"));
+        let _ = self.files().rename(&index, &self.git_dir.join("index.damaged"));
         self.check(&["read-tree", "HEAD"])?;
         Ok(())
     }
@@ -160,42 +157,15 @@ impl Git<'_> {
     }
 }
 
-/// A place for a fresh repository, inside of the one to mend and gone when dropped.
-struct Place {
-    dir: PathBuf,
-    temp: TempDir,
-}
-
-impl Place {
-    fn in_dir(common: &Path) -> io::Result<Place> {
-        let dir = common.join("renew-mend");
-        // The owner of the repository could lead root elsewhere.
-        if dir.is_symlink() {
-            return Err(io::Error::other(format!("{} is a link", dir.display())));
-        }
-        create_private_dir(&dir)?;
-        sweep_dead(&dir)?;
-        let temp = TempDir::create_in(&dir)?;
-        Ok(Place { dir, temp })
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.dir);
-    }
-}
-
 /// Moves packs over; a pack counts from the moment that its `.idx` is there.
-fn add_packs(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    let mut files: Vec<PathBuf> =
-        fs::read_dir(from)?.map(|entry| entry.map(|e| e.path())).collect::<Result<_, _>>()?;
-    sort_by_key(&mut files, |path| path.extension().is_some_and(|ext| ext == "idx"));
-    for file in files {
-        if let Some(name) = file.file_name() {
-            fs::rename(&file, to.join(name))?;
+fn add_packs(files: Files, from: &Path, to: &Path) -> io::Result<()> {
+    files.create_dirs(to)?;
+    let mut packs = files.list(from)?;
+    sort_by_key(&mut packs, |path| path.extension().is_some_and(|ext| ext == "idx"));
+    for pack in packs {
+        if let Some(name) = pack.file_name() {
+            files.rename(&pack, &to.join(name))?;
         }
     }
-    fs::File::open(to)?.sync_all()
+    files.sync_dir(to)
 }

@@ -53,6 +53,7 @@ use crate::problem::Problem;
 pub use crate::secrets::hide_credentials as redact;
 use crate::sys;
 use crate::sys::exec::{Exec, Identity};
+use crate::sys::files::Files;
 
 /// A git working tree.
 #[derive(Clone)]
@@ -137,7 +138,7 @@ impl<'a> Git<'a> {
             alternates,
             submodules,
         };
-        match git.check_settings() {
+        match git.check_settings(dir) {
             Ok(()) => Ok(git),
             Err(problem) => git.read_by_stranger(problem),
         }
@@ -170,8 +171,14 @@ impl<'a> Git<'a> {
 
     /// Whose tree it is, when that is not the user we run as.
     #[must_use]
-    pub fn identity(&self) -> Option<&Identity> {
-        self.identity.as_ref()
+    pub fn identity(&self) -> Option<Identity> {
+        self.identity
+    }
+
+    /// The way to the files of the tree and its git directory: in the name of whoever git runs as.
+    #[must_use]
+    pub fn files(&self) -> Files {
+        Files::of(self.identity)
     }
 
     /// The path of `path` inside the working tree, or nothing when it lies outside.
@@ -247,13 +254,17 @@ fn find(dir: &Path) -> Option<(PathBuf, PathBuf)> {
         if dot_git.is_dir() {
             return Some((top.to_path_buf(), dot_git));
         }
-        if let Ok(text) = sys::fs::read_bounded(&dot_git, 4096) {
-            let text = String::from_utf8(text).ok()?;
-            let target = text.strip_prefix("gitdir:")?.trim();
-            return Some((top.to_path_buf(), fs::canonicalize(top.join(target)).ok()?));
+        if dot_git.is_file() {
+            return Some((top.to_path_buf(), fs::canonicalize(git_dir_named_in(top)?).ok()?));
         }
     }
     None
+}
+
+/// The path that a `.git` file in `top` names, as it is written.
+fn git_dir_named_in(top: &Path) -> Option<PathBuf> {
+    let text = Files::of(owner_of(top).ok()?.0).read(&top.join(".git"), 4096).ok()?;
+    Some(top.join(String::from_utf8(text).ok()?.strip_prefix("gitdir:")?.trim()))
 }
 
 /// Whose tree this is, if not ours, and the home directory of whoever git runs as.
@@ -262,14 +273,11 @@ fn owner_of(top: &Path) -> Result<(Option<Identity>, PathBuf), Problem> {
     let meta = fs::metadata(top).map_err(|cause| {
         Problem::setup("repo_missing", format!("cannot open {}: {cause}", top.display()), "")
     })?;
-    let owner = if ours == 0 { meta.uid() } else { ours };
-    let account = sys::env::account(owner);
-    let home = account.as_ref().map_or_else(|| PathBuf::from("/"), |account| account.home.clone());
-    if owner == ours {
-        return Ok((None, settings::home_told().unwrap_or(home)));
+    if ours != 0 || meta.uid() == 0 {
+        return Ok((None, sys::trust::home()));
     }
-    let gid = account.map_or(meta.gid(), |account| account.gid);
-    Ok((Some(Identity { uid: owner, gid }), home))
+    let home = sys::env::account(meta.uid()).map_or_else(|| "/".into(), |account| account.home);
+    Ok((Some(Identity::of_owner(&meta)), home))
 }
 
 /// Whether a path of the repository stays inside it: no root, no parent.

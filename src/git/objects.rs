@@ -84,9 +84,9 @@ impl Git<'_> {
         Ok(Tracked::read(text))
     }
 
-    /// The index, its names to the byte.
-    pub(super) fn index(&self) -> Result<Index, Problem> {
-        Ok(parse_index(&self.check(&["ls-files", "-s", "-z"])?.stdout))
+    /// The `wanted` paths of the index, their names to the byte. All of them may be a hundred thousand.
+    pub(super) fn index(&self, wanted: &dyn Fn(&OsStr) -> bool) -> Result<Index, Problem> {
+        Ok(parse_index(&self.check(&["ls-files", "-s", "-z"])?.stdout, wanted))
     }
 
     /// Reads the contents of several entries, a few megabytes at a time, and hands each on in turn.
@@ -219,7 +219,7 @@ pub(super) fn enter(feed: &mut Vec<u8>, (mode, oid): (&str, &str), name: &OsStr)
 }
 
 /// Records of `<mode> <oid> <stage>\t<path>\0`; every stage but 0 is a side of a conflict.
-pub(super) fn parse_index(bytes: &[u8]) -> Index {
+pub(super) fn parse_index(bytes: &[u8], wanted: &dyn Fn(&OsStr) -> bool) -> Index {
     let mut index = Index::default();
     for record in bytes.split(|byte| *byte == 0) {
         let Some(tab) = record.iter().position(|byte| *byte == b'\t') else { continue };
@@ -229,7 +229,9 @@ pub(super) fn parse_index(bytes: &[u8]) -> Index {
         if stage != "0" {
             index.conflict.get_or_insert_with(|| name.clone());
         }
-        index.paths.insert(name, Blob { mode: mode.to_owned(), oid: oid.to_owned() });
+        if wanted(&name) {
+            index.paths.insert(name, Blob { mode: mode.to_owned(), oid: oid.to_owned() });
+        }
     }
     index
 }
@@ -275,12 +277,13 @@ mod tests {
 
     #[test]
     fn the_index_is_read() {
-        let index = parse_index(b"100644 aa 0\ta\tb\x00100644 bb 2\tc\x00100644 cc 3\tc\0");
+        let index =
+            parse_index(b"100644 aa 0\ta\tb\x00100644 bb 2\tc\x00100644 cc 3\tc\0", &|_| true);
         let names: Vec<_> = index.paths.keys().collect();
         assert_eq!(names, ["a\tb", "c"]);
         assert_eq!(index.paths["a\tb".as_ref() as &std::ffi::OsStr].oid, "aa");
         assert_eq!(index.conflict, Some("c".into()));
-        assert_eq!(parse_index(b"").conflict, None);
+        assert_eq!(parse_index(b"", &|_| true).conflict, None);
     }
 
     #[test]

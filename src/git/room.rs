@@ -1,14 +1,14 @@
 //! A private folder of renew itself, for files and tools that check signatures: whom they judge has no way
 //! in. Holds no secret, and is gone when dropped.
 
-use std::fs;
 use std::io;
 
 use super::Git;
 use crate::problem::Problem;
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Job};
-use crate::sys::fs::TempDir;
+use crate::sys::files::Files;
+use crate::sys::temp::TempDir;
 
 /// The folder, and with what tools are run in it.
 pub(super) struct Room<'g> {
@@ -19,13 +19,13 @@ pub(super) struct Room<'g> {
 impl<'g> Room<'g> {
     /// Makes one.
     pub(super) fn of(git: &'g Git<'g>) -> Result<Room<'g>, Problem> {
-        let dir = TempDir::create_in(&std::env::temp_dir()).map_err(|cause| no_room(&cause))?;
+        let dir = TempDir::create_in(&sys::trust::temp_dir()).map_err(|cause| no_room(&cause))?;
         Ok(Room { git, dir })
     }
 
     /// Puts a file into it.
     pub(super) fn put(&self, name: &str, content: &[u8]) -> Result<(), Problem> {
-        fs::write(self.dir.path().join(name), content).map_err(|cause| no_room(&cause))
+        Files::OWN.write(&self.dir.path().join(name), content).map_err(|cause| no_room(&cause))
     }
 
     /// Runs a tool in it as ourselves, with something to read; for gpg it is the home.
@@ -56,7 +56,7 @@ fn no_room(cause: &io::Error) -> Problem {
     Problem::setup(
         "temp_dir",
         format!("cannot make temporary files: {cause}"),
-        format!("make {} writable, with some room on it", std::env::temp_dir().display()),
+        format!("make {} writable, with some room on it", sys::trust::temp_dir().display()),
     )
 }
 

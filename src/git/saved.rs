@@ -202,7 +202,7 @@ impl Git<'_> {
     /// what it would be found to be now that it is expected to be as in the index.
     fn known<'m>(&self, change: &'m Move, indexed: &Blob) -> Option<&'m OnDisk> {
         let as_expected = change.to.as_ref() == Some(indexed);
-        let found = change.on_disk.as_ref()?;
+        let found = change.on_disk.as_deref()?;
         let known = as_expected || found.oid == indexed.oid;
         (known && found.is_still(&self.top.join(&change.name))).then_some(found)
     }

@@ -7,53 +7,122 @@ use std::path::{Path, PathBuf};
 
 use super::Git;
 use crate::problem::Problem;
+use crate::sys;
 use crate::sys::exec::Identity;
-use crate::sys::{self, trust};
+use crate::sys::trust::{self, Distrust, Owners};
 
 /// Git follows no deeper includes (`MAX_INCLUDE_DEPTH` in its config.c).
 const DEPTH_MAX: u32 = 10;
 
-/// The user that owns nothing (base-passwd of Debian).
-const NOBODY: u32 = 65534;
+/// The parts of a git directory, besides its settings, that decide what is checked out or that git writes in; and
+/// how many levels of each are judged.
+const PARTS: [(&str, u32); 8] = [
+    ("HEAD", 0),
+    ("packed-refs", 0),
+    ("info", 1),
+    ("objects", 1),
+    ("objects/info", 1),
+    ("refs/heads", DEPTH_MAX),
+    ("refs/remotes", DEPTH_MAX),
+    ("logs", DEPTH_MAX),
+];
 
 /// A larger configuration is taken to include something.
 const BYTES_MAX: u64 = 1 << 20;
 
+const MEANWHILE: &str = "what runs is healed until then, and follows git no more";
+
 impl Git<'_> {
-    /// Refuses a repository whose configuration somebody else than root can change, where git runs as root.
+    /// Refuses a repository that somebody else than root or its owner can change, or put in the place of `named`.
     /// In a tree of somebody else git runs as them, and what they configured is theirs.
-    pub(super) fn check_settings(&self) -> Result<(), Problem> {
-        if self.identity.is_some() || sys::env::effective_uid() != 0 {
+    pub(super) fn check_settings(&self, named: &Path) -> Result<(), Problem> {
+        if let Some(owner) = self.identity {
+            check_way_to_tree(named, Some(owner))?;
+            return check_way_to_tree(&self.common_dir().join("config"), Some(owner));
+        }
+        if !self.runs_as_root() {
             return Ok(());
         }
         self.believe(&self.top.join(".git"))?;
+        self.believe(named)?;
+        if let Some(written) = super::git_dir_named_in(&self.top) {
+            self.believe(&written)?;
+        }
         self.believe(&self.git_dir.join("commondir"))?;
-        self.check_file(&self.git_dir.join("config.worktree"), 0)?;
-        self.check_file(&self.common_dir().join("config"), 0)
+        for file in self.config_files() {
+            self.check_file(&file, 0)?;
+        }
+        let common = self.common_dir();
+        if trust::is_private(&common) {
+            return Ok(());
+        }
+        for (part, levels) in PARTS {
+            let path = common.join(part);
+            trust::check_below(&path, levels)
+                .map_err(|distrust| self.open_to_others(&path, &distrust))?;
+        }
+        Ok(())
     }
 
     /// The same of a git directory that this repository keeps for a submodule.
     pub(super) fn check_settings_in(&self, store: &Path) -> Result<(), Problem> {
-        if self.identity.is_some() || sys::env::effective_uid() != 0 {
+        if !self.runs_as_root() {
             return Ok(());
         }
         self.check_file(&store.join("config.worktree"), 0)?;
         self.check_file(&store.join("config"), 0)
     }
 
+    pub(super) fn runs_as_root(&self) -> bool {
+        self.identity.is_none() && sys::env::effective_uid() == 0
+    }
+
+    /// The files from which git reads its settings (git-config(1), FILES).
+    pub(super) fn config_files(&self) -> [PathBuf; 5] {
+        [
+            PathBuf::from("/etc/gitconfig"),
+            self.home.join(".config/git/config"),
+            self.home.join(".gitconfig"),
+            self.common_dir().join("config"),
+            self.git_dir.join("config.worktree"),
+        ]
+    }
+
+    /// The same tree where signatures decide what is deployed. It is believed only if it is renew's own: its owner
+    /// could change files and objects after their signature was checked.
+    #[must_use]
+    pub fn for_signed_commits(mut self) -> Self {
+        if let (Some(owner), None) = (self.identity, &self.distrust) {
+            let top = self.top.display();
+            self.distrust = Some(Problem::setup(
+                "allowed_signers",
+                format!(
+                    "repo.allowed_signers decides nothing in {top}: it belongs to user {}, who can change what was signed",
+                    owner.uid
+                ),
+                format!(
+                    "clone the repository anew as root, where only root can write; {MEANWHILE}"
+                ),
+            ));
+        }
+        self
+    }
+
     /// The same tree for whoever only looks at it: what those others named runs as one of them, and nothing of it is
     /// believed. So what runs can still be healed from what is recorded.
     pub(super) fn read_by_stranger(mut self, problem: Problem) -> Result<Self, Problem> {
         let way = self.git_dir.join("config");
-        let owners = way.ancestors().filter_map(|part| part.metadata().ok());
-        let other = owners.map(|meta| (meta.uid(), meta.gid())).find(|(uid, _)| *uid != 0);
-        let (uid, gid) = other.unwrap_or((NOBODY, NOBODY));
-        self.identity = Some(Identity { uid, gid });
+        let mut owners = way.ancestors().filter_map(|part| part.metadata().ok());
+        let other = owners.find(|meta| meta.uid() != 0);
+        self.identity = Some(other.map_or(Identity::NOBODY, |meta| Identity::of_owner(&meta)));
         self.home = PathBuf::from("/nonexistent");
         // It is not theirs, and they may read it all the same. Before 2.38 git does not take that from us.
         self.means.settings.push("safe.directory=*".to_owned());
         match self.run(&["rev-parse", "HEAD"]) {
-            Ok(done) if done.ok() => Ok(Git { distrust: Some(problem), ..self }),
+            Ok(done) if done.ok() => {
+                let way_out = format!("{}; {MEANWHILE}", problem.resolution);
+                Ok(Git { distrust: Some(problem.mended_by(way_out)), ..self })
+            }
             _ => Err(problem),
         }
     }
@@ -87,47 +156,43 @@ impl Git<'_> {
 
     /// Refuses a path that somebody else can change, or make where there is nothing yet.
     fn believe(&self, path: &Path) -> Result<(), Problem> {
-        let there = path.ancestors().find(|path| path.symlink_metadata().is_ok());
-        let there = there.unwrap_or(Path::new("/"));
-        trust::check_whole_way(there).map_err(|distrust| {
-            let top = self.top.display();
-            Problem::setup(
-                "git_config_open",
-                format!(
-                    "git would run as root in {top}, with programs that others can name: {} {}",
-                    there.display(),
-                    distrust.why
-                ),
-                format!(
-                    "{}; what runs is healed until then, and follows git no more",
-                    distrust.way_out()
-                ),
-            )
-        })
+        trust::check(path, Owners::Root).map_err(|distrust| self.open_to_others(path, &distrust))
     }
-}
 
-/// The home directory in which root's git finds its own settings: what `HOME` says only where that is
-/// root's, for `sudo` may have kept that of somebody else.
-pub(super) fn home_told() -> Option<PathBuf> {
-    let told = sys::env::var("HOME").map(PathBuf::from);
-    told.filter(|home| trust::check_whole_way(home).is_ok())
-}
-
-/// Refuses to clone where somebody else could change the clone, if it is to be root's.
-pub(super) fn check_place(dir: &Path, beside: &Path) -> Result<(), Problem> {
-    if sys::env::effective_uid() != 0 {
-        return Ok(());
-    }
-    trust::check_whole_way(beside).map_err(|distrust| {
-        let shown = dir.display();
+    fn open_to_others(&self, path: &Path, distrust: &Distrust) -> Problem {
+        let (top, common) = (self.top.display(), self.common_dir());
+        let mut way_out = distrust.way_out();
+        if path.starts_with(&common) && distrust.mend.is_some() {
+            way_out += &format!(", and the same for all that is in {}", common.display());
+        }
         Problem::setup(
             "git_config_open",
             format!(
-                "a clone of root in {shown} could be changed by others: its folder {}",
+                "git would run as root in {top}, with programs that others can name: {} {}",
+                path.display(),
                 distrust.why
             ),
-            format!("make {shown} for the user who is to own it, or {}", distrust.way_out()),
+            way_out,
+        )
+    }
+}
+
+/// Refuses a folder for a working tree that anybody but root and its `owner` could replace. One that is to be
+/// root's need not be there yet.
+pub(super) fn check_way_to_tree(dir: &Path, owner: Option<Identity>) -> Result<(), Problem> {
+    let verdict = match owner {
+        Some(owner) => trust::check(dir, Owners::TreeOf(owner.uid)),
+        None => trust::check_before_making(dir),
+    };
+    verdict.map_err(|distrust: Distrust| {
+        let shown = dir.display();
+        Problem::setup(
+            "git_config_open",
+            format!("others could change or replace {shown}: it {}", distrust.why),
+            format!(
+                "let {shown} belong to the user in whose folder it lies, or {}",
+                distrust.way_out()
+            ),
         )
     })
 }

@@ -6,13 +6,13 @@ pub(super) mod connected;
 mod tree;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::listing::malformed;
 use super::{Entry, Git, Kind, Listing, is_plain};
 use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
+use crate::sys::files::Files;
 
 use bring::Above;
 
@@ -131,8 +131,10 @@ impl Git<'_> {
     pub(super) fn module_dirs(&self) -> Vec<PathBuf> {
         let mut found = Vec::new();
         if let Some(how) = &self.submodules {
-            find_repositories(&self.git_dir.join("modules"), DEPTH_MAX, &mut found);
-            how.aside.iter().for_each(|aside| find_repositories(aside, DEPTH_MAX, &mut found));
+            find_repositories(self.files(), &self.git_dir.join("modules"), DEPTH_MAX, &mut found);
+            how.aside
+                .iter()
+                .for_each(|aside| find_repositories(self.files(), aside, DEPTH_MAX, &mut found));
         }
         found
     }
@@ -201,14 +203,14 @@ pub(super) fn read_described(text: &str) -> BTreeMap<String, (String, String)> {
 
 /// A submodule's name may have slashes, and its repository has those of its own submodules
 /// (gitrepository-layout(5), `modules`).
-fn find_repositories(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    for path in entries.filter(|path| depth > 0 && path.is_dir()) {
+fn find_repositories(files: Files, folder: &Path, depth: usize, found: &mut Vec<PathBuf>) {
+    let entries = files.list(folder).unwrap_or_default().into_iter();
+    for path in entries.filter(|path| depth > 0 && path.is_dir() && !path.is_symlink()) {
         if path.join("HEAD").is_file() && path.join("objects").is_dir() {
-            find_repositories(&path.join("modules"), depth - 1, found);
+            find_repositories(files, &path.join("modules"), depth - 1, found);
             found.push(path);
         } else {
-            find_repositories(&path, depth - 1, found);
+            find_repositories(files, &path, depth - 1, found);
         }
     }
 }

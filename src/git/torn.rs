@@ -68,7 +68,7 @@ impl Git<'_> {
                 None if self.top.join(name).symlink_metadata().is_err() => ("0", &nothing),
                 Some(to) if comes.contains(name) => (&*to.mode, &to.oid),
                 Some(to) if !stays.contains(name) && self.is_torn(Path::new(name), to) => {
-                    let _ = fs::remove_file(self.top.join(name));
+                    let _ = self.files().beneath(&self.top, |tree| tree.remove(name.as_ref()));
                     continue;
                 }
                 // It was not reached, or is somebody else's.
@@ -120,7 +120,7 @@ impl Git<'_> {
         let mut as_path = OsString::from("--path=");
         as_path.push(name);
         let args = ["cat-file".into(), "--filters".into(), as_path, OsString::from(&to.oid)];
-        match (read_bounded(&path, BYTES_MAX), self.check(&args)) {
+        match (self.files().read(&path, BYTES_MAX), self.check(&args)) {
             (Ok(there), Ok(comes)) => comes.stdout.starts_with(&there),
             (Err(_), _) | (_, Err(_)) => false,
         }

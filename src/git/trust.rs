@@ -11,7 +11,7 @@ use super::guard::{self, Guard};
 use super::room::Room;
 use super::signature::{Flaw, Format, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
 use crate::problem::Problem;
-use crate::sys;
+use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name of the list in messages.
 const FIELD: &str = "repo.allowed_signers";
@@ -66,11 +66,11 @@ impl Trust {
                 "keep it outside, such as in /etc/renew",
             ));
         }
-        if let Err(distrust) = sys::trust::check_whole_way(path) {
-            return Err(bad(&distrust.why, &distrust.way_out()));
-        }
-        let content = sys::fs::read_bounded(path, SIGNERS_BYTES_MAX)
-            .map_err(|cause| bad(&format!("cannot be read: {cause}"), "check the file"))?;
+        let content =
+            trust::read(path, Owners::Root, SIGNERS_BYTES_MAX).map_err(|error| match error {
+                ReadError::Distrusted(distrust) => bad(&distrust.why, &distrust.way_out()),
+                ReadError::Io(cause) => bad(&format!("cannot be read: {cause}"), "check the file"),
+            })?;
         let signers = classify(content).ok_or_else(|| {
             bad(
                 "holds no key",

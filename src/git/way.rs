@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::objects::{LINK, SUBMODULE};
@@ -90,11 +89,11 @@ impl Git<'_> {
 
     /// The first thing below a folder that does not leave with this move; empty folders may go.
     fn foreign_below(&self, folder: &Path, leaving: &BTreeSet<PathBuf>) -> Option<PathBuf> {
-        let Ok(entries) = fs::read_dir(self.top.join(folder)) else {
+        let Ok(entries) = self.files().list(&self.top.join(folder)) else {
             return Some(folder.to_path_buf());
         };
         let mut paths: Vec<_> =
-            entries.flatten().map(|entry| folder.join(entry.file_name())).collect();
+            entries.iter().filter_map(|entry| Some(folder.join(entry.file_name()?))).collect();
         paths.sort();
         paths.into_iter().find_map(|path| match self.top.join(&path).symlink_metadata() {
             Ok(meta) if meta.is_dir() => self.foreign_below(&path, leaving),

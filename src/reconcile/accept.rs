@@ -51,8 +51,11 @@ pub fn accept(pass: &Pass<'_>, service: &Service) -> Result<Accepted, Problem> {
     let memory = run.stacks.memory(&sight.record);
     let actions = wanted(&run.desired, &memory, &sight.observed);
     let mut found = dangers(&run.desired, &memory, &sight.observed);
-    let stands = |danger: &Danger| {
-        danger.kind == Kind::ProjectMismatch || actions.iter().any(|a| danger.lies_in(a))
+    let stands = |danger: &Danger| match danger.kind {
+        Kind::ProjectMismatch => true,
+        // It can be accepted before any change is refused for it.
+        Kind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
+        _ => actions.iter().any(|action| danger.lies_in(action)),
     };
     // What was made otherwise and needs no change is made anew only for somebody who has nothing else to accept.
     let only_otherwise = !found.iter().any(stands);

@@ -4,10 +4,11 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::io;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+
+use crate::sys::files::Files;
 
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
@@ -25,14 +26,14 @@ impl Around {
         let around = Around { space: space.to_path_buf() };
         let place = around.place(top);
         if let Some(above) = place.parent() {
-            fs::create_dir_all(above)?;
+            Files::OWN.create_dirs(above)?;
         }
         let mut below: Option<&OsStr> = top.file_name();
         for folder in top.ancestors().skip(1) {
             for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
                 let name = entry.file_name();
                 if below != Some(name.as_os_str()) {
-                    symlink(entry.path(), around.place(folder).join(name))?;
+                    Files::OWN.link(&entry.path(), &around.place(folder).join(name))?;
                 }
             }
             below = folder.file_name();
@@ -70,7 +71,7 @@ mod tests {
     use std::fs;
 
     use super::Around;
-    use crate::reconcile::mounts::real;
+    use crate::sys::fs::real;
 
     #[test]
     fn paths_above_the_repository_lead_where_they_lead_from_it() {

@@ -16,6 +16,8 @@ use super::values::plain;
 use crate::config::value::ask::Ask;
 use crate::config::value::choice::{Thing, Whole};
 
+pub use volumes::{Access, mounted_paths};
+
 use tables::{HARMLESS, LOG_DRIVERS, OF_A_NAMESPACE, OF_HOOKS, SAFE, SECTIONS, USUAL};
 
 /// What was found so far.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::apply::{Apply, Work};
 use super::model::Model;
-use super::mounts::{real, writable};
+use super::mounts::writable;
 use super::precheck::is_own;
 use super::private::refuse_private;
 use super::resolve::DEADLINE;
@@ -20,6 +20,7 @@ use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::sys::exec::Done;
 use crate::sys::fs::Stamp;
+use crate::sys::fs::real;
 
 /// Whether compose can be given the files of the working tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

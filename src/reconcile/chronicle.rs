@@ -55,6 +55,7 @@ pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began:
         });
         history.unasked(unasked.collect());
         history.inactive.clone_from(&seen.inactive);
+        history.exposures.clone_from(&seen.exposures);
     }
     if history == before {
         return;

@@ -10,9 +10,8 @@ use super::Host;
 use super::asks::asks;
 use super::makers::containers_of;
 use super::model::Model;
-use super::mounts::real;
 use super::precheck::{Data, writes};
-use super::reached::{Reached, Reading};
+use super::reached::{Authors, Reached, Reading};
 use super::resolve::DEADLINE;
 use super::stack::Stack;
 use super::todo::Key;
@@ -26,6 +25,8 @@ use crate::docker::compose::Scope;
 use crate::docker::engine::ContainerId;
 use crate::problem::{Problem, Trouble};
 use crate::state::Record;
+use crate::sys;
+use crate::sys::fs::real;
 
 /// Where docker listens unless somebody says otherwise, links followed.
 const SOCKET: &str = "/run/docker.sock";
@@ -230,7 +231,7 @@ pub fn asked_for(
     let Some(mut contained) = Contained::of(service, &top, closed, host) else {
         return Ok(BTreeMap::new());
     };
-    let (compose, temp) = (host.compose()?, std::env::temp_dir());
+    let (compose, temp) = (host.compose()?, sys::trust::temp_dir());
     let mut stacks = Vec::new();
     for files in &service.stacks {
         let files: Vec<PathBuf> = files.iter().map(|file| here.join(file)).collect();
@@ -245,11 +246,12 @@ pub fn asked_for(
             files,
             ..Scope::default()
         };
-        let (text, _) = compose.config(&scope, DEADLINE)?;
+        let mut reading = Reading { compose: &compose, scope, root: top.clone(), temp: &temp };
+        reading.refuse_special_files(Authors::Contained)?;
+        let (text, _) = compose.config(&reading.scope, DEADLINE)?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        let project = Some(Model::new(&model).project().to_owned());
-        let (scope, root) = (Scope { project, ..scope }, top.clone());
-        let reached = Reading { compose: &compose, scope, root, temp: &temp }.reached()?;
+        reading.scope.project = Some(Model::new(&model).project().to_owned());
+        let reached = reading.reached()?;
         contained.learn(Model::new(&model));
         stacks.push((model, reached));
     }

@@ -15,7 +15,8 @@ use crate::problem::Problem;
 use crate::secrets;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
-use crate::sys::fs::{Stamp, TempDir, read_bounded, replace};
+use crate::sys::fs::{Stamp, read_bounded, replace};
+use crate::sys::temp::TempDir;
 
 /// No env file is larger.
 pub const BYTES_MAX: u64 = 1 << 20;

@@ -9,7 +9,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -22,8 +21,10 @@ use super::wanted::Wanted;
 use crate::gather::Gather;
 use crate::git::{Commit, Entry, Git, Kind, Listing, Tracked};
 use crate::problem::Problem;
-use crate::sys::fs::{TempDir, read_bounded};
+use crate::sys::files::Files;
+use crate::sys::fs::read_bounded;
 use crate::sys::opened::OpenWatch;
+use crate::sys::temp::TempDir;
 
 use lay_out::is_laid_out;
 
@@ -185,7 +186,7 @@ impl Export {
                 if ours || is_known || place.symlink_metadata().is_ok() {
                     continue;
                 }
-                symlink(&real, &place)?;
+                Files::OWN.link(&real, &place)?;
                 self.linked.push((place, real));
             }
         }

@@ -30,8 +30,8 @@ use crate::problem::Problem;
 use crate::state::Silences;
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Cancel, Exec};
-use crate::sys::fs::TempDir;
 use crate::sys::stop::Stop;
+use crate::sys::temp::TempDir;
 
 /// Compose computes a hash in tens of milliseconds.
 const HASH_DEADLINE: Duration = Duration::from_secs(60);

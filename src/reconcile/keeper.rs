@@ -1,7 +1,8 @@
 //! Git work of a sync: one renew at a time, past locks of a git that was killed, and past damage that
 //! the remote can make good. A plan has no keeper: it leaves all as it is.
 
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::git::Git;
@@ -9,6 +10,7 @@ use crate::problem::Problem;
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
+use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
 
 /// Keeps the repository of a pass fit for work.
@@ -58,10 +60,8 @@ impl Keeper<'_> {
     }
 
     fn take(&self) -> Result<Lock, Problem> {
-        let path = self.path();
-        let owner = self.git.identity();
-        let waits = (self.clock, self.cancel);
-        Lock::take(&path, owner, self.patience, waits).map_err(|error| match error {
+        let path = self.git.git_dir().join("renew.lock");
+        self.take_at(&path).map_err(|error| match error {
             LockError::Busy(_) if self.cancel.is_set() => Problem::interrupted(),
             LockError::Busy(_) => Problem::setup(
                 "git_lock",
@@ -71,7 +71,7 @@ impl Keeper<'_> {
             LockError::Io(..) => Problem::setup(
                 "git_lock",
                 error.to_string(),
-                "let renew and its user write in the git directory; remove what is in the way",
+                "let the tree and all of its .git belong to one user, who may write there; remove what is in the way",
             ),
         })
     }
@@ -104,8 +104,19 @@ impl Keeper<'_> {
         }
     }
 
-    fn path(&self) -> PathBuf {
-        self.git.git_dir().join("renew.lock")
+    /// Takes the lock in the name of the tree's owner. Where the repository is not believed, or its owner may not
+    /// have the lock, one in the state directory stands in: what runs is still to be healed.
+    fn take_at(&self, path: &Path) -> Result<Lock, LockError> {
+        let waits = (self.clock, self.cancel);
+        if self.git.distrust().is_none() {
+            match Lock::take(path, self.git.files(), self.patience, waits) {
+                Err(LockError::Io(_, cause))
+                    if cause.kind() == ErrorKind::PermissionDenied
+                        && self.git.identity().is_some() => {}
+                outcome => return outcome,
+            }
+        }
+        Lock::take(&self.child.with_extension("lock"), Files::OWN, self.patience, waits)
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::problem::Problem;
 use crate::sys::beneath::Beneath;
+use crate::sys::files::Files;
 use crate::sys::fs::PATH_BYTES_MAX;
 
 /// So many links does the kernel follow for one path (path_resolution(7)).
@@ -67,14 +68,14 @@ impl Links {
     /// # Errors
     /// What mkdir(2) and symlink(2) say.
     pub fn write(&mut self, beneath: &mut Beneath) -> io::Result<()> {
-        fs::create_dir(&self.outside)?;
+        Files::OWN.create_dirs(&self.outside)?;
         for link in self.texts.keys() {
             match self.leads(link) {
                 Leads::Inside(path) => beneath.link(link, &self.copy.join(path))?,
                 Leads::Outside { to, .. } => {
                     let place = self.outside.join(self.leaving.len().to_string());
                     if to.is_file() {
-                        fs::write(&place, "")?;
+                        Files::OWN.write(&place, b"")?;
                     }
                     beneath.link(link, &place)?;
                     self.leaving.push(link.to_string_lossy().into_owned());

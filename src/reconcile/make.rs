@@ -2,7 +2,6 @@
 //! was asked. Used by `apply` alone.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use crate::docker::engine::{Container, Network, State};
 use crate::problem::Problem;
 use crate::secrets;
 use crate::sys::exec::Exit;
+use crate::sys::fs::read_own;
 
 /// How long is waited before compose is asked once more, after it was disturbed.
 const AGAIN_AFTER: [Duration; 5] = [
@@ -184,7 +184,7 @@ impl Apply<'_> {
         let path = self.state.model(self.service.name.as_str(), index);
         let (model, variables) = values::for_compose(model);
         let text = model.to_string();
-        let same = fs::read(&path).is_ok_and(|before| before == text.as_bytes());
+        let same = read_own(&path).is_ok_and(|before| before == text.as_bytes());
         if !same {
             crate::sys::fs::replace(&path, text.as_bytes()).map_err(|cause| {
                 Problem::setup(

@@ -17,6 +17,7 @@ mod disk;
 mod env;
 mod exchange;
 mod export;
+mod exposure;
 mod fair;
 mod first_sight;
 mod former;

@@ -16,21 +16,7 @@ use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, Mounts, Sour
 use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::sys::fs::PATH_BYTES_MAX;
-
-/// A path without symbolic links, as far as it exists.
-#[must_use]
-pub fn real(path: &Path) -> PathBuf {
-    let may_exist = |path: &Path| path.as_os_str().len() < PATH_BYTES_MAX;
-    for (rest, there) in path.ancestors().enumerate().filter(|(_, there)| may_exist(there)) {
-        if let Ok(mut found) = fs::canonicalize(there) {
-            let missing: Vec<Component<'_>> = path.components().rev().take(rest).collect();
-            found.extend(missing.into_iter().rev());
-            return found;
-        }
-    }
-    path.to_path_buf()
-}
+use crate::sys::fs::real;
 
 fn real_text(path: &str) -> String {
     real(Path::new(path)).to_string_lossy().into_owned()

@@ -80,7 +80,7 @@ fn items(value: &str) -> Vec<&str> {
 /// A text with its variables put in as compose does it (compose-go `template/template.go`): `$NAME`,
 /// `${NAME}`, and with a default or another text. What cannot be read stays as it is. Nothing if it is longer
 /// than any path.
-fn interpolated(text: &str, variables: &Variables) -> Option<String> {
+pub fn interpolated(text: &str, variables: &Variables) -> Option<String> {
     let closing = closing(text);
     let mut done = String::new();
     // The parts that are still to be read, the next one last: defaults are within each other.

@@ -135,7 +135,7 @@ pub fn look(
                 working_dir: container
                     .working_dir
                     .as_deref()
-                    .map(|dir| mounts::real(Path::new(dir)).to_string_lossy().into_owned()),
+                    .map(|dir| crate::sys::fs::real(Path::new(dir)).to_string_lossy().into_owned()),
                 joins,
                 lost_networks,
             })

@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -86,7 +87,7 @@ pub struct Pass<'a> {
     pub(super) keeper: Option<Keeper<'a>>,
     pub(super) standing: RefCell<Standing>,
     pub(super) ownership: RefCell<Ownership>,
-    pub(super) differences: RefCell<Option<Vec<Move>>>,
+    pub(super) differences: RefCell<Option<Rc<Vec<Move>>>>,
     aim: &'a Aim,
     replaced: RefCell<BTreeSet<String>>,
 }
@@ -279,7 +280,7 @@ impl<'a> Pass<'a> {
         let here = sys::env::hostname();
         let ownership =
             Ownership::read(&config.services, &here, git.base(), state, in_repo.as_deref());
-        let temp = keeper.map_or_else(std::env::temp_dir, |_| state.temp());
+        let temp = keeper.map_or_else(sys::trust::temp_dir, |_| state.temp());
         let skip = config.state_dir.clone();
         let aimed = (&aim.target, aim.listing.clone(), &config.services[..]);
         Pass {
@@ -311,7 +312,8 @@ impl<'a> Pass<'a> {
 
     /// A report with what went wrong so far for the pass as a whole.
     fn report(&self, unreached: Option<Problem>) -> Report {
-        let problems = unreached.into_iter().chain(self.aim.refused.clone()).collect();
+        let mut problems: Vec<_> = unreached.into_iter().chain(self.aim.refused.clone()).collect();
+        problems.dedup();
         Report { commit: Some(self.commits()), problems, ..Report::default() }
     }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::model::Model;
 use crate::problem::Problem;
 use crate::state::StateDir;
-use crate::sys::fs::is_in_temp_dir;
+use crate::sys::temp::is_in_temp_dir;
 
 /// Refuses a model in which one of the named services uses a path that renew writes and removes.
 ///

@@ -1,8 +1,11 @@
 //! Files that compose reads while it resolves a stack and that are not of the commit. A model has no word of env
 //! files, includes and templates, so the compose files themselves are asked: compose reads them for us and tells what
-//! they say, whatever way it is written in. Nothing is refused here.
+//! they say, whatever way it is written in. Only `special` refuses anything.
 
+mod special;
 mod texts;
+
+pub use special::Authors;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,22 +13,19 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::asks::{asks, paths};
-use super::env::{Env, PrivateCopy};
-use super::model::Model;
-use super::mounts::real;
-use super::resolve::{DEADLINE, Resolver};
-use super::spec::StackSpec;
+use super::asks::paths;
+use super::named::{Variables, interpolated};
+use super::resolve::DEADLINE;
 use super::values::plain;
-use crate::config::value::ask::Ask;
-use crate::config::value::choice::Thing;
 use crate::config::value::path::normal;
 use crate::docker::compose::{Compose, Scope};
+use crate::docker::dotenv::assignments;
 use crate::problem::{Problem, Trouble};
-use crate::state::Resolved;
-use crate::sys::fs::{TempDir, read_bounded, replace};
+use crate::sys;
+use crate::sys::fs::{read_bounded, real, replace};
+use crate::sys::temp::TempDir;
 
-use texts::{as_written, documents};
+use texts::{as_written, decode, documents};
 
 /// Paths of this host, by the compose service that needs them; those of an empty name are needed by all.
 pub type Reached = BTreeMap<String, BTreeSet<String>>;
@@ -49,6 +49,15 @@ pub struct Reading<'a> {
     pub temp: &'a Path,
 }
 
+/// What the files of a stack lead to.
+#[derive(Default)]
+struct Found {
+    /// What is not of the commit.
+    outside: Reached,
+    /// Everything that compose may open.
+    files: BTreeSet<PathBuf>,
+}
+
 /// Files that compose merges, and for whom it reads them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Part {
@@ -58,8 +67,25 @@ struct Part {
     /// Whether variables may mean something else in them than in the files of the stack: an include can bring
     /// its own.
     has_own_variables: bool,
+    /// The files that set its variables; the last one wins.
+    env_files: Vec<PathBuf>,
     /// The service of it that is a template, and whose; else all services count.
     template: Option<(String, String)>,
+}
+
+impl Part {
+    fn variables(&self, scope: &Scope) -> Variables {
+        let pwd = scope.pwd.as_ref().unwrap_or(&scope.directory).display().to_string();
+        let mut variables = Variables::from([("PWD".to_owned(), pwd), ("HOME".to_owned(), home())]);
+        for file in &self.env_files {
+            let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
+            for one in assignments(&String::from_utf8_lossy(&text)) {
+                let value = interpolated(&one.value, &variables).unwrap_or_default();
+                variables.insert(one.key, value);
+            }
+        }
+        variables
+    }
 }
 
 /// What files say, one value a document. Those with their own variables keep them as they are written.
@@ -71,31 +97,41 @@ impl Reading<'_> {
     /// # Errors
     /// When a file cannot be read, or compose does not tell what it says.
     pub fn reached(&self) -> Result<Reached, Problem> {
-        let (mut reached, mut texts, mut seen) = (Reached::new(), Texts::new(), BTreeSet::new());
+        self.survey()?.ok_or_else(|| untold(&self.scope, "compose does not read them one by one"))
+    }
+
+    /// As [`Reading::reached`]; nothing if compose finds fault with the files.
+    fn survey(&self) -> Result<Option<Reached>, Problem> {
+        let (mut found, mut texts, mut seen) = (Found::default(), Texts::new(), BTreeSet::new());
         let first = Part {
             files: self.scope.files.clone(),
             folder: self.scope.directory.clone(),
             has_own_variables: false,
+            env_files: [&[self.scope.directory.join(".env")], &self.scope.env_files[..]].concat(),
             template: None,
         };
-        self.reach(&first, ".env", "", &mut reached);
+        self.reach(&first, ".env", "", &mut found);
         let mut open = vec![first];
         while !open.is_empty() {
-            self.learn(&open, &mut texts)?;
+            found.refuse_special()?;
+            if !self.learn(&open, &mut texts)? {
+                return Ok(None);
+            }
             for part in std::mem::take(&mut open) {
                 if seen.insert(part.clone()) {
-                    open.extend(self.follow(&part, &texts, &mut reached));
+                    open.extend(self.follow(&part, &texts, &mut found));
+                }
+                if seen.len() + open.len() > PARTS_MAX {
+                    return Err(untold(&self.scope, "they lead to too many others"));
                 }
             }
-            if seen.len() > PARTS_MAX {
-                return Err(untold(&self.scope, "they lead to too many others"));
-            }
         }
-        Ok(reached)
+        found.refuse_special()?;
+        Ok(Some(found.outside))
     }
 
     /// Takes down what one part names, and returns the parts to which that leads.
-    fn follow(&self, part: &Part, texts: &Texts, reached: &mut Reached) -> Vec<Part> {
+    fn follow(&self, part: &Part, texts: &Texts, found: &mut Found) -> Vec<Part> {
         let mut next = Vec::new();
         let known = part.files.iter().map(|file| (file.clone(), part.has_own_variables));
         for document in known.filter_map(|key| texts.get(&key)).flatten() {
@@ -107,26 +143,20 @@ impl Reading<'_> {
                 };
                 for key in ["env_file", "label_file"] {
                     for file in named(&service[key]) {
-                        self.reach(part, &file, user, reached);
+                        self.reach(part, &file, user, found);
                     }
                 }
-                next.extend(self.template(part, &service["extends"], user, reached));
+                next.extend(self.template(part, &service["extends"], user, found));
             }
             for include in document["include"].as_array().into_iter().flatten() {
-                next.push(self.included(part, include, reached));
+                next.push(self.included(part, include, found));
             }
         }
         next
     }
 
     /// Where the template of a service is: in the same files, or in another one.
-    fn template(
-        &self,
-        part: &Part,
-        extends: &Value,
-        user: &str,
-        reached: &mut Reached,
-    ) -> Vec<Part> {
+    fn template(&self, part: &Part, extends: &Value, user: &str, found: &mut Found) -> Vec<Part> {
         let Some(used) = extends.as_str().or(extends["service"].as_str()) else {
             return Vec::new();
         };
@@ -134,35 +164,39 @@ impl Reading<'_> {
         let Some(file) = extends["file"].as_str() else {
             return vec![Part { template, ..part.clone() }];
         };
-        let files = self.reach(part, &plain(file), user, reached).into_iter();
+        let files = self.reach(part, &plain(file), user, found).into_iter();
         let of = |file: PathBuf| Part {
             folder: file.parent().map(Path::to_path_buf).unwrap_or_default(),
             files: vec![file],
             template: template.clone(),
-            ..*part
+            ..part.clone()
         };
         files.map(of).collect()
     }
 
     /// The files of one include. What they need, all services need.
-    fn included(&self, part: &Part, include: &Value, reached: &mut Reached) -> Part {
+    fn included(&self, part: &Part, include: &Value, found: &mut Found) -> Part {
         let names = named(include).into_iter();
         let files: Vec<PathBuf> =
-            names.flat_map(|file| self.reach(part, &file, "", reached)).collect();
+            names.flat_map(|file| self.reach(part, &file, "", found)).collect();
         let beside = files.first().and_then(|file| file.parent()).unwrap_or(&part.folder);
         let folder = match include["project_directory"].as_str().map(plain) {
             Some(folder) => {
-                self.reach(part, &folder, "", reached);
+                self.reach(part, &folder, "", found);
                 normal(&part.folder.join(folder))
             }
             None => beside.to_path_buf(),
         };
         let env_files = named(&include["env_file"]);
-        let mut inner = Part { files, folder, has_own_variables: true, template: None };
-        match env_files.is_empty() {
-            true => drop(self.reach(&inner, ".env", "", reached)),
-            false => env_files.iter().for_each(|file| drop(self.reach(part, file, "", reached))),
-        }
+        let mut inner =
+            Part { files, folder, has_own_variables: true, env_files: Vec::new(), template: None };
+        inner.env_files = match env_files.is_empty() {
+            true => self.reach(&inner, ".env", "", found),
+            false => env_files.iter().flat_map(|file| self.reach(part, file, "", found)).collect(),
+        };
+        // Each once, so that files that include each other come to an end.
+        inner.env_files.retain(|file| !part.env_files.contains(file));
+        inner.env_files.extend_from_slice(&part.env_files);
         let is_alike = env_files.is_empty()
             && (inner.folder == self.scope.directory || !inner.folder.join(".env").exists());
         inner.has_own_variables = part.has_own_variables || !is_alike;
@@ -171,39 +205,50 @@ impl Reading<'_> {
 
     /// Takes down where a name leads, if that is not of the commit, and returns the files that it may mean:
     /// versions of compose differ in what a name is relative to.
-    fn reach(&self, part: &Part, name: &str, user: &str, reached: &mut Reached) -> Vec<PathBuf> {
-        let mut take = |path: &Path| {
-            let path = path.to_string_lossy().into_owned();
-            reached.entry(user.to_owned()).or_default().insert(path);
-        };
-        if part.has_own_variables && name.contains('$') {
-            // Nobody tells what it is there: it may be anything.
-            take(Path::new("/"));
-            return Vec::new();
-        }
+    fn reach(&self, part: &Part, name: &str, user: &str, found: &mut Found) -> Vec<PathBuf> {
+        // Compose does not tell what such a name means: it may be anything, and is followed as far as we can tell.
+        let is_guess = part.has_own_variables && name.contains('$');
+        let guess = if is_guess { interpolated(name, &part.variables(&self.scope)) } else { None };
+        let name = guess.as_deref().unwrap_or(name);
+        let mut outside = Vec::new();
         let beside = part.files.iter().filter_map(|file| file.parent());
         let folders = beside.chain([part.folder.as_path(), &self.scope.directory]);
-        let places: BTreeSet<PathBuf> = folders.map(|folder| normal(&folder.join(name))).collect();
+        let mut places: BTreeSet<PathBuf> =
+            folders.map(|folder| normal(&folder.join(name))).collect();
+        // An absolute name goes to the kernel as it is written, which follows a link before it climbs.
+        places.extend(name.starts_with('/').then(|| PathBuf::from(name)));
+        places.extend(
+            name.strip_prefix('~').map(|rest| normal(format!("{}/{rest}", home()).as_ref())),
+        );
         let mut there = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
+            found.files.insert(place.clone());
             match fs::canonicalize(&place) {
-                Ok(found) => {
-                    if !found.starts_with(&self.root) {
-                        take(&found);
-                    }
+                Ok(end) => {
+                    outside.extend((!end.starts_with(&self.root)).then_some(end));
                     there.extend(place.is_file().then_some(place));
                 }
                 // It may come to be there.
-                Err(_) if Path::new(name).is_absolute() => take(&real(&place)),
+                Err(_) if Path::new(name).is_absolute() => outside.push(real(&place)),
                 Err(_) => {}
             }
+        }
+        if is_guess {
+            outside = vec![PathBuf::from("/")];
+        }
+        for path in outside {
+            found
+                .outside
+                .entry(user.to_owned())
+                .or_default()
+                .insert(path.to_string_lossy().into_owned());
         }
         there
     }
 
-    /// Has compose read the files of some parts that were not read yet.
-    fn learn(&self, parts: &[Part], texts: &mut Texts) -> Result<(), Problem> {
-        let mut question = "services: {one: {image: one}}\n".to_owned();
+    /// Has compose read the files of some parts that were not read yet. Says whether it did.
+    fn learn(&self, parts: &[Part], texts: &mut Texts) -> Result<bool, Problem> {
+        let mut question = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
         let mut asked = Vec::new();
         for part in parts {
             for file in &part.files {
@@ -212,11 +257,12 @@ impl Reading<'_> {
                     continue;
                 }
                 texts.insert(key.clone(), Vec::new());
-                let text = read_bounded(file, BYTES_MAX).map_err(|cause| cause.to_string());
-                let text =
-                    text.and_then(|text| String::from_utf8(text).map_err(|_| "not UTF-8".into()));
-                let text =
-                    text.map_err(|why| untold(&self.scope, &format!("{}: {why}", file.display())))?;
+                let text = read_bounded(file, BYTES_MAX)
+                    .map_err(|why| untold(&self.scope, &format!("{}: {why}", file.display())))?;
+                let text = decode(&text);
+                if text.contains("%TAG !") {
+                    return Err(untold(&self.scope, "they give tags of YAML other names"));
+                }
                 let text = if part.has_own_variables { as_written(&text) } else { text };
                 for document in documents(&text) {
                     question.push_str(&format!("{TEXT}{}:\n -\n{document}\n", asked.len()));
@@ -225,16 +271,26 @@ impl Reading<'_> {
             }
         }
         if asked.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         let answer = self.ask(&question)?;
         for (number, key) in asked.into_iter().enumerate() {
-            let said = answer[format!("{TEXT}{number}")].as_array();
-            let said =
-                said.ok_or_else(|| untold(&self.scope, "compose left a part of them out"))?;
+            let Some(said) = answer[format!("{TEXT}{number}")].as_array() else { return Ok(false) };
             texts.entry(key).or_default().extend(said.iter().cloned());
         }
-        Ok(())
+        Ok(true)
+    }
+
+    /// The line that names the project in the files of the stack, if it counts: paths may have that name in them.
+    fn name_line(&self) -> String {
+        let mut files = self.scope.files.iter().rev().filter(|_| self.scope.project.is_none());
+        let line = files.find_map(|file| {
+            let text = decode(&read_bounded(file, BYTES_MAX).ok()?);
+            let is_plain =
+                |line: &&str| line.starts_with("name: ") && !line.contains(['*', '&', '|', '>']);
+            text.lines().find(is_plain).map(str::to_owned)
+        });
+        line.unwrap_or_default()
     }
 
     fn ask(&self, question: &str) -> Result<Value, Problem> {
@@ -249,56 +305,18 @@ impl Reading<'_> {
             Problem::setup("temp_dir", message, "free space or make it writable")
         })?;
         let scope = Scope { files: vec![path], profiles: Vec::new(), ..self.scope.clone() };
-        // What compose complains of may be a value of an env file.
-        let answer = self.compose.config(&scope, DEADLINE);
-        let answer = answer.map_err(|problem| match problem.trouble {
-            Trouble::Interrupted => problem,
-            _ => untold(&self.scope, "compose does not read them one by one"),
-        });
-        Ok(serde_json::from_slice(&answer?.0).unwrap_or_default())
+        match self.compose.config(&scope, DEADLINE) {
+            Ok((answer, _)) => Ok(serde_json::from_slice(&answer).unwrap_or_default()),
+            Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
+            // What compose complains of may be a value of an env file.
+            Err(_) => Ok(Value::Null),
+        }
     }
 }
 
-impl Resolver<'_> {
-    /// What compose made of a stack, with where that leads beside the commit: by its files, and by links of the
-    /// commit, which the working tree may not have yet.
-    ///
-    /// # Errors
-    /// As [`Reading::reached`].
-    pub fn with_reached(
-        &self,
-        resolved: Resolved,
-        spec: &StackSpec,
-        env: &Env,
-    ) -> Result<Resolved, Problem> {
-        let export = self.export()?;
-        let copy = env.copy_below(self.temp())?;
-        let mut scope = self.scope(export, spec, copy.as_ref().map(PrivateCopy::path))?;
-        scope.project = Some(Model::new(&resolved.model).project().to_owned());
-        let (compose, root, temp) = (self.compose, real(export.root()), self.temp());
-        let reading = Reading { compose, scope, root, temp };
-        let mut reached = reading.reached().map_err(|problem| {
-            let message = export.around().real(&problem.message);
-            problem.saying(message)
-        })?;
-        let model = Model::new(&resolved.model);
-        for (name, _) in model.services() {
-            for ask in asks(model, name) {
-                let Ask::One(Thing::Path, path) = ask else { continue };
-                let inside = self.git().inside(Path::new(&path));
-                let Some(inside) = inside else { continue };
-                // Where it stays in the tree, it may end in what is no part of the commit.
-                let end = export.links().out(inside);
-                let end = end
-                    .or_else(|| Some(self.git().top().join(export.links().inside(inside).ok()?)));
-                if let Some(end) = end.filter(|end| end != Path::new(&path)) {
-                    let end = end.to_string_lossy().into_owned();
-                    reached.entry(name.clone()).or_default().insert(end);
-                }
-            }
-        }
-        Ok(Resolved { reached: Some(reached), ..resolved })
-    }
+/// What `~` means to compose.
+fn home() -> String {
+    sys::env::text("HOME").unwrap_or_else(|| "/root".to_owned())
 }
 
 /// The names of files in a value of a compose file, or in one object with a `path`.
@@ -313,6 +331,6 @@ fn untold(scope: &Scope, why: &str) -> Problem {
     Problem::setup(
         "compose_untold",
         format!("cannot tell which files {} lead to: {why}", files.join(", ")),
-        "with `contained` that has to be known: write them more plainly, or leave `contained` out",
+        "see whether `docker compose config` takes them; if so, write them more plainly",
     )
 }

@@ -1,96 +1,23 @@
 //! The repository of a pass: opened with its credentials, and which commit may be worked towards.
 //! A refusal never stops healing: what was accepted last stays in force.
 
+mod open;
+
+pub use open::{open, open_for_plan, open_or_clone};
+
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::rc::Rc;
 use std::time::Duration;
 
 use super::Host;
 use super::keeper::Keeper;
-use super::sound::{Listed, REFUSING, brings_no_state, sound};
-use crate::config::Config;
-use crate::git::{Access, Commit, Git, Move, News, Source, Standing, Trust, UNMERGED, redact};
-use crate::problem::{Problem, Trouble};
+use super::sound::{Listed, REFUSING, sound};
+use crate::config::{Config, FILE_BYTES_MAX};
+use crate::git::{Commit, Git, Move, News, Standing, Trust, UNMERGED};
+use crate::problem::Problem;
 use crate::state::StateDir;
+use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
-
-/// Opens the working tree, with the credentials of the configuration for its remote. Where these are
-/// missing or open to others, the remote cannot be asked, and that is all.
-///
-/// # Errors
-/// When there is no working tree.
-pub fn open<'a>(
-    host: &'a Host<'_>,
-    config: &Config,
-    deadline: Duration,
-) -> Result<Git<'a>, Problem> {
-    let repo = &config.repo;
-    let access = access(config);
-    let git = Git::open(&repo.dir, deadline, host.exec.as_ref())?;
-    let git = if repo.submodules { git.with_submodules(&repo.remote) } else { git };
-    if access == Access::default() || git.distrust().is_some() {
-        return Ok(git);
-    }
-    match git.clone().with_access(&repo.remote, &access) {
-        Err(problem) if problem.trouble != Trouble::Interrupted => Ok(git.lacking_access(problem)),
-        known => known,
-    }
-}
-
-/// As [`open`]; a tree that is not there yet is cloned from `repo.url`, if the configuration has one.
-///
-/// # Errors
-/// As [`open`], or when it cannot be cloned.
-pub fn open_or_clone<'a>(
-    host: &'a Host<'_>,
-    config: &Config,
-    deadline: Duration,
-) -> Result<Git<'a>, Problem> {
-    // Of several runs that begin on a fresh host one clones, and the others find what it made.
-    static CLONING: Mutex<()> = Mutex::new(());
-    let repo = &config.repo;
-    let _turn = repo.url.as_ref().map(|_| CLONING.lock().unwrap_or_else(PoisonError::into_inner));
-    match (open(host, config, deadline), &repo.url) {
-        (Err(problem), Some(url)) if is_missing(&problem) => {
-            log::info!("cloning {} into {}", redact(url), repo.dir.display());
-            let source = Source { url, remote: &repo.remote, branch: &repo.branch };
-            let access = access(config);
-            let may_come = brings_no_state(config);
-            Git::clone_to(&source, &repo.dir, &access, &may_come, deadline, host.exec.as_ref())?;
-            open(host, config, deadline)
-        }
-        (opened, _) => opened,
-    }
-}
-
-/// As [`open`], for a plan, which clones nothing.
-///
-/// # Errors
-/// As [`open`].
-pub fn open_for_plan<'a>(
-    host: &'a Host<'_>,
-    config: &Config,
-    deadline: Duration,
-) -> Result<Git<'a>, Problem> {
-    open(host, config, deadline).map_err(|problem| match config.repo.url {
-        Some(_) if is_missing(&problem) => {
-            problem.mended_by("`renew sync` clones it from repo.url".to_owned())
-        }
-        _ => problem,
-    })
-}
-
-fn is_missing(problem: &Problem) -> bool {
-    ["repo_missing", "not_a_repository"].contains(&&*problem.reason)
-}
-
-fn access(config: &Config) -> Access {
-    Access {
-        ssh_key_file: config.repo.ssh_key_file.clone(),
-        known_hosts_file: config.repo.known_hosts_file.clone(),
-        token_file: config.repo.token_file.clone(),
-    }
-}
 
 /// The commit that a pass works towards, and how the tree differs from it.
 pub struct Aim {
@@ -99,7 +26,7 @@ pub struct Aim {
     /// The commit.
     pub target: Commit,
     /// The differences, when they are known.
-    pub differences: Option<Vec<Move>>,
+    pub differences: Option<Rc<Vec<Move>>>,
     /// Why it is not the commit that was wanted.
     pub refused: Option<Problem>,
     /// What the commit has, if it had to be looked at.
@@ -254,7 +181,7 @@ pub fn aim(
         Ok(()) => Ok(Aim {
             standing: standing.clone(),
             target: wanted,
-            differences: Some(differences),
+            differences: Some(Rc::new(differences)),
             refused: None,
             listing,
             ground,
@@ -302,6 +229,9 @@ pub(super) fn may_deploy(
     wanted: &Commit,
     accepted: Option<&str>,
 ) -> Result<(), Problem> {
+    if let Some(problem) = git.distrust() {
+        return Err(problem.clone());
+    }
     if let Some(signers) = &config.repo.allowed_signers {
         Trust::read(signers, git)?.verify(git, &wanted.id)?;
     }
@@ -321,11 +251,12 @@ pub fn incoming_config(host: &Host<'_>, config: &Config) -> Result<Option<Vec<u8
     let Some(path) = config_path(config, &git) else { return Ok(None) };
     let Ok(looked) = git.look(&config.repo.remote, &config.repo.branch) else { return Ok(None) };
     let state = StateDir::at(&config.state_dir);
+    state.check()?;
     let standing = git.standing(&config.repo.remote, &config.repo.branch)?;
     let aim = aim(config, &state, &looked.git, &standing, looked.target.clone(), None)?;
     let path = path.to_string_lossy().into_owned();
     let Some(incoming) = looked.git.content_at(&aim.target.id, &path)? else { return Ok(None) };
-    let present = std::fs::read(&config.path).unwrap_or_default();
+    let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
     Ok((incoming != present && git.tracked()?.has(Path::new(&path))).then_some(incoming))
 }
 

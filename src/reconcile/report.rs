@@ -91,6 +91,8 @@ pub struct Seen {
     pub unasked: Vec<(String, Unknown)>,
     /// Who runs and is not active, since its profile is off.
     pub inactive: BTreeSet<Key>,
+    /// A warning for each compose service and directory of renew that it mounts.
+    pub exposures: Vec<String>,
 }
 
 /// The result of a run.
@@ -204,11 +206,11 @@ impl ServiceReport {
         let Story { from, commit, tried, used, beside, heard, images, grown, seen } = story;
         let say_all = |actions: Vec<Action>| actions.into_iter().map(say).collect();
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).gather();
-        let seen = seen.map(|Seen { unasked, inactive }| {
+        let seen = seen.map(|Seen { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, Unknown { why, resolution })| {
                 (hide(&image), Unknown { why: hide(&why), resolution })
             });
-            Seen { unasked: unasked.collect(), inactive }
+            Seen { unasked: unasked.collect(), inactive, exposures }
         });
         let tried = say_all(tried);
         ServiceReport {

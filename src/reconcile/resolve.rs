@@ -1,6 +1,7 @@
 //! From a commit to models: every stack is resolved by compose itself, out of an export of the
 //! target, and the answer is kept until anything it depends on changes.
 
+mod leads;
 mod read;
 
 use std::cell::OnceCell;
@@ -14,7 +15,7 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use super::env::{Env, PrivateCopy};
-use super::export::Export;
+use super::export::{Export, Opened};
 use super::keeper::Keeper;
 use super::model::{Model, answer, sha256};
 use super::named;
@@ -122,6 +123,7 @@ impl<'a> Resolver<'a> {
         let export = self.export()?;
         let copy = env.copy_below(&self.temp)?;
         let scope = self.scope(export, spec, copy.as_ref().map(PrivateCopy::path))?;
+        self.refuse_special_files(export, spec, &scope)?;
         let watch = export.watch();
         let (compose_version, answer) = self.version_and_config(&scope);
         // First of all: something else in its place was asked in vain, and does not say why.
@@ -141,15 +143,8 @@ impl<'a> Resolver<'a> {
             return self.resolve(spec, env, now);
         }
         let (text, warnings) = answer.map_err(|problem| {
-            if let Some(unsupported) = export.unsupported_in(&problem.message) {
-                return export.why(&unsupported);
-            }
-            let message = export.around().real(&problem.message);
             let texts = self.env_texts(export, spec, env, &opened);
-            let resolution = export.around().real(&problem.resolution);
-            let problem = env.blame(copy.as_ref(), problem.saying(message).mended_by(resolution));
-            let hidden = unsaid::of_compose(&problem.message, &texts, &export.written(&opened));
-            problem.saying(hidden)
+            unresolved(problem, export, (env, copy.as_ref()), &opened, &texts)
         })?;
         let mut model = Self::relocate(export, &text)?;
         let more = values::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
@@ -184,6 +179,7 @@ impl<'a> Resolver<'a> {
             behind: Some(behind),
             named: Some(export.objects_of(spec, &named)),
             reached: None,
+            linked: self.linked(export, Model::new(&model)),
             secrets: unsaid::in_model(&model, &texts),
             warnings: unset_variables(&warnings, &texts),
             env_sha256: env.sha256().map(str::to_owned),
@@ -276,6 +272,24 @@ impl<'a> Resolver<'a> {
     fn relocate(export: &Export, text: &[u8]) -> Result<Value, Problem> {
         answer::read(text, |text| export.around().real_in_model(text))
     }
+}
+
+/// Turns a complaint of compose into one about the real files, without the values in the `texts` of env files.
+fn unresolved(
+    problem: Problem,
+    export: &Export,
+    (env, copy): (&Env, Option<&PrivateCopy>),
+    opened: &Opened,
+    texts: &[(PathBuf, String)],
+) -> Problem {
+    if let Some(unsupported) = export.unsupported_in(&problem.message) {
+        return export.why(&unsupported);
+    }
+    let message = export.around().real(&problem.message);
+    let resolution = export.around().real(&problem.resolution);
+    let problem = env.blame(copy, problem.saying(message).mended_by(resolution));
+    let hidden = unsaid::of_compose(&problem.message, texts, &export.written(opened));
+    problem.saying(hidden)
 }
 
 /// A commit id as people read it.

@@ -24,6 +24,7 @@ use std::time::Duration;
 use super::Host;
 use super::chronicle;
 use super::deeds::Deeds;
+use super::exposure::{self, Exposure};
 use super::first_sight;
 use super::former::read_anew;
 use super::gate::QuorumGate;
@@ -123,6 +124,8 @@ pub struct Run<'a> {
     pub stacks: Stacks,
     /// The same for the planner.
     pub desired: Desired,
+    /// Who mounts a directory of renew.
+    exposures: Vec<Exposure>,
     /// What is kept up instead by those that wait.
     in_force: Option<InForce>,
     /// Until when all wait: for a window, or for a target that resolves.
@@ -180,6 +183,7 @@ impl<'a> Run<'a> {
             service,
             lock,
             record,
+            exposures: exposure::exposures(pass, &stacks.list),
             stacks,
             desired: Desired::default(),
             in_force,
@@ -203,6 +207,7 @@ impl<'a> Run<'a> {
     fn declare(&mut self, changes: &Changes) {
         self.desired = self.stacks.desired(self.service, self.pass.git.top(), changes);
         self.desired.directories = directories(self.pass);
+        exposure::enter(&self.exposures, &mut self.desired);
     }
 
     /// Finds out who waits, and what is kept up instead. Before the images are known, all that may

@@ -4,9 +4,7 @@
 use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::Write;
-use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use super::pass::Pass;
@@ -20,6 +18,7 @@ use crate::problem::{Problem, Trouble};
 use crate::secrets;
 use crate::sys;
 use crate::sys::exec::{ExecError, Exit, Job, Output};
+use crate::sys::files::Files;
 
 /// So many of its last lines are told when a script fails.
 const LINES_MAX: usize = 5;
@@ -118,7 +117,7 @@ impl<'a> Scripts<'a> {
         }
         let mut env = vec![
             ("PATH", sys::env::search_path()),
-            ("HOME", sys::env::var("HOME").unwrap_or_else(|| OsString::from("/root"))),
+            ("HOME", sys::trust::home().into()),
             ("LANG", "C.UTF-8".into()),
             ("RENEW_SCRIPT", key.into()),
             ("RENEW_SERVICE", self.service.name.as_str().into()),
@@ -240,8 +239,8 @@ impl<'a> Scripts<'a> {
 
 /// Writes a file that its owner, and nobody else, may run.
 fn write_program(place: &Path, content: &[u8]) -> io::Result<()> {
-    fs::write(place, content)?;
-    fs::set_permissions(place, fs::Permissions::from_mode(0o700))
+    Files::OWN.write(place, content)?;
+    Files::OWN.set_mode(place, 0o700)
 }
 
 /// The end of what a script said, in one line.

@@ -215,7 +215,7 @@ impl Stacks {
                 real_names: model.real_names(),
                 takes: taken_by(stack),
                 makes: made_by(stack),
-                directory: super::mounts::real(&stack.folder(top)).to_string_lossy().into_owned(),
+                directory: crate::sys::fs::real(&stack.folder(top)).to_string_lossy().into_owned(),
             });
             let known = desired.known_services.entry(model.project().to_owned()).or_default();
             known.extend(stack.resolved.services.iter().cloned());

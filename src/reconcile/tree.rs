@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::rc::Rc;
 
 use super::held::Held;
 use super::ownership::meets;
@@ -59,7 +60,7 @@ impl Pass<'_> {
         match self.differences() {
             // Nothing moves in the middle of somebody's merge, whatever it is.
             Err(problem) if problem.reason == UNMERGED => Ok(Held(ownership.of(service))),
-            changes => Ok(Held(changes?.into_iter().filter_map(|change| uses(&change)).collect())),
+            changes => Ok(Held(changes?.iter().filter_map(uses).collect())),
         }
     }
 
@@ -199,7 +200,8 @@ impl Pass<'_> {
             log::info!("moved {count} {paths} to {}", short(&self.target.id));
         } else {
             // Only the branch moved: what differed still does, or it is looked at again.
-            *self.differences.borrow_mut() = held.iter().map(|change| change.taught()).collect();
+            let taught: Option<Vec<Move>> = held.iter().map(|change| change.taught()).collect();
+            *self.differences.borrow_mut() = taught.map(Rc::new);
         }
         let mut standing = self.standing.borrow_mut();
         if standing.head != *self.target {
@@ -209,12 +211,12 @@ impl Pass<'_> {
     }
 
     /// Where the tree differs from the target, looked up again after every move.
-    pub(super) fn differences(&self) -> Result<Vec<Move>, Problem> {
+    pub(super) fn differences(&self) -> Result<Rc<Vec<Move>>, Problem> {
         if let Some(known) = self.differences.borrow().as_ref() {
-            return Ok(known.clone());
+            return Ok(Rc::clone(known));
         }
-        let found = self.git.differences(self.target)?;
-        *self.differences.borrow_mut() = Some(found.clone());
+        let found = Rc::new(self.git.differences(self.target)?);
+        *self.differences.borrow_mut() = Some(Rc::clone(&found));
         Ok(found)
     }
 

@@ -10,7 +10,8 @@ use serde_json::{Map, Value, json};
 use crate::docker::compose::{Compose, Scope};
 use crate::gather::Gather;
 use crate::problem::Problem;
-use crate::sys::fs::{TempDir, replace};
+use crate::sys::fs::replace;
+use crate::sys::temp::TempDir;
 
 /// Under which key the value stands beside the variable. Compose ignores `x-` everywhere.
 const VALUE: &str = "x-value";
@@ -152,6 +153,7 @@ pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
         }
     }
     let Some(services) = model["services"].as_object_mut() else { return (model, variables) };
+    services.values_mut().for_each(make_readable);
     let there: BTreeSet<String> = services.keys().cloned().gather();
     for on in services.values_mut().filter_map(|one| one.get_mut("depends_on")) {
         if let Some(on) = on.as_object_mut() {
@@ -159,6 +161,33 @@ pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
         }
     }
     (model, variables)
+}
+
+/// Mends what compose prints of a service and does not read again (seen with 2.26): it leaves out a limit of zero,
+/// writes "unlimited" as a text, and the keys of block devices with capitals.
+fn make_readable(service: &mut Value) {
+    for place in ["/ulimits", "/build/ulimits"] {
+        for limit in members_mut(service, place).filter_map(Value::as_object_mut) {
+            limit.entry("soft").or_insert(json!(0));
+            limit.entry("hard").or_insert(json!(0));
+        }
+    }
+    for place in ["/memswap_limit", "/mem_swappiness", "/mem_limit", "/mem_reservation"] {
+        if let Some(size) = service.pointer_mut(place).filter(|size| **size == "-1") {
+            *size = json!(-1);
+        }
+    }
+    let devices = members_mut(service, "/blkio_config").filter_map(Value::as_array_mut).flatten();
+    for device in devices.filter_map(Value::as_object_mut) {
+        let keys = std::mem::take(device).into_iter();
+        *device = keys.map(|(key, value)| (key.to_lowercase(), value)).collect();
+    }
+}
+
+/// The values of the object at a JSON pointer, if there is one.
+fn members_mut<'v>(value: &'v mut Value, place: &str) -> impl Iterator<Item = &'v mut Value> {
+    let object = value.pointer_mut(place).and_then(Value::as_object_mut);
+    object.into_iter().flat_map(|object| object.values_mut())
 }
 
 #[cfg(test)]

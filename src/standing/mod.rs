@@ -7,7 +7,7 @@ mod live;
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
-use crate::config::{Config, Service};
+use crate::config::{Config, Service, risks};
 use crate::problem::Problem;
 use crate::state::history::{Complaint, Entry, Standing, Told, Unasked, Waits};
 use crate::state::{History, Hold, Pause, PutAside, Record, StateDir};
@@ -23,6 +23,8 @@ pub struct Seen {
     pub services: Vec<Stand>,
     /// What needs a human.
     pub human: Vec<HumanPart>,
+    /// What works, and puts the host at risk.
+    pub warnings: Vec<HumanPart>,
     /// Local work that gave way to git and is kept, the oldest first.
     pub put_aside: Vec<PutAside>,
     /// What could not be read.
@@ -39,6 +41,7 @@ pub struct Document<'s> {
     daemon: Option<&'s Live>,
     services: Vec<ServicePart<'s>>,
     needs_human: &'s [HumanPart],
+    warnings: &'s [HumanPart],
     put_aside: &'s [PutAside],
     errors: Vec<Complaint>,
 }
@@ -55,6 +58,7 @@ impl Seen {
         }
         seen.human.extend(live.iter().flat_map(human::of_daemon));
         seen.live = live;
+        seen.warnings.extend(risks::of(config).into_iter().map(|(_, risk)| HumanPart::from(risk)));
         let state = StateDir::at(&config.state_dir);
         if let Err(problem) = state.check() {
             seen.problems.push(problem);
@@ -78,6 +82,14 @@ impl Seen {
             match Stand::look(&state, service, now) {
                 Ok(stand) => {
                     seen.human.extend(human::of(&stand));
+                    for warning in &stand.history.exposures {
+                        seen.warnings.push(HumanPart::new(
+                            Some(name),
+                            "exposes_repository",
+                            warning,
+                            risks::MOUNT_LESS,
+                        ));
+                    }
                     seen.services.push(stand);
                 }
                 Err(problem) => seen.problems.push(problem),
@@ -108,6 +120,7 @@ impl Seen {
             daemon: self.live.as_ref(),
             services: self.services.iter().map(|stand| stand.part(self.next_of(stand))).collect(),
             needs_human: &self.human,
+            warnings: &self.warnings,
             put_aside: &self.put_aside,
             errors: self.problems.iter().map(|one| Complaint::new(one, self.at)).collect(),
         }

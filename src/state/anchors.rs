@@ -1,7 +1,6 @@
 //! What `@every` counts from, stored once for each definition: a restart does not move the next time,
 //! and a service that gets another period begins to count anew.
 
-use std::fs;
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
@@ -9,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{StateDir, seal};
 use crate::sys;
+use crate::sys::fs::read_own;
 
 #[derive(Serialize, Deserialize)]
 struct Anchor {
@@ -25,7 +25,7 @@ impl StateDir {
     /// The stored anchor of a schedule, if it has one.
     #[must_use]
     pub fn stored_anchor(&self, service: &str, schedule: &str) -> Option<DateTime<Utc>> {
-        let stored = fs::read(self.anchor_path(service)).ok().filter(|text| seal::holds(text))?;
+        let stored = read_own(&self.anchor_path(service)).ok().filter(|text| seal::holds(text))?;
         let known = serde_json::from_slice::<Anchor>(&stored).ok()?;
         (known.schedule == schedule).then_some(known.anchor)
     }

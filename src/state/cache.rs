@@ -59,6 +59,9 @@ pub struct Resolved {
     /// Only known of a service with `contained`.
     #[serde(default)]
     pub reached: Option<BTreeMap<String, BTreeSet<String>>>,
+    /// The paths of this host in the model that lead over a link of the commit, and where they end.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub linked: BTreeMap<String, String>,
     /// What compose warned about.
     pub warnings: Vec<String>,
     /// Values in the model that must not be said.

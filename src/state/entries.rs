@@ -2,7 +2,6 @@
 //! another name keeps what is known of it. One small file, written when that changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -10,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{STACKS_MAX, ServiceLock, StateDir, newer_format, not_written};
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
 
 /// The format this renew writes. It reads this one and all before.
 const FORMAT: u32 = 1;
@@ -46,7 +47,7 @@ impl StateDir {
     /// What cannot be read is not known: then nothing counts as gone.
     fn entries(&self) -> File {
         let path = self.entries_path();
-        let text = fs::read(&path).unwrap_or_default();
+        let text = read_own(&path).unwrap_or_default();
         match newer_format(&text, FORMAT, &path) {
             Some(_) => File::default(),
             None => serde_json::from_slice(&text).unwrap_or_default(),
@@ -128,7 +129,7 @@ impl StateDir {
     pub fn rename_service(&self, old: &ServiceLock, new: &ServiceLock) -> Result<(), Problem> {
         for (from, to) in self.files_of(old.service()).into_iter().zip(self.files_of(new.service()))
         {
-            match fs::rename(&from, &to) {
+            match Files::OWN.rename(&from, &to) {
                 Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
                     return Err(not_written(&to, &cause));
                 }
@@ -144,7 +145,7 @@ impl StateDir {
     /// When a file cannot be removed.
     pub fn forget_service(&self, lock: &ServiceLock) -> Result<(), Problem> {
         for file in self.files_of(lock.service()) {
-            match fs::remove_file(&file) {
+            match Files::OWN.remove(&file) {
                 Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
                     return Err(not_written(&file, &cause));
                 }

@@ -2,12 +2,12 @@
 //! together, and one of them every time; a fact about that commit, so it may be lost, and never be
 //! wrong. And which one passed the rules of the configuration last. Not for services.
 
-use std::fs;
 use std::path::PathBuf;
 
 use super::{StateDir, not_written};
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::fs::read_own;
 use crate::sys::lock::Lock;
 
 impl StateDir {
@@ -19,7 +19,7 @@ impl StateDir {
     /// The commit that was checked out when the repository was last looked at, and its tree.
     #[must_use]
     pub fn head(&self) -> Option<(String, String)> {
-        let text = fs::read_to_string(self.head_path()).ok()?;
+        let text = String::from_utf8(read_own(&self.head_path()).ok()?).ok()?;
         let (commit, tree) = text.strip_suffix('\n')?.split_once(' ')?;
         let whole = commit.len() == tree.len() && commit.len() >= 40;
         whole.then(|| (commit.to_owned(), tree.to_owned()))
@@ -33,7 +33,7 @@ impl StateDir {
     /// out says nothing of that: a person or a new clone put it there.
     #[must_use]
     pub fn accepted(&self) -> Option<String> {
-        let text = fs::read_to_string(self.accepted_path()).ok()?;
+        let text = String::from_utf8(read_own(&self.accepted_path()).ok()?).ok()?;
         text.strip_suffix('\n').filter(|id| id.len() >= 40).map(str::to_owned)
     }
 
@@ -58,7 +58,7 @@ impl StateDir {
     /// from it.
     #[must_use]
     pub fn first_head(&self) -> Option<String> {
-        let text = fs::read_to_string(self.first_head_path()).ok()?;
+        let text = String::from_utf8(read_own(&self.first_head_path()).ok()?).ok()?;
         text.strip_suffix('\n').filter(|id| id.len() >= 40).map(str::to_owned)
     }
 

@@ -2,22 +2,20 @@
 //! changes. For people; no run decides by it. A versioned format that is printed as it is stored.
 
 mod evidence;
+mod file;
 
 pub use evidence::{Evidence, LINES_MAX, bound, last_lines};
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::newer_format;
 pub use super::unasked::Unasked;
-use super::{ServiceLock, StateDir, newer_format, not_written};
 use crate::problem::Problem;
 use crate::secrets::hide;
-use crate::sys;
 
 /// The format this renew writes. It reads this one and all before.
 const FORMAT: u32 = 1;
@@ -43,6 +41,9 @@ pub struct History {
     /// Who runs and is not active, since its profile is off: compose project and service.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub inactive: BTreeSet<(String, String)>,
+    /// A warning for each compose service and directory of renew that it mounts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exposures: Vec<String>,
     /// Runs that changed something or tried to, the newest last.
     #[serde(default)]
     pub entries: VecDeque<Entry>,
@@ -57,6 +58,7 @@ impl Default for History {
             unasked: Vec::new(),
             unasked_once: Vec::new(),
             inactive: BTreeSet::new(),
+            exposures: Vec::new(),
             entries: VecDeque::new(),
         }
     }
@@ -306,40 +308,6 @@ impl History {
         while self.entries.len() > ENTRIES_MAX {
             self.entries.pop_front();
         }
-    }
-}
-
-impl StateDir {
-    fn history_path(&self, service: &str) -> PathBuf {
-        self.file_of("history", service)
-    }
-
-    /// What is told of the runs of a service; nothing of one that never ran.
-    ///
-    /// # Errors
-    /// When it was written by a newer renew, or cannot be read.
-    pub fn history(&self, service: &str) -> Result<History, Problem> {
-        let path = self.history_path(service);
-        match fs::read(&path) {
-            Ok(text) => History::parse(&text, &path),
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(History::default()),
-            Err(cause) => Err(Problem::setup(
-                "state_unreadable",
-                format!("cannot read {}: {cause}", path.display()),
-                "check the state directory",
-            )),
-        }
-    }
-
-    /// Writes what is told of the runs of a service. The lock proves that nobody else does.
-    ///
-    /// # Errors
-    /// When the file cannot be replaced; the old one is then still in place.
-    pub fn store_history(&self, lock: &ServiceLock, history: &History) -> Result<(), Problem> {
-        let path = self.history_path(lock.service());
-        let mut text = serde_json::to_vec_pretty(history).unwrap_or_default();
-        text.push(b'\n');
-        sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
     }
 }
 

@@ -8,6 +8,7 @@ use super::StateDir;
 use crate::problem::{Problem, Trouble};
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
+use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
 
 /// The lock of one service: whoever holds it may write the service's state.
@@ -52,7 +53,7 @@ impl StateDir {
         patience: Duration,
         waits: (&dyn Clock, &Cancel),
     ) -> Result<ServiceLock, Problem> {
-        let lock = Lock::take(&self.root.join("locks").join(service), None, patience, waits);
+        let lock = Lock::take(&self.root.join("locks").join(service), Files::OWN, patience, waits);
         lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
             .map_err(|error| busy(service, &error))
     }
@@ -71,7 +72,7 @@ impl StateDir {
     ) -> Result<Lock, Problem> {
         // No service has such a name.
         let path = self.root.join("locks").join(format!("project@{project}"));
-        Lock::take(&path, None, patience, waits).map_err(|error| match error {
+        Lock::take(&path, Files::OWN, patience, waits).map_err(|error| match error {
             LockError::Busy(_) if waits.1.is_set() => Problem::interrupted(),
             LockError::Busy(holder) => Problem::engine(
                 "project_busy",

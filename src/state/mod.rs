@@ -52,7 +52,9 @@ use serde::Deserialize;
 
 use crate::problem::Problem;
 use crate::sys;
-use crate::sys::trust::{self, Distrust};
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
+use crate::sys::trust::{self, Distrust, Owners};
 
 /// How many stacks of a service are looked through for what compose last made of one.
 const STACKS_MAX: usize = 64;
@@ -106,16 +108,17 @@ impl StateDir {
         for folder in [""].iter().chain(FOLDERS) {
             let path = self.root.join(folder);
             if !path.is_dir() {
-                sys::fs::create_private_dir(&path).map_err(fail)?;
+                Files::OWN.create_private_dirs(&path).map_err(fail)?;
             }
-            sys::fs::sweep_dead(&path).map_err(fail)?;
+            // Where anybody may make folders, somebody else may have made this one first.
+            trust::check(&path, Owners::Root)
+                .map_err(|distrust| open_to_others(&path, distrust))?;
+            sys::temp::sweep_dead(Files::OWN, &path).map_err(fail)?;
         }
-        // Once more: where anybody may make folders, somebody else may have made this one first.
-        self.check()?;
         // Inside a working tree it must not show up as work to be committed.
         let ignore = self.root.join(".gitignore");
         if !ignore.exists() {
-            fs::write(&ignore, "*\n").map_err(fail)?;
+            Files::OWN.write(&ignore, b"*\n").map_err(fail)?;
         }
         Ok(())
     }
@@ -127,25 +130,15 @@ impl StateDir {
     /// Who could change it, and the command that mends it.
     pub fn check(&self) -> Result<(), Problem> {
         let shown = self.root.display();
-        let open = |why: String, mend: String| Err(Problem::setup("state_dir_open", why, mend));
-        let others_write = |mode: u32| mode & 0o022 != 0;
-        if fs::metadata(&self.root).is_ok_and(|meta| others_write(meta.mode())) {
-            return open(
+        if fs::metadata(&self.root).is_ok_and(|meta| meta.mode() & 0o022 != 0) {
+            return Err(Problem::setup(
+                "state_dir_open",
                 format!("others can write the state directory {shown}"),
                 format!("run `chmod 0700 {shown}`"),
-            );
+            ));
         }
-        match trust::check_way(&self.root) {
-            Ok(()) => Ok(()),
-            Err(Distrust { why, mend: None }) => open(
-                format!("the state directory {shown} {why}"),
-                "set state_dir to one that can be looked at".to_owned(),
-            ),
-            Err(Distrust { why, mend: Some(mend) }) => open(
-                format!("the state directory {shown} {why}"),
-                format!("run `{mend}`, or set state_dir to a place that only root can write"),
-            ),
-        }
+        trust::check_before_making(&self.root)
+            .map_err(|distrust| open_to_others(&self.root, distrust))
     }
 
     /// Where the child that a run of this service has in flight is written down.
@@ -198,7 +191,7 @@ impl StateDir {
     /// [`Record::parse`].
     pub fn record(&self, service: &str) -> Result<Record, Problem> {
         let path = self.record_path(service);
-        match fs::read(&path) {
+        match read_own(&path) {
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(Record::default()),
             Err(cause) => Err(Problem::setup(
                 "state_unreadable",
@@ -217,7 +210,7 @@ impl StateDir {
     pub fn store(&self, lock: &ServiceLock, record: &Record) -> Result<(), Problem> {
         let path = self.record_path(lock.service());
         debug_assert!(lock.path().starts_with(&self.root), "a lock of another state");
-        let before = fs::read(&path).ok();
+        let before = read_own(&path).ok();
         if let Some(text) = &before {
             match Record::parse(text, &path) {
                 Ok(old) if old == *record => return Ok(()),
@@ -226,7 +219,7 @@ impl StateDir {
             }
             if Record::is_broken(text) {
                 // Best effort: what matters is that the good record takes its place.
-                let _ = fs::rename(&path, path.with_extension("json.corrupt"));
+                let _ = Files::OWN.rename(&path, &path.with_extension("json.corrupt"));
             }
         }
         let text = seal::seal(record.with_secrets().render());
@@ -240,7 +233,7 @@ impl StateDir {
     /// What compose last made of a stack, if it is still there and readable.
     #[must_use]
     pub fn cached(&self, service: &str, stack: usize) -> Option<Resolved> {
-        let text = fs::read(self.cache_path(service, stack)).ok()?;
+        let text = read_own(&self.cache_path(service, stack)).ok()?;
         seal::holds(&text).then(|| serde_json::from_slice(&text).ok())?
     }
 
@@ -265,6 +258,16 @@ impl StateDir {
         let text = seal::seal(serde_json::to_vec(resolved).unwrap_or_default());
         sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
     }
+}
+
+fn open_to_others(dir: &Path, distrust: Distrust) -> Problem {
+    let elsewhere = "set state_dir to a place that only root can write, such as /var/lib/renew";
+    let resolution = match distrust.mend {
+        Some(command) => format!("run `{command}`, or {elsewhere}"),
+        None => elsewhere.to_owned(),
+    };
+    let message = format!("the state directory {} {}", dir.display(), distrust.why);
+    Problem::setup("state_dir_open", message, resolution)
 }
 
 fn not_written(path: &Path, cause: &io::Error) -> Problem {

@@ -14,6 +14,8 @@ use crate::problem::Problem;
 use crate::sys;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
 use crate::sys::lock::Lock;
 
 /// The format this renew writes. It reads this one and all before.
@@ -78,13 +80,13 @@ impl StateDir {
 
     fn pause_lock(&self, clock: &dyn Clock) -> Result<Lock, Problem> {
         let waits = (clock, &Cancel::default());
-        Lock::take(&self.root().join("locks").join(LOCK), None, PATIENCE, waits)
+        Lock::take(&self.root().join("locks").join(LOCK), Files::OWN, PATIENCE, waits)
             .map_err(|error| Problem::setup("lock", error.to_string(), "check the state directory"))
     }
 
     fn read_pause(&self, service: &str) -> Result<Option<Pause>, Problem> {
         let path = self.pause_path(service);
-        match fs::read(&path) {
+        match read_own(&path) {
             Ok(text) => Pause::parse(&text, &path).map(Some),
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(cause) => Err(Problem::setup(
@@ -177,7 +179,7 @@ impl StateDir {
 
     fn forget_pause(&self, service: &str) -> Result<(), Problem> {
         let path = self.pause_path(service);
-        match fs::remove_file(&path) {
+        match Files::OWN.remove(&path) {
             Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
                 Err(not_written(&path, &cause))
             }

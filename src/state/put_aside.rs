@@ -1,7 +1,6 @@
 //! Which local work gave way to git, and where it is kept: for those who ask later. The references in the
 //! repository are the truth; a lost file costs only that `status` does not name them.
 
-use std::fs;
 use std::io;
 use std::path::PathBuf;
 
@@ -11,7 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::{StateDir, not_written};
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
 use crate::sys::lock::Lock;
+
+/// Room for some 200,000 packed references.
+const REFS_BYTES_MAX: u64 = 16 << 20;
 
 /// The format this renew writes.
 const FORMAT: u32 = 1;
@@ -54,7 +58,8 @@ impl PutAside {
     #[must_use]
     pub fn is_there(&self) -> bool {
         let packed = || {
-            let text = fs::read_to_string(self.repository.join("packed-refs")).unwrap_or_default();
+            let text = sys::fs::read_bounded(&self.repository.join("packed-refs"), REFS_BYTES_MAX);
+            let text = String::from_utf8_lossy(text.as_deref().unwrap_or_default());
             text.lines().any(|line| line.split(' ').nth(1) == Some(&self.reference))
         };
         // A reftable is no text to read here.
@@ -79,7 +84,7 @@ impl StateDir {
     /// What was put aside, the oldest first. What cannot be read is not known any more.
     #[must_use]
     pub fn put_aside(&self) -> Vec<PutAside> {
-        let text = fs::read(self.put_aside_path()).unwrap_or_default();
+        let text = read_own(&self.put_aside_path()).unwrap_or_default();
         serde_json::from_slice::<File>(&text).unwrap_or_default().put_aside
     }
 
@@ -90,7 +95,7 @@ impl StateDir {
     pub fn store_put_aside(&self, _held: &Lock, all: Vec<PutAside>) -> Result<(), Problem> {
         let path = self.put_aside_path();
         let written = match all.is_empty() {
-            true => fs::remove_file(&path).or_else(|cause| match cause.kind() {
+            true => Files::OWN.remove(&path).or_else(|cause| match cause.kind() {
                 io::ErrorKind::NotFound => Ok(()),
                 _ => Err(cause),
             }),

@@ -1,7 +1,6 @@
 //! Releases that were good and are no longer in force: what a change that goes bad is undone to. A
 //! versioned format beside the record, read only when somebody goes back.
 
-use std::fs;
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
@@ -10,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{Projects, Record, ServiceLock, StateDir, not_written};
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::fs::read_own;
 
 /// The format this renew writes.
 const FORMAT: u32 = 1;
@@ -44,7 +44,7 @@ impl StateDir {
     #[must_use]
     pub fn releases(&self, service: &str) -> Vec<Release> {
         let path = self.releases_path(service);
-        let Ok(text) = fs::read(&path) else { return Vec::new() };
+        let Ok(text) = read_own(&path) else { return Vec::new() };
         match serde_json::from_slice::<File>(&text) {
             Ok(file) if file.format <= FORMAT => file.releases,
             Ok(_) => Vec::new(),
@@ -100,7 +100,7 @@ impl StateDir {
         let path = self.releases_path(lock.service());
         let text =
             serde_json::to_vec_pretty(&File { format: FORMAT, releases }).unwrap_or_default();
-        if fs::read(&path).is_ok_and(|before| before == text) {
+        if read_own(&path).is_ok_and(|before| before == text) {
             return Ok(());
         }
         sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))

@@ -2,7 +2,6 @@
 //! only while something is wrong; written only when something is said, or is over.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 
 use chrono::{DateTime, Utc};
@@ -11,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::{StateDir, not_written};
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
 
 /// The format this renew writes.
 const FORMAT: u32 = 1;
@@ -47,7 +48,7 @@ impl StateDir {
     /// What was told. What cannot be read is told again.
     #[must_use]
     pub fn said(&self) -> AllSaid {
-        let text = fs::read(self.root().join("said.json")).unwrap_or_default();
+        let text = read_own(&self.root().join("said.json")).unwrap_or_default();
         serde_json::from_slice::<File>(&text).unwrap_or_default().said
     }
 
@@ -58,7 +59,7 @@ impl StateDir {
     pub fn store_said(&self, said: AllSaid) -> Result<(), Problem> {
         let path = self.root().join("said.json");
         if said.is_empty() {
-            return match fs::remove_file(&path) {
+            return match Files::OWN.remove(&path) {
                 Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
                     Err(not_written(&path, &cause))
                 }

@@ -1,7 +1,6 @@
 //! Registries that let us wait in vain, and until when they are left alone. One small file, there only
 //! while there are any: each `renew sync` is a process of its own, and would wait anew.
 
-use std::fs;
 use std::io;
 use std::path::PathBuf;
 
@@ -12,6 +11,8 @@ use super::{StateDir, newer_format, not_written};
 use crate::decide::backoff::REGISTRY;
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
 
 /// The format this renew writes. It reads this one and all before.
 const FORMAT: u32 = 1;
@@ -73,7 +74,7 @@ impl StateDir {
     #[must_use]
     pub fn silences(&self) -> Silences {
         let path = self.silences_path();
-        let text = fs::read(&path).unwrap_or_default();
+        let text = read_own(&path).unwrap_or_default();
         match newer_format(&text, FORMAT, &path) {
             Some(_) => Silences::default(),
             None => Silences(serde_json::from_slice::<File>(&text).unwrap_or_default().registries),
@@ -88,7 +89,7 @@ impl StateDir {
     pub fn store_silences(&self, silences: &Silences) -> Result<(), Problem> {
         let path = self.silences_path();
         if silences.0.is_empty() {
-            return match fs::remove_file(&path) {
+            return match Files::OWN.remove(&path) {
                 Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
                     Err(not_written(&path, &cause))
                 }

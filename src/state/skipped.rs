@@ -1,7 +1,6 @@
 //! Since when runs of a service are skipped because another run works on it: for a while that is as it
 //! should be, and then it is a run that never ends. One small file, there only while it is so.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use chrono::{DateTime, Utc};
 use super::history::Complaint;
 use super::{ServiceLock, StateDir};
 use crate::problem::Problem;
+use crate::sys::files::Files;
 use crate::sys::fs::{read_bounded, replace};
 
 /// A time and a message of ours.
@@ -44,7 +44,7 @@ impl StateDir {
     /// A run has the lock: none is skipped any more.
     pub fn not_skipped(&self, lock: &ServiceLock) {
         // It is seldom there.
-        let _ = fs::remove_file(self.skipped_path(lock.service()));
+        let _ = Files::OWN.remove(&self.skipped_path(lock.service()));
     }
 
     /// That runs of a service have been skipped for longer than `limit`, as people are told.

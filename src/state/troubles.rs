@@ -1,7 +1,6 @@
 //! What went wrong for passes as a whole, since when: git, the configuration, the engine. One small
 //! file, there only while something is wrong. For people; no run decides by it.
 
-use std::fs;
 use std::io;
 use std::path::PathBuf;
 
@@ -12,6 +11,8 @@ use super::history::Complaint;
 use super::{StateDir, newer_format, not_written};
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
 
 /// The format this renew writes. It reads this one and all before.
 const FORMAT: u32 = 1;
@@ -34,7 +35,7 @@ impl StateDir {
     /// When it was written by a newer renew, or cannot be read.
     pub fn troubles(&self) -> Result<Vec<Complaint>, Problem> {
         let path = self.troubles_path();
-        match fs::read(&path) {
+        match read_own(&path) {
             Ok(text) => match newer_format(&text, FORMAT, &path) {
                 Some(newer) => Err(newer),
                 // One that does not parse is lost: the next pass that fails writes another.
@@ -70,7 +71,7 @@ impl StateDir {
         }
         let path = self.troubles_path();
         if troubles.is_empty() {
-            return match fs::remove_file(&path) {
+            return match Files::OWN.remove(&path) {
                 Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
                     Err(not_written(&path, &cause))
                 }

@@ -9,8 +9,6 @@ use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, open, openat, symlinkat, unlinkat};
 
-use crate::sys::exec::Identity;
-
 /// Opens a folder, and nothing else. `openat2` with `RESOLVE_BENEATH` would do the same for a whole path
 /// at once; step by step it holds on every kernel and under every seccomp profile.
 const FOLDER: OFlags =
@@ -57,24 +55,15 @@ impl Beneath {
         File::from(openat(above, name, flags | OFlags::CLOEXEC, mode)?).write_all(content)
     }
 
-    /// Writes a new file that everybody may read, for whom it is to belong to.
+    /// Writes a new file that everybody may read.
     ///
     /// # Errors
     /// As [`Beneath::file`].
-    pub fn plain_file(
-        &mut self,
-        path: &Path,
-        content: &[u8],
-        owner: Option<&Identity>,
-    ) -> io::Result<()> {
+    pub fn plain_file(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
         let (above, name) = self.above(path)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW;
         let mode = Mode::RUSR | Mode::WUSR | Mode::RGRP | Mode::ROTH;
-        let mut file = File::from(openat(above, name, flags | OFlags::CLOEXEC, mode)?);
-        if let Some(owner) = owner {
-            std::os::unix::fs::fchown(&file, Some(owner.uid), Some(owner.gid))?;
-        }
-        file.write_all(content)
+        File::from(openat(above, name, flags | OFlags::CLOEXEC, mode)?).write_all(content)
     }
 
     /// Removes a file or a link.

@@ -1,6 +1,8 @@
 //! Which child a run has in flight, written beside its lock, so that the run after a killed one can
 //! end what it left. A process is named by group, start time and boot: ids alone are used again.
 
+#![expect(clippy::disallowed_methods, reason = "reads /proc, and its own records")]
+
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -1,9 +1,11 @@
 //! The environment of this process and the identity of this host. Read here, handed down as values.
 
+#![expect(clippy::disallowed_methods, reason = "reads what the kernel and /etc tell")]
+
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The value of an environment variable; unset and empty are the same.
 #[must_use]
@@ -59,8 +61,7 @@ pub fn search_path() -> OsString {
 pub fn engine_finds(program: &str) -> Option<bool> {
     let mut known = None;
     for process in fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path()) {
-        let is_engine = fs::read(process.join("comm")).is_ok_and(|name| name == b"dockerd\n");
-        if !is_engine {
+        if process_name(&process) != "dockerd" {
             continue;
         }
         let environment = fs::read(process.join("environ")).ok()?;
@@ -107,4 +108,16 @@ pub fn account(uid: u32) -> Option<Account> {
 #[must_use]
 pub fn current_dir() -> PathBuf {
     std::env::current_dir().unwrap_or_else(|_| PathBuf::from("/"))
+}
+
+/// The user who started this process with sudo, as sudo(8) tells it.
+#[must_use]
+pub fn sudo_user() -> Option<u32> {
+    text("SUDO_UID")?.parse().ok()
+}
+
+/// The name of the process whose folder in `/proc` this is; empty once it has ended.
+#[must_use]
+pub fn process_name(process: &Path) -> String {
+    fs::read_to_string(process.join("comm")).unwrap_or_default().trim_end().to_owned()
 }

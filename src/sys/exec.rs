@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -14,10 +14,12 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use crate::sys::child_record::{ChildRecord, MARK};
 use crate::sys::pipes::{Pipes, STDOUT_BYTES_MAX};
 
+pub mod helper;
 mod job;
 
 pub use crate::sys::cancel::Cancel;
-pub use job::{Identity, Job, Output};
+pub use crate::sys::identity::Identity;
+pub use job::{Job, Output};
 
 /// How often a quiet child is looked at: it may have exited while a grandchild holds its pipes.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -115,6 +117,16 @@ pub trait Exec: Send + Sync {
 pub struct SystemExec {
     /// Ends every child that is running when it is set.
     pub cancel: Cancel,
+    /// The `renew` that starts programs as other users (see [`helper`]); this very program if not said.
+    pub helper: Option<PathBuf>,
+}
+
+impl SystemExec {
+    /// Runs children until `cancel` is set.
+    #[must_use]
+    pub fn until(cancel: Cancel) -> SystemExec {
+        SystemExec { cancel, helper: None }
+    }
 }
 
 impl Exec for SystemExec {
@@ -126,7 +138,8 @@ impl Exec for SystemExec {
         if let Some(path) = &job.record {
             ChildRecord::announce(path);
         }
-        let child = spawn(job).map_err(|cause| {
+        let helper = self.helper.as_deref().unwrap_or(Path::new(helper::OURSELVES));
+        let child = spawn(job, helper).map_err(|cause| {
             if let Some(path) = &job.record {
                 ChildRecord::clear(path);
             }
@@ -152,25 +165,25 @@ impl Exec for SystemExec {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the one place that starts processes")]
-fn spawn(job: &Job) -> io::Result<Child> {
+fn spawn(job: &Job, helper: &Path) -> io::Result<Child> {
     // With the whole path the standard library need not fork: posix_spawn(3) copies no page tables.
     let program = whole_path(job).ok_or(io::ErrorKind::NotFound)?;
-    let mut command = Command::new(program);
+    let mut command = Command::new(if job.identity.is_some() { helper } else { &program });
+    match job.identity {
+        // Its session is a new process group too; a leader of a group could not make one (setsid(2)).
+        Some(identity) => command.args(helper::arguments(identity, &program)),
+        None => command.arg0(&job.program).process_group(0),
+    };
     command
-        .arg0(&job.program)
         .args(&job.args)
         .env_clear()
         .envs(job.env.iter().map(|(name, value)| (name, value)))
         .current_dir(job.cwd.as_deref().unwrap_or_else(|| "/".as_ref()))
         .stdin(if job.stdin.is_some() { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0);
+        .stderr(Stdio::piped());
     if let Some(path) = &job.record {
         command.env(MARK, path);
-    }
-    if let Some(identity) = &job.identity {
-        command.uid(identity.uid).gid(identity.gid);
     }
     if job.output == Output::Apart {
         return command.spawn();
@@ -182,7 +195,8 @@ fn spawn(job: &Job) -> io::Result<Child> {
 }
 
 /// Where the executable of a job is: a name is looked up in the `PATH` of its own environment.
-fn whole_path(job: &Job) -> Option<PathBuf> {
+#[must_use]
+pub fn whole_path(job: &Job) -> Option<PathBuf> {
     if job.program.components().count() > 1 || job.program.is_absolute() {
         return Some(job.program.clone());
     }
@@ -207,10 +221,6 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
     let mut why_ended: Option<ExecError> = None;
     let mut exited_at: Option<Instant> = None;
     let mut sent = Sent::Nothing;
-    // A group that has ended needs no signal.
-    let send = |signal| {
-        let _ = kill_process_group(pgid, signal);
-    };
     let status = loop {
         let waited = pipes.turn(LOOK_EVERY);
         let instant = now();
@@ -220,7 +230,7 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
                 _ => ExecError::Io(job.program.clone(), cause),
             });
             // First of all: the end of its input would tell it to go on.
-            send(Signal::KILL);
+            send(&mut child, pgid, Signal::KILL);
             pipes.close();
             (sent, end) = (Sent::Kill, instant + job.grace);
         }
@@ -248,7 +258,7 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
                     return Err(why_ended.unwrap_or_else(late));
                 }
             };
-            send(if sent == Sent::Term { Signal::TERM } else { Signal::KILL });
+            send(&mut child, pgid, if sent == Sent::Term { Signal::TERM } else { Signal::KILL });
             end = instant + job.grace;
         }
     };
@@ -264,6 +274,13 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
             stdout: pipes.stdout,
             stderr: pipes.stderr,
         }),
+    }
+}
+
+fn send(child: &mut Child, pgid: Pid, signal: Signal) {
+    if kill_process_group(pgid, signal).is_err() {
+        // It has ended, or it is a helper that has no group yet and has done nothing.
+        let _ = child.kill();
     }
 }
 

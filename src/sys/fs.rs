@@ -1,16 +1,19 @@
-//! Files: atomic replacement, bounded reads, private directories and identity stamps.
+//! Files: atomic replacement, bounded reads and identity stamps.
+
+#![expect(clippy::disallowed_methods, reason = "the replacement of these calls")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Component, Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chrono::TimeDelta;
-use rustix::fs::OFlags;
+use rustix::fs::{Mode, OFlags};
 
 use super::clock::{Clock, SystemClock};
+use super::temp::MAKER;
 
 /// No path is longer (`PATH_MAX` of limits.h).
 pub const PATH_BYTES_MAX: usize = 4096;
@@ -49,13 +52,50 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 /// # Errors
 /// Anything that is not a regular file, is larger than `limit` bytes, or cannot be read.
 pub fn read_bounded(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
-    let file = open_regular(path)?;
+    read_handle(&handle_of(path)?, path, limit)
+}
+
+/// Checks that [`read_bounded`] would read a file, without opening it.
+///
+/// # Errors
+/// [`io::ErrorKind::Other`] for what is not a regular file or is too large; else why it cannot be looked at.
+pub fn check_regular(path: &Path, limit: u64) -> io::Result<()> {
+    let handle = handle_of(path)?;
+    check_kind(&handle)?;
+    check_size(handle.metadata()?.len(), limit)
+}
+
+/// Names a file without opening it (open(2), `O_PATH`).
+fn handle_of(path: &Path) -> io::Result<File> {
+    Ok(rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?.into())
+}
+
+/// As [`read_bounded`], of the file at `path` that an `O_PATH` handle names already.
+pub(super) fn read_handle(handle: &File, path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+    let file = open_regular(handle, path)?;
     let mut content = Vec::new();
     file.take(limit + 1).read_to_end(&mut content)?;
-    if content.len() as u64 > limit {
-        return Err(io::Error::other(format!("larger than {limit} bytes")));
-    }
+    check_size(content.len() as u64, limit)?;
     Ok(content)
+}
+
+/// Reads a file that renew wrote into a folder of its own, whatever its size.
+///
+/// # Errors
+/// When it cannot be read, or is a link.
+pub fn read_own(path: &Path) -> io::Result<Vec<u8>> {
+    let mut content = Vec::new();
+    open_plain(OpenOptions::new().read(true), path)?.read_to_end(&mut content)?;
+    Ok(content)
+}
+
+/// Opens a file, but not through a link at the end of its path, and without waiting for anybody.
+pub(super) fn open_plain(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
+    options.custom_flags(flags(OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY)).open(path)
+}
+
+fn flags(flags: OFlags) -> i32 {
+    flags.bits().cast_signed()
 }
 
 /// File systems in which the kernel shows itself (their magic numbers are in statfs(2)): what looks like a
@@ -75,17 +115,8 @@ const OF_THE_KERNEL: [u64; 9] = [
 
 /// Opens a regular file to read it, and nothing else, not even to look: whoever opens `/dev/watchdog`
 /// arms it, a serial line is somebody's, and a FIFO waits for a writer.
-fn open_regular(path: &Path) -> io::Result<File> {
-    let flags = |flags: OFlags| flags.bits().cast_signed();
-    // O_PATH names a file without opening it (open(2)).
-    let named = OpenOptions::new().read(true).custom_flags(flags(OFlags::PATH)).open(path)?;
-    if !named.metadata()?.is_file() {
-        return Err(io::Error::other("not a regular file"));
-    }
-    let kind = rustix::fs::fstatfs(&named)?.f_type;
-    if u64::try_from(kind).is_ok_and(|kind| OF_THE_KERNEL.contains(&kind)) {
-        return Err(io::Error::other("not a file on a disk"));
-    }
+fn open_regular(named: &File, path: &Path) -> io::Result<File> {
+    check_kind(named)?;
     let quietly = flags(OFlags::NONBLOCK | OFlags::NOCTTY);
     let open = |path: &Path| OpenOptions::new().read(true).custom_flags(quietly).open(path);
     let same = format!("/proc/self/fd/{}", named.as_raw_fd());
@@ -102,18 +133,39 @@ fn open_regular(path: &Path) -> io::Result<File> {
     }
 }
 
+fn check_kind(named: &File) -> io::Result<()> {
+    if !named.metadata()?.is_file() {
+        return Err(io::Error::other("not a regular file"));
+    }
+    let kind = rustix::fs::fstatfs(named)?.f_type;
+    if u64::try_from(kind).is_ok_and(|kind| OF_THE_KERNEL.contains(&kind)) {
+        return Err(io::Error::other("not a file on a disk"));
+    }
+    Ok(())
+}
+
+fn check_size(bytes: u64, limit: u64) -> io::Result<()> {
+    if bytes > limit { Err(io::Error::other(format!("larger than {limit} bytes"))) } else { Ok(()) }
+}
+
+/// A path without symbolic links, as far as it exists.
+#[must_use]
+pub fn real(path: &Path) -> PathBuf {
+    let may_exist = |path: &Path| path.as_os_str().len() < PATH_BYTES_MAX;
+    for (rest, there) in path.ancestors().enumerate().filter(|(_, there)| may_exist(there)) {
+        if let Ok(mut found) = fs::canonicalize(there) {
+            let missing: Vec<Component<'_>> = path.components().rev().take(rest).collect();
+            found.extend(missing.into_iter().rev());
+            return found;
+        }
+    }
+    path.to_path_buf()
+}
+
 /// Whether somebody may run a file.
 #[must_use]
 pub fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.mode() & 0o111 != 0)
-}
-
-/// Creates a directory and its parents, each new one with mode 0700.
-///
-/// # Errors
-/// Any failure of mkdir(2) but "it is already there".
-pub fn create_private_dir(path: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 /// What tells one version of a file from another without reading it.
@@ -170,82 +222,6 @@ impl Stamp {
     }
 }
 
-/// A private directory that is removed with its content when dropped.
-#[derive(Debug)]
-pub struct TempDir {
-    path: PathBuf,
-}
-
-impl TempDir {
-    /// Makes a fresh directory, mode 0700, below `parent`.
-    ///
-    /// # Errors
-    /// Any failure of mkdir(2).
-    pub fn create_in(parent: &Path) -> io::Result<TempDir> {
-        static COUNT: AtomicU64 = AtomicU64::new(0);
-        loop {
-            let count = COUNT.fetch_add(1, Ordering::Relaxed);
-            let path = parent.join(format!("{TEMP_DIR}{}-{count}", std::process::id()));
-            match fs::DirBuilder::new().mode(0o700).create(&path) {
-                Ok(()) => return Ok(TempDir { path }),
-                Err(cause) if cause.kind() == io::ErrorKind::AlreadyExists => {}
-                Err(cause) => return Err(cause),
-            }
-        }
-    }
-
-    /// Where it is.
-    #[must_use]
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        // Nothing can be done about a failure here; the next run clears its own temporary folder.
-        let _ = fs::remove_dir_all(&self.path);
-    }
-}
-
-/// Removes what processes that are gone left in a folder: unfinished replacements and temporary
-/// folders, which carry the id of their maker in their name.
-///
-/// # Errors
-/// When the folder cannot be read. What cannot be removed is left for the next time.
-pub fn sweep_dead(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let Some(pid) = maker(&name) else { continue };
-        if !Path::new("/proc").join(pid.to_string()).exists() {
-            let _ = fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path));
-        }
-    }
-    Ok(())
-}
-
-/// Stands before the id of its maker in every temporary name. Names of services, and so of files
-/// that are to stay, cannot have it.
-const MAKER: char = '~';
-
-/// How the name of every temporary folder begins.
-const TEMP_DIR: &str = "renew~";
-
-/// Whether a text has a path that leads into a temporary folder.
-#[must_use]
-pub fn is_in_temp_dir(text: &str) -> bool {
-    let mut names = text.split(['/', ':', ' ', ',', '=']);
-    names.any(|name| name.starts_with(TEMP_DIR) && maker(name).is_some())
-}
-
-/// The process that made a temporary name, if it is one.
-fn maker(name: &str) -> Option<u32> {
-    let (_, maker) = name.rsplit_once(MAKER)?;
-    let (pid, _) = maker.split_once('-').unwrap_or((maker, ""));
-    pid.parse().ok()
-}
-
 /// Bytes that an unprivileged process could still write on the file system that holds `path`.
 ///
 /// # Errors
@@ -267,7 +243,7 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use super::{TempDir, is_noexec, maker, read_bounded, replace, sweep_dead};
+    use super::{is_noexec, read_bounded};
 
     #[test]
     fn only_files_on_a_disk_are_opened() {
@@ -304,38 +280,5 @@ mod tests {
                 assert_eq!(is_noexec(path.as_ref()), noexec, "{path}");
             }
         }
-    }
-
-    #[test]
-    fn temporary_names_tell_their_maker() {
-        let names = [
-            ("renew~12-0", Some(12)),
-            ("shop.json~345", Some(345)),
-            ("shop.0.json~9", Some(9)),
-            ("shop.json", None),
-            // Services may be called so: their records and locks are not leftovers.
-            ("renew-2024-site.json", None),
-            ("web.tmp12", None),
-            ("renew~x-0", None),
-            ("a~", None),
-        ];
-        for (name, pid) in names {
-            assert_eq!(maker(name), pid, "{name}");
-        }
-    }
-
-    #[test]
-    fn only_leftovers_of_the_dead_are_swept() {
-        let dir = tempfile::tempdir().unwrap();
-        let ours = TempDir::create_in(dir.path()).unwrap();
-        // No process has an id above the kernel's largest limit, 2^22 (proc(5), `pid_max`).
-        fs::create_dir_all(dir.path().join("renew~9999999-0/below")).unwrap();
-        fs::write(dir.path().join("shop.json~9999999"), "half").unwrap();
-        replace(&dir.path().join("shop.json"), b"whole").unwrap();
-        sweep_dead(dir.path()).unwrap();
-        let mut left: Vec<_> =
-            fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path()).collect();
-        left.sort();
-        assert_eq!(left, [ours.path().to_path_buf(), dir.path().join("shop.json")]);
     }
 }

@@ -1,6 +1,8 @@
 //! The addresses of this host, read from the kernel's own tables. It asks no resolver and opens no
 //! socket.
 
+#![expect(clippy::disallowed_methods, reason = "reads /proc")]
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;

@@ -1,14 +1,17 @@
 //! Exclusive locks between processes: flock(2) on a file, freed by the kernel with its holder.
 
+#![expect(clippy::disallowed_methods, reason = "reads /proc")]
+
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::sys::cancel::Cancel;
 use crate::sys::clock::Clock;
-use crate::sys::exec::Identity;
+use crate::sys::files::Files;
+use crate::sys::fs::open_plain;
 
 /// A held lock. Dropping it, or dying, frees it.
 #[derive(Debug)]
@@ -42,12 +45,12 @@ impl Lock {
     /// # Errors
     /// [`LockError::Busy`] when another process or thread holds it, [`LockError::Io`] otherwise.
     pub fn try_take(path: &Path) -> Result<Lock, LockError> {
-        Lock::try_take_for(path, None)
+        Lock::try_take_as(path, Files::OWN)
     }
 
-    fn try_take_for(path: &Path, owner: Option<&Identity>) -> Result<Lock, LockError> {
+    fn try_take_as(path: &Path, files: Files) -> Result<Lock, LockError> {
         let fail = |cause| LockError::Io(path.to_path_buf(), cause);
-        let file = open(path, owner).map_err(fail)?;
+        let file = files.work(|| open(path)).map_err(fail)?;
         match file.try_lock() {
             Ok(()) => Ok(Lock { file, path: path.to_path_buf() }),
             Err(TryLockError::WouldBlock) => Err(LockError::Busy(holder(&file))),
@@ -55,21 +58,21 @@ impl Lock {
         }
     }
 
-    /// Takes the lock at `path`, waiting at most `patience` for another holder. A file that has to be
-    /// made for it belongs to `owner`, so that they can take it as well.
+    /// Takes the lock at `path`, waiting at most `patience` for another holder. `files` says in whose
+    /// name its file is opened or made.
     ///
     /// # Errors
     /// As [`Lock::try_take`]; [`LockError::Busy`] once `patience` is used up, or we are to stop.
     pub fn take(
         path: &Path,
-        owner: Option<&Identity>,
+        files: Files,
         patience: Duration,
         waits: (&dyn Clock, &Cancel),
     ) -> Result<Lock, LockError> {
         let (clock, cancel) = waits;
         let start = clock.monotonic();
         loop {
-            match Lock::try_take_for(path, owner) {
+            match Lock::try_take_as(path, files) {
                 Err(LockError::Busy(_))
                     if clock.monotonic() - start < patience && !cancel.is_set() =>
                 {
@@ -89,28 +92,14 @@ impl Lock {
 
 /// Opens a lock file, or makes it. A link in its place is refused: where it leads, its maker may not
 /// be allowed to make anything.
-fn open(path: &Path, owner: Option<&Identity>) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).mode(0o600);
-    match options.clone().create_new(true).open(path) {
-        Ok(file) => {
-            if let Some(owner) = owner {
-                fchown(&file, Some(owner.uid), Some(owner.gid))?;
-            }
-            Ok(file)
+fn open(path: &Path) -> io::Result<File> {
+    match open_plain(OpenOptions::new().read(true).write(true).create(true).mode(0o600), path) {
+        // A lock is held on the file, not in it: a file system that went read-only under us does not keep us
+        // from healing.
+        Err(cause) if cause.kind() == io::ErrorKind::ReadOnlyFilesystem => {
+            open_plain(OpenOptions::new().read(true), path).map_err(|_| cause)
         }
-        Err(cause) if cause.kind() == io::ErrorKind::AlreadyExists => {
-            options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
-            match options.open(path) {
-                // A lock is held on the file, not in it: a file system that went read-only under us
-                // does not keep us from healing.
-                Err(cause) if cause.kind() == io::ErrorKind::ReadOnlyFilesystem => {
-                    options.write(false).open(path)
-                }
-                outcome => outcome,
-            }
-        }
-        Err(cause) => Err(cause),
+        outcome => outcome,
     }
 }
 

@@ -1,6 +1,8 @@
 //! Which ports of this host are taken, and by whom, read from the kernel's own tables. It keeps no
 //! port: one is bound for an instant at most, to be sure of a suspicion.
 
+#![expect(clippy::disallowed_methods, reason = "reads /proc")]
+
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};

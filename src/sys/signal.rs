@@ -1,6 +1,8 @@
 //! Signals to a process that is known by its control group, as the first one of a container is. Only
 //! that process gets it: a process id alone may be somebody else's by now.
 
+#![expect(clippy::disallowed_methods, reason = "reads /proc")]
+
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
 

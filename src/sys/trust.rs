@@ -1,26 +1,42 @@
-//! Whose word root takes: a configuration, state directory or script that others can write is
-//! refused, because it could make root run anything. It changes nothing.
+//! Root believes only what root owns. A path counts when the file, every folder above it and every link on the
+//! way belong to root and are closed to others. Each is judged by its open handle, so nothing can be swapped
+//! between the look and the use. Only root has something to lose: for any other user everything counts.
 
-use std::ffi::OsString;
-use std::fs::{self, Metadata};
+use std::ffi::{OsStr, OsString};
+use std::fs::{File, Metadata};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use crate::sys::env::effective_uid;
+use rustix::fs::{Mode, OFlags, openat, readlinkat};
+use rustix::io::Errno;
+
+use crate::sys::{env, fs};
 
 const GROUP_OR_OTHERS_WRITE: u32 = 0o022;
+const OTHERS_WRITE: u32 = 0o002;
 const STICKY: u32 = 0o1000;
-
-// Kinds of files in a mode (inode(7)).
-const KIND: u32 = 0o170_000;
-const FOLDER: u32 = 0o040_000;
-const LINK: u32 = 0o120_000;
 
 /// The kernel follows no more links in one path (path_resolution(7)).
 const LINKS_MAX: u32 = 40;
 
-/// Why a path is not to be trusted.
+/// Gives a handle without opening the file or following a link (open(2), `O_PATH`).
+const HANDLE: OFlags = OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+
+/// The users who may own the parts of a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Owners {
+    /// Root alone.
+    Root,
+    /// Root and the user with this id.
+    RootAnd(u32),
+    /// Root and the user with this id, who may share their own folders with a group: for the way to a working
+    /// tree in which everything is done as that user.
+    TreeOf(u32),
+}
+
+/// The reason why a path does not count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Distrust {
     /// Who else could change it; reads on from the path.
@@ -30,15 +46,7 @@ pub struct Distrust {
 }
 
 impl Distrust {
-    fn new(why: impl Into<String>, mend: String) -> Distrust {
-        Distrust { why: why.into(), mend: Some(mend) }
-    }
-
-    fn unseen(cause: &io::Error) -> Distrust {
-        Distrust { why: format!("cannot be looked at: {cause}"), mend: None }
-    }
-
-    /// What to do about it.
+    /// Says what to do about it.
     #[must_use]
     pub fn way_out(&self) -> String {
         match &self.mend {
@@ -48,273 +56,244 @@ impl Distrust {
     }
 }
 
-/// What matters about a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Facts {
-    uid: u32,
-    mode: u32,
+/// The reason why a file was not read.
+#[derive(Debug)]
+pub enum ReadError {
+    /// Somebody else could have written it.
+    Distrusted(Distrust),
+    /// It is missing, too large, no regular file, or the disk says no.
+    Io(io::Error),
 }
 
-impl Facts {
-    fn of(meta: &Metadata) -> Facts {
-        Facts { uid: meta.uid(), mode: meta.permissions().mode() }
+impl From<io::Error> for ReadError {
+    fn from(cause: io::Error) -> ReadError {
+        ReadError::Io(cause)
     }
 }
 
-/// Checks a file or directory that tells renew what to do. Only root has something to lose here:
-/// for anybody else there is nothing to check.
-///
-/// Both the name and what it leads to are judged, each with the directory that holds it.
-///
-/// # Errors
-/// Says who else could change it, and the command that mends it.
-pub fn check(path: &Path) -> Result<(), Distrust> {
-    if effective_uid() != 0 {
-        return Ok(());
+impl From<ReadError> for io::Error {
+    fn from(error: ReadError) -> io::Error {
+        match error {
+            ReadError::Distrusted(no) => {
+                io::Error::other(format!("it {}; {}", no.why, no.way_out()))
+            }
+            ReadError::Io(cause) => cause,
+        }
     }
-    let unseen = |cause: io::Error| Distrust::unseen(&cause);
-    let path = std::path::absolute(path).map_err(unseen)?;
-    let place = |name: &Path, facts: Facts| {
-        let dir = name.parent().unwrap_or(Path::new("/"));
-        let above = Facts::of(&fs::metadata(dir).map_err(unseen)?);
-        judge(facts, above, name, dir)
-    };
-    let own = fs::symlink_metadata(&path).map_err(unseen)?;
-    if own.is_symlink() {
-        // The mode of a link says nothing; who made it can lead it elsewhere. Judged before it is
-        // followed: from a sticky directory the kernel follows no stranger's (proc(5),
-        // protected_symlinks).
-        place(&path, Facts { uid: own.uid(), mode: 0 })?;
-    }
-    let target = fs::canonicalize(&path).map_err(unseen)?;
-    let facts = Facts::of(&fs::metadata(&target).map_err(unseen)?);
-    if !own.is_symlink() {
-        place(&path, facts)?;
-    }
-    place(&target, facts)
 }
 
-/// Checks a directory of ours that may not be there yet, with all directories above it: who can
-/// write one of those can put another in the place of what is below. In a sticky one, such as `/tmp`,
-/// only what is there already counts, and it has to belong to root.
+impl From<ReadError> for Distrust {
+    fn from(error: ReadError) -> Distrust {
+        match error {
+            ReadError::Distrusted(distrust) => distrust,
+            ReadError::Io(cause) => {
+                Distrust { why: format!("cannot be looked at: {cause}"), mend: None }
+            }
+        }
+    }
+}
+
+/// Reads a regular file of at most `limit` bytes, through the very handle that was judged.
 ///
 /// # Errors
-/// As [`check`].
-pub fn check_way(dir: &Path) -> Result<(), Distrust> {
-    if effective_uid() != 0 {
-        return Ok(());
+/// See [`ReadError`].
+pub fn read(path: &Path, owners: Owners, limit: u64) -> Result<Vec<u8>, ReadError> {
+    if env::effective_uid() != 0 {
+        return Ok(fs::read_bounded(path, limit)?);
     }
-    let dir = std::path::absolute(dir).map_err(|cause| Distrust::unseen(&cause))?;
-    match dir.symlink_metadata() {
-        Ok(_) => check(&dir)?,
-        Err(cause) if cause.kind() == io::ErrorKind::NotFound => {}
-        Err(cause) => return Err(Distrust::unseen(&cause)),
+    let walk = Walk::along(path, owners)?;
+    if let Some(cause) = walk.missing {
+        return Err(ReadError::Io(cause.into()));
     }
-    let there = dir.ancestors().find_map(|above| Some((fs::canonicalize(above).ok()?, above)));
-    let (real, found) = there.unwrap_or_else(|| (PathBuf::from("/"), Path::new("/")));
-    let own = usize::from(found == dir);
-    for above in real.ancestors().skip(own) {
-        let meta = fs::metadata(above).map_err(|cause| Distrust::unseen(&cause))?;
-        judge_above(Facts::of(&meta), above)?;
-    }
-    Ok(())
+    walk.judge_end().map_err(ReadError::Distrusted)?;
+    Ok(fs::read_handle(&walk.handle, path, limit)?)
 }
 
-/// Checks a file or directory that nobody but root may be able to change or to replace: it, every folder
-/// above it and every link on the way belong to root and are closed to others. A sticky folder, such as
-/// `/tmp`, may be open: nobody else can replace what is root's there.
+/// Checks that nobody else can change a file or folder, replace it, or make it where there is none.
+///
+/// # Errors
+/// Says who else could, and the command that mends it.
+pub fn check(path: &Path, owners: Owners) -> Result<(), Distrust> {
+    if env::effective_uid() != 0 {
+        return Ok(());
+    }
+    Walk::along(path, owners)?.judge_end()
+}
+
+/// As [`check`] for root alone, and the same of what lies up to `levels` below the path.
 ///
 /// # Errors
 /// As [`check`].
-pub fn check_whole_way(path: &Path) -> Result<(), Distrust> {
-    if effective_uid() != 0 {
-        return Ok(());
-    }
-    let unseen = |cause: io::Error| Distrust::unseen(&cause);
-    let whole = std::path::absolute(path).map_err(unseen)?;
-    // What of the path is still to be walked, the next part last.
-    let mut ahead = parts(&whole);
-    let mut at = PathBuf::from("/");
-    let mut links = 0;
-    while let Some(part) = ahead.pop() {
-        if part == ".." {
-            at.pop();
+pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
+    check(path, Owners::Root)?;
+    let mut open = vec![(path.to_path_buf(), levels)];
+    while let Some((folder, levels)) = open.pop() {
+        if levels == 0 {
             continue;
         }
-        let next = at.join(&part);
-        let meta = fs::symlink_metadata(&next).map_err(unseen)?;
-        judge_alone(Facts::of(&meta), &next, &whole)?;
-        if meta.is_symlink() {
-            links += 1;
-            if links > LINKS_MAX {
-                return Err(Distrust { why: "leads round in a circle".to_owned(), mend: None });
+        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+            // Nobody else can swap it in a folder that passed, so one look tells. A link has every bit of the mode.
+            let Ok(meta) = entry.metadata() else { continue };
+            if meta.uid() != 0 || meta.mode() & GROUP_OR_OTHERS_WRITE != 0 {
+                check(&entry.path(), Owners::Root).map_err(|no| Distrust {
+                    why: format!("holds {}, which {}", entry.path().display(), no.why),
+                    ..no
+                })?;
             }
-            let leads_to = fs::read_link(&next).map_err(unseen)?;
-            if leads_to.is_absolute() {
-                at = PathBuf::from("/");
+            if meta.is_dir() {
+                open.push((entry.path(), levels - 1));
             }
-            ahead.extend(parts(&leads_to));
-        } else {
-            at = next;
         }
     }
     Ok(())
+}
+
+/// Whether nobody but its owner can enter a folder, or one above it.
+#[must_use]
+pub fn is_private(dir: &Path) -> bool {
+    fs::real(dir)
+        .ancestors()
+        .any(|above| above.metadata().is_ok_and(|meta| meta.mode() & 0o011 == 0))
+}
+
+/// As [`check`], for a folder that root is about to make. It may be missing from a sticky folder such as `/tmp`,
+/// where somebody else could be faster: check again once it is made.
+///
+/// # Errors
+/// As [`check`].
+pub fn check_before_making(dir: &Path) -> Result<(), Distrust> {
+    if env::effective_uid() != 0 {
+        return Ok(());
+    }
+    let walk = Walk::along(dir, Owners::Root)?;
+    if walk.missing.is_some() { Ok(()) } else { walk.judge_end() }
+}
+
+/// The home directory of renew's user. `HOME` counts only if it passes [`check`]: sudo may have kept somebody
+/// else's.
+#[must_use]
+pub fn home() -> PathBuf {
+    match env::var("HOME").map(PathBuf::from) {
+        Some(told) if check(&told, Owners::Root).is_ok() => told,
+        _ => env::account(env::effective_uid()).map_or_else(|| "/".into(), |account| account.home),
+    }
+}
+
+/// The folder for temporary files: `TMPDIR`, unless somebody else could replace what root makes there.
+#[must_use]
+pub fn temp_dir() -> PathBuf {
+    let told = std::env::temp_dir();
+    let counts = env::effective_uid() != 0 || Walk::along(&told, Owners::Root).is_ok();
+    if counts { told } else { PathBuf::from("/tmp") }
+}
+
+/// A walk along a path, one handle after the other, as far as the path exists.
+struct Walk {
+    whole: PathBuf,
+    owners: Owners,
+    /// The last part that exists: its path without links, its handle, and what fstat(2) says of it.
+    at: PathBuf,
+    handle: File,
+    meta: Metadata,
+    /// Why the path goes no further, if it ends early.
+    missing: Option<Errno>,
+}
+
+impl Walk {
+    /// Walks and judges every step. A sticky folder may be open: nobody else can replace what is ours in it.
+    fn along(path: &Path, owners: Owners) -> Result<Walk, ReadError> {
+        let whole = std::path::absolute(path)?;
+        // The parts that are still to come, the next one last. The first is `/`.
+        let mut ahead = parts(&whole);
+        let handle =
+            File::from(rustix::fs::open("/", HANDLE, Mode::empty()).map_err(io::Error::from)?);
+        let meta = handle.metadata()?;
+        let mut walk = Walk { whole, owners, at: PathBuf::from("/"), handle, meta, missing: None };
+        let mut links = 0;
+        while let Some(part) = ahead.pop() {
+            let handle = match open_part(&walk.handle, &part) {
+                Ok(handle) => handle,
+                Err(cause @ (Errno::NOENT | Errno::NOTDIR)) => {
+                    return Ok(Walk { missing: Some(cause), ..walk });
+                }
+                Err(cause) => return Err(ReadError::Io(cause.into())),
+            };
+            let meta = handle.metadata()?;
+            let at = match part == ".." {
+                true => walk.at.parent().unwrap_or(&walk.at).to_path_buf(),
+                false => walk.at.join(&part),
+            };
+            walk.judge_step(&meta, &at).map_err(ReadError::Distrusted)?;
+            if !meta.is_symlink() {
+                walk = Walk { at, handle, meta, ..walk };
+                continue;
+            }
+            links += 1;
+            if links > LINKS_MAX {
+                return Err(ReadError::Io(Errno::LOOP.into()));
+            }
+            let target = readlinkat(&handle, "", Vec::new()).map_err(io::Error::from)?;
+            ahead.extend(parts(Path::new(OsStr::from_bytes(target.as_bytes()))));
+        }
+        Ok(walk)
+    }
+
+    fn judge_step(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
+        let also = match self.owners {
+            Owners::Root => 0,
+            Owners::RootAnd(uid) | Owners::TreeOf(uid) => uid,
+        };
+        if meta.uid() != 0 && meta.uid() != also {
+            // A folder above may be somebody's home, which nobody should be told to take.
+            let mend = (at == self.whole).then(|| format!("chown -h root {}", at.display()));
+            return Err(self.distrust(at, &format!("belongs to user {}", meta.uid()), mend));
+        }
+        let is_sticky = meta.is_dir() && meta.mode() & STICKY != 0;
+        if meta.is_symlink() || is_sticky { Ok(()) } else { self.judge_mode(meta, at) }
+    }
+
+    /// The last part must be closed even if it is sticky: else anybody could add to it.
+    fn judge_end(&self) -> Result<(), Distrust> {
+        // Only a sticky folder fails here, and nobody should be told to close `/tmp`.
+        self.judge_mode(&self.meta, &self.at).map_err(|no| Distrust { mend: None, ..no })
+    }
+
+    fn judge_mode(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
+        let is_theirs = self.owners == Owners::TreeOf(meta.uid());
+        let forbidden = if is_theirs { OTHERS_WRITE } else { GROUP_OR_OTHERS_WRITE };
+        // Writing to /dev/null changes nothing that is read from it.
+        if meta.mode() & forbidden == 0 || at == Path::new("/dev/null") {
+            return Ok(());
+        }
+        let mend = format!("chmod go-w {}", at.display());
+        Err(self.distrust(at, "can be written by its group or by others", Some(mend)))
+    }
+
+    fn distrust(&self, at: &Path, flaw: &str, mend: Option<String>) -> Distrust {
+        let why = match at == self.whole {
+            true => format!("{flaw}, and renew runs as root"),
+            false => {
+                format!("is reached by {}, which {flaw}, and renew runs as root", at.display())
+            }
+        };
+        Distrust { why, mend }
+    }
+}
+
+/// Opens one name in a folder. It is asked for as a folder first, because only that sets off an automount.
+fn open_part(folder: &File, name: &OsStr) -> Result<File, Errno> {
+    let handle = match openat(folder, name, HANDLE | OFlags::DIRECTORY, Mode::empty()) {
+        Err(Errno::NOTDIR) => openat(folder, name, HANDLE, Mode::empty()),
+        outcome => outcome,
+    };
+    handle.map(File::from)
 }
 
 /// The names in a path, the last one first.
 fn parts(path: &Path) -> Vec<OsString> {
-    let names = path.components().rev().filter_map(|part| match part {
-        Component::Normal(_) | Component::ParentDir => Some(part.as_os_str().to_owned()),
-        Component::RootDir | Component::CurDir | Component::Prefix(_) => None,
-    });
-    names.collect()
-}
-
-fn judge_alone(facts: Facts, path: &Path, whole: &Path) -> Result<(), Distrust> {
-    let is = if path == whole {
-        String::new()
-    } else {
-        format!("is reached by {}, which ", path.display())
-    };
-    if facts.uid != 0 {
-        let why = format!("{is}belongs to user {}, and renew runs as root", facts.uid);
-        // A folder above may be somebody's home.
-        let mend = (path == whole).then(|| format!("chown -h root {}", path.display()));
-        return Err(Distrust { why, mend });
-    }
-    let is_link = facts.mode & KIND == LINK;
-    let is_sticky = facts.mode & KIND == FOLDER && facts.mode & STICKY != 0;
-    if facts.mode & GROUP_OR_OTHERS_WRITE == 0 || is_link || is_sticky {
-        return Ok(());
-    }
-    let why = format!("{is}can be written by its group or by others, and renew runs as root");
-    Err(Distrust::new(why, close(path)))
-}
-
-/// The file belongs to root, or to the owner of its directory (a tree kept by its own user).
-fn judge(file: Facts, dir: Facts, path: &Path, dir_path: &Path) -> Result<(), Distrust> {
-    if file.mode & GROUP_OR_OTHERS_WRITE != 0 {
-        let why = "can be written by its group or by others, and renew runs as root";
-        return Err(Distrust::new(why, close(path)));
-    }
-    if dir.mode & GROUP_OR_OTHERS_WRITE != 0 && dir.mode & STICKY == 0 {
-        let why = "is in a directory that its group or others can write, and renew runs as root";
-        return Err(Distrust::new(why, close(dir_path)));
-    }
-    if file.uid != 0 && file.uid != dir.uid {
-        let why = format!("belongs to user {}, and renew runs as root", file.uid);
-        return Err(Distrust::new(why, format!("chown root {}", path.display())));
-    }
-    Ok(())
-}
-
-fn judge_above(dir: Facts, path: &Path) -> Result<(), Distrust> {
-    if dir.mode & GROUP_OR_OTHERS_WRITE == 0 || dir.mode & STICKY != 0 {
-        return Ok(());
-    }
-    let why = format!(
-        "is below {}, which its group or others can write, and renew runs as root",
-        path.display()
-    );
-    Err(Distrust::new(why, close(path)))
-}
-
-fn close(path: &Path) -> String {
-    format!("chmod go-w {}", path.display())
+    let names = path.components().rev().filter(|part| *part != Component::CurDir);
+    names.map(|part| part.as_os_str().to_owned()).collect()
 }
 
 #[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use std::fs::{self, Permissions};
-    use std::os::unix::fs::{PermissionsExt, lchown, symlink};
-
-    use super::{Facts, check_whole_way, judge, judge_above};
-
-    #[test]
-    fn who_is_trusted() {
-        let file = |uid, mode| Facts { uid, mode };
-        for (of_file, of_dir, hint) in [
-            (file(0, 0o100_644), file(0, 0o40_755), None),
-            (file(1000, 0o100_600), file(1000, 0o40_755), None),
-            (file(0, 0o100_644), file(0, 0o41_777), None),
-            (file(0, 0o100_664), file(0, 0o40_755), Some("chmod go-w /d/f")),
-            (file(0, 0o100_646), file(0, 0o40_755), Some("chmod go-w /d/f")),
-            (file(0, 0o100_644), file(0, 0o40_777), Some("chmod go-w /d")),
-            (file(0, 0o100_644), file(0, 0o40_775), Some("chmod go-w /d")),
-            (file(1000, 0o100_644), file(0, 0o40_755), Some("chown root /d/f")),
-            (file(1000, 0o100_644), file(0, 0o41_777), Some("chown root /d/f")),
-        ] {
-            let verdict = judge(of_file, of_dir, Path::new("/d/f"), Path::new("/d"));
-            let said = verdict.err().and_then(|problem| problem.mend);
-            assert_eq!(said.as_deref(), hint, "{of_file:?} in {of_dir:?}");
-        }
-    }
-
-    #[test]
-    fn whose_directory_ours_may_lie_below() {
-        for (mode, expected) in [
-            (0o40_755, None),
-            (0o41_777, None),
-            (0o40_775, Some("chmod go-w /d")),
-            (0o40_777, Some("chmod go-w /d")),
-        ] {
-            let verdict = judge_above(Facts { uid: 0, mode }, Path::new("/d"));
-            assert_eq!(verdict.err().and_then(|p| p.mend).as_deref(), expected, "{mode:o}");
-        }
-    }
-
-    #[test]
-    fn the_whole_way_is_judged() {
-        if crate::sys::env::effective_uid() != 0 {
-            return;
-        }
-        let root = tempfile::tempdir().unwrap();
-        let at = |path: &str| root.path().join(path);
-        let mode = |path: &str, mode| {
-            fs::set_permissions(at(path), Permissions::from_mode(mode)).unwrap();
-        };
-        for folder in ["own/deep", "open/deep", "sticky", "theirs/deep"] {
-            fs::create_dir_all(at(folder)).unwrap();
-            fs::write(at(folder).join("file"), "").unwrap();
-        }
-        mode("open", 0o775);
-        mode("sticky", 0o1777);
-        fs::write(at("sticky/strange"), "").unwrap();
-        fs::write(at("own/wide"), "").unwrap();
-        mode("own/wide", 0o664);
-        for path in ["theirs", "sticky/strange"] {
-            lchown(at(path), Some(33), Some(33)).unwrap();
-        }
-        let links = [("own/to-own", "deep/../deep/file"), ("own/to-theirs", "../theirs/deep/file")];
-        for (link, to) in links {
-            symlink(to, at(link)).unwrap();
-        }
-        // Whoever made a link leads it where they want.
-        symlink(at("own/deep/file"), at("sticky/link")).unwrap();
-        lchown(at("sticky/link"), Some(33), Some(33)).unwrap();
-        symlink("circle", at("own/circle")).unwrap();
-        for (path, expected) in [
-            ("own/deep/file", None),
-            ("own/to-own", None),
-            ("sticky/file", None),
-            ("own/wide", Some("chmod go-w")),
-            ("open/deep/file", Some("open")),
-            ("theirs/deep/file", Some("theirs")),
-            ("own/to-theirs", Some("theirs")),
-            ("sticky/strange", Some("strange")),
-            ("sticky/link", Some("link")),
-            ("own/circle", Some("circle")),
-            ("own/none", Some("cannot be looked at")),
-        ] {
-            let said = check_whole_way(&at(path)).err();
-            let said = said.map(|distrust| format!("{}: {}", distrust.why, distrust.way_out()));
-            match (&said, expected) {
-                (None, None) => {}
-                (Some(said), Some(words)) if said.contains(words) => {}
-                _ => panic!("{path}: {said:?}"),
-            }
-        }
-    }
-}
+mod tests;

@@ -1,6 +1,8 @@
 //! The time zone of this host, looked up the way chrono does. Never sets it: it only says whether
 //! chrono's `Local` will mean what the operator meant, because chrono falls back to UTC silently.
 
+#![expect(clippy::disallowed_methods, reason = "reads the zone files of the host")]
+
 use std::ffi::OsString;
 use std::fmt;
 use std::fs;

@@ -305,6 +305,7 @@ fn what_a_container_writes_into_its_compose_file_is_not_deployed() {
     let now = sandbox.host.join("now").display().to_string();
     let script = format!("#!/bin/sh\ntouch {now}\nwhile [ -e {now} ]; do sleep 0.1; done\n");
     sandbox.commit(&[("compose.yaml", WRITER), ("pre.sh", &script)], "A writer");
+    sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     let models = sandbox.state().join("models").display().to_string();
     assert!(made_from(&sandbox).starts_with(&models), "it can write what compose reads");
@@ -327,6 +328,7 @@ fn who_needs_a_service_behind_a_profile_is_made_from_a_model_too() {
     let stack = "services:\n  db: {image: IMAGES/web:1, profiles: [full]}\n  \
                  web: {image: IMAGES/web:1, depends_on: [db], volumes: ['.:/app']}\n";
     sandbox.commit(&[("compose.yaml", stack)], "One behind a profile");
+    sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     let models = sandbox.state().join("models").display().to_string();
     assert!(made_from(&sandbox).starts_with(&models), "it can write what compose reads");

@@ -107,3 +107,35 @@ fn whatever_compose_takes_comes_out_as_by_hand() {
     sandbox.commit(&[("compose.yaml", &stack(&sandbox, &taken))], "All that is known here");
     assert!(sandbox.is_made_alike());
 }
+
+/// A takeover and an undo give compose the model that it printed.
+#[test]
+fn what_compose_prints_and_cannot_read_is_taken_over_and_put_back() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    // The first has no container: not every host has such a device.
+    let stack = "\
+services:
+  disk: {image: IMAGES/web:1, scale: 0, blkio_config: {device_read_bps: [{path: /dev/null, rate: 1mb}]}}
+  web:
+    image: IMAGES/web:1
+    restart: always
+    build: {context: ., ulimits: {core: 0}}
+    ulimits: {core: 0, msgqueue: {soft: 0, hard: 5}}
+    mem_limit: 64m
+    memswap_limit: -1
+";
+    sandbox.commit(&[("compose.yaml", stack)], "Zero and unlimited");
+    assert!(sandbox.is_made_alike());
+    let limits = || {
+        sandbox.likeness().into_values().map(|one| one["HostConfig"].clone()).collect::<Vec<_>>()
+    };
+    let before = limits();
+    let bad = format!(
+        "{stack}    command: [/bin/sh, -c, 'exit 1']\n    healthcheck: {{test: 'exit 1', interval: 1s}}\n"
+    );
+    sandbox.commit(&[("compose.yaml", &bad)], "Bad");
+    let sync = sandbox.renew(["sync", "--json"]).expect(2);
+    assert_eq!(sync.json()["services"][0]["result"], "rolled_back", "{sync}");
+    assert_eq!(limits(), before);
+}

@@ -36,7 +36,6 @@ mod first_sight;
 mod foreign;
 mod full;
 mod guard;
-mod hardened;
 mod history;
 mod host;
 mod kept;

@@ -71,6 +71,8 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/contained.rs",
             "reconcile/export.rs",
             "reconcile/reached.rs",
+            "reconcile/reached/texts.rs",
+            "reconcile/resolve/leads.rs",
             "reconcile/resolve.rs",
             "reconcile/resolve/read.rs",
             "reconcile/unsaid.rs",

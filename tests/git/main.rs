@@ -1,6 +1,7 @@
 //! Git stories: the library and `renew sync`, against the real git command and real repositories
 //! below a temporary folder. Nothing here reaches beyond the loopback interface.
 
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(
     clippy::expect_used,
     clippy::unwrap_used,

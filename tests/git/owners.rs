@@ -34,7 +34,7 @@ fn world_of_somebody() -> Option<World> {
 #[test]
 fn git_runs_as_the_owner_of_the_tree() {
     let Some(world) = world_of_somebody() else { return };
-    let identity = world.open().identity().cloned().expect("another identity");
+    let identity = world.open().identity().expect("another identity");
     assert_eq!((identity.uid, identity.gid), (SOMEBODY, SOMEBODY));
     world.write("a", "mine");
     assert!(world.follow().unwrap().is_some());

@@ -73,7 +73,6 @@ impl Drop for Server {
 }
 
 /// Serves one connection to its end: it is the standard input and output of the child.
-#[expect(clippy::disallowed_methods, reason = "a job cannot have a connection as its input")]
 fn attend(stream: TcpStream, config: &Path) {
     let output: OwnedFd = stream.try_clone().unwrap().into();
     let sshd = ["/usr/sbin/sshd", "/usr/local/sbin/sshd"];

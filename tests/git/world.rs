@@ -31,14 +31,14 @@ pub struct World {
 /// Runs real processes and keeps their command lines.
 #[derive(Default)]
 pub struct Watched {
-    system: SystemExec,
     lines: Mutex<Vec<String>>,
 }
 
 impl Exec for Watched {
     fn run(&self, job: &Job) -> Result<Done, ExecError> {
         self.lines.lock().unwrap().push(job.command_line());
-        self.system.run(job)
+        let helper = Some(env!("CARGO_BIN_EXE_renew").into());
+        SystemExec { helper, ..SystemExec::default() }.run(job)
     }
 }
 

@@ -107,16 +107,30 @@ impl Sandbox {
             return false;
         }
         let by_hand = self.likeness();
+        let exposes = by_hand.values().any(|one| self.is_written_by(one));
         if !self.state().exists() {
             self.would_be_adopted();
         }
         self.goes_down();
         // Folders that compose made for mounts are for renew to make again.
         self.git(&self.host, &["clean", "-ffdxq"]);
+        if exposes {
+            self.renew(["accept", "app"]).expect(0);
+        }
         self.renew(["sync"]).expect(0);
         Sandbox::are_alike(&by_hand, &self.likeness());
         self.one_leaves_the_other_alone();
         true
+    }
+
+    /// Whether a container mounts the whole checkout writable, which a person has to accept.
+    fn is_written_by(&self, container: &Value) -> bool {
+        let mut mounts = container["Mounts"].as_array().into_iter().flatten();
+        mounts.any(|one| {
+            one["RW"] == true
+                && one["Type"] == "bind"
+                && self.host.starts_with(text(one, "/Source"))
+        })
     }
 
     /// Renew finds nothing to do and nothing to say about what was made by hand from the commit.

@@ -32,9 +32,14 @@ pub fn text(seen: &Seen, now: DateTime<Utc>) -> String {
         }
     }
     text.push_str(&put_aside(&seen.put_aside));
-    // Where not all could be read, nobody knows that.
-    if !seen.human.is_empty() || seen.problems.is_empty() {
-        text.push_str(&list(&seen.human));
+    if !seen.warnings.is_empty() {
+        text.push_str(&list("Warnings:", &seen.warnings));
+    }
+    if !seen.human.is_empty() {
+        text.push_str(&list("Needs a human:", &seen.human));
+    } else if seen.problems.is_empty() {
+        // Where not all could be read, nobody knows that.
+        text.push_str("Nothing needs a human.\n");
     }
     text
 }
@@ -136,11 +141,8 @@ fn put_aside(all: &[PutAside]) -> String {
 }
 
 /// The list for a person.
-fn list(parts: &[HumanPart]) -> String {
-    if parts.is_empty() {
-        return "Nothing needs a human.\n".to_owned();
-    }
-    let mut lines = vec!["Needs a human:".to_owned()];
+fn list(heading: &str, parts: &[HumanPart]) -> String {
+    let mut lines = vec![heading.to_owned()];
     for part in parts {
         let who = part.service.as_deref().unwrap_or("renew");
         let since = part.since.map(|at| format!(" (since {})", minute(at))).unwrap_or_default();

@@ -33,7 +33,7 @@ pub fn look(loaded: &Loaded, file: &Path) -> Asked {
         return asked;
     }
     let (clock, stop) = (SystemClock::default(), Stop::default());
-    let exec = SystemExec { cancel: stop.cancel().clone() };
+    let exec = SystemExec::until(stop.cancel().clone());
     let host = Host::new(Arc::new(exec), &clock, stop, place(config));
     let mut needed: Vec<BTreeSet<Ask>> = Vec::new();
     for (index, service) in config.services.iter().enumerate() {

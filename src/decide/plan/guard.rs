@@ -5,7 +5,7 @@
 mod dangers;
 mod renamed;
 
-pub use dangers::{Danger, Kind, changed_topology, dangers};
+pub use dangers::{Danger, Kind, changed_topology, dangers, exposing};
 pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};

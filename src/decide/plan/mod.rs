@@ -17,7 +17,9 @@ mod tests;
 
 pub use action::{Action, ImagePair, Reason, Step, key, makes};
 pub use dependents::{CUT_OFF, settle, together};
-pub use guard::{Danger, Kind, changed_topology, dangers, keep_whole, stay_as_one, withholds};
+pub use guard::{
+    Danger, Kind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
+};
 pub use mounts::{Mount, Mounts, Source};
 pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, blocked};
 pub use ties::{

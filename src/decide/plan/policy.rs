@@ -35,6 +35,8 @@ pub struct Policy {
     pub fetch: Fetch,
     /// What it asks of the host and may not have: then it is not made.
     pub beyond: Vec<String>,
+    /// The directories of renew that it could write: then it is made only once a person accepts that.
+    pub exposes: Vec<String>,
 }
 
 impl Default for Policy {
@@ -50,6 +52,7 @@ impl Default for Policy {
             changes: Changes::default(),
             fetch: Fetch::default(),
             beyond: Vec::new(),
+            exposes: Vec::new(),
         }
     }
 }

@@ -165,3 +165,17 @@ fn where_the_configuration_lives() {
     assert_eq!(default_config_dir(None, Some(home)), Path::new("/h/.docker"));
     assert_eq!(default_config_dir(None, None), Path::new("/root/.docker"));
 }
+
+#[test]
+fn root_runs_no_helper_that_somebody_else_owns_or_names() {
+    if crate::sys::env::effective_uid() != 0 {
+        return;
+    }
+    for name in ["docker-credential-test-1", "config.json"] {
+        let (dir, keychain) = with_helper(r#"{"credsStore":"test-1"}"#, "exit 1");
+        std::os::unix::fs::chown(dir.path().join(name), Some(33), None).unwrap();
+        let error = keychain.find("r").unwrap_err().to_string();
+        assert!(error.contains(name) && error.contains("belongs to user 33"), "{error}");
+        assert!(!dir.path().join("asked").exists(), "{name}");
+    }
+}

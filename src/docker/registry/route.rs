@@ -11,6 +11,7 @@ use super::RegistryConfig;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::read_bounded;
 use crate::sys::http::{Client, Head, Http, HttpError, Request, Response, Trust, Via};
+use crate::sys::trust::{self, Owners};
 
 /// No bundle of certificate authorities comes near this.
 const CERTIFICATES_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -247,8 +248,8 @@ impl Routes {
         for entry in entries.flatten() {
             let path = entry.path();
             if path.extension().is_some_and(|extension| extension == "crt") {
-                let read = read_bounded(&path, CERTIFICATES_BYTES_MAX);
-                files.push(read.map_err(|cause| unreadable(&path, &cause))?);
+                let read = trust::read(&path, Owners::Root, CERTIFICATES_BYTES_MAX);
+                files.push(read.map_err(|cause| unreadable(&path, &cause.into()))?);
             }
         }
         Ok(files)

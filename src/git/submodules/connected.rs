@@ -9,8 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use crate::git::objects::SUBMODULE;
 use crate::git::{Blob, Git, is_id, is_plain};
 use crate::problem::Problem;
-use crate::sys::beneath::Beneath;
-use crate::sys::fs::read_bounded;
+use crate::sys::files::Files;
 
 use super::{DEPTH_MAX, Submodules, find_repositories};
 
@@ -38,8 +37,9 @@ impl<'a> Git<'a> {
             return Store::Foreign;
         }
         let mut stores = Vec::new();
-        find_repositories(&self.git_dir.join("modules"), DEPTH_MAX, &mut stores);
-        let own = stores.into_iter().find(|store| tree_of(store).as_ref() == Some(&folder));
+        find_repositories(self.files(), &self.git_dir.join("modules"), DEPTH_MAX, &mut stores);
+        let own =
+            stores.into_iter().find(|store| tree_of(self.files(), store).as_ref() == Some(&folder));
         match (own, git) {
             (Some(store), _) => Store::Own(store),
             (None, Ok(meta)) if meta.len() > 0 => Store::Foreign,
@@ -91,14 +91,14 @@ impl<'a> Git<'a> {
         if named.is_empty() {
             return true;
         }
-        let Ok(index) = self.index() else { return false };
+        let Ok(index) = self.index(&|_| true) else { return false };
         let mut known = named.iter().filter_map(|path| Some((path, index.paths.get(path)?)));
         known.all(|(path, blob)| blob.mode != SUBMODULE || self.is_submodule_at(path, blob))
     }
 
     /// The commit that this submodule has checked out. It is written down last, so all files are there.
     pub(super) fn checked_out_id(&self) -> Option<String> {
-        let head = read_bounded(&self.git_dir.join("HEAD"), 4096).ok()?;
+        let head = self.files().read(&self.git_dir.join("HEAD"), 4096).ok()?;
         let head = String::from_utf8_lossy(&head).trim().to_owned();
         if is_id(&head) {
             return Some(head);
@@ -110,7 +110,7 @@ impl<'a> Git<'a> {
 
     /// The paths that `.gitmodules` in the working tree names.
     fn named(&self) -> Vec<OsString> {
-        let text = read_bounded(&self.top.join(".gitmodules"), BYTES_MAX).unwrap_or_default();
+        let text = self.files().read(&self.top.join(".gitmodules"), BYTES_MAX).unwrap_or_default();
         paths_in(&String::from_utf8_lossy(&text))
     }
 
@@ -142,22 +142,24 @@ impl<'a> Git<'a> {
     pub(super) fn lead_to(&self, path: &OsStr, store: &Path) -> Result<(), Problem> {
         let text = format!("gitdir: {}\n", way(&self.top.join(path), store).display());
         let file = Path::new(path).join(".git");
-        if read_bounded(&self.top.join(&file), BYTES_MAX).is_ok_and(|old| old == text.as_bytes()) {
+        if self
+            .files()
+            .read(&self.top.join(&file), BYTES_MAX)
+            .is_ok_and(|old| old == text.as_bytes())
+        {
             return Ok(());
         }
-        let write = || {
-            let mut beneath = Beneath::create(&self.top)?;
-            let _ = beneath.remove(&file);
-            beneath.plain_file(&file, text.as_bytes(), self.identity.as_ref())
-        };
-        write().map_err(|cause| cannot(path, &cause))
+        let written = self.files().beneath(&self.top, |tree| {
+            let _ = tree.remove(&file);
+            tree.plain_file(&file, text.as_bytes())
+        });
+        written.map_err(|cause| cannot(path, &cause))
     }
 
     /// Takes both ways back.
     pub(super) fn disconnect(&self, path: &OsStr, store: &Path) -> Result<(), Problem> {
         self.in_store(store).check(&["config", "--unset", "core.worktree"])?;
-        let remove = || Beneath::create(&self.top)?.remove(&Path::new(path).join(".git"));
-        match remove() {
+        match self.files().beneath(&self.top, |tree| tree.remove(&Path::new(path).join(".git"))) {
             Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(cannot(path, &cause)),
             Ok(()) | Err(_) => Ok(()),
         }
@@ -174,8 +176,8 @@ pub(in crate::git) fn paths_in(text: &str) -> Vec<OsString> {
 }
 
 /// Where the tree of a git directory is, as its configuration says (git-config(1), `core.worktree`).
-fn tree_of(store: &Path) -> Option<PathBuf> {
-    let text = read_bounded(&store.join("config"), BYTES_MAX).ok()?;
+fn tree_of(files: Files, store: &Path) -> Option<PathBuf> {
+    let text = files.read(&store.join("config"), BYTES_MAX).ok()?;
     let text = String::from_utf8_lossy(&text);
     let named = text.lines().find_map(|line| {
         let value = line.trim().strip_prefix("worktree")?.trim_start().strip_prefix('=')?;
@@ -219,11 +221,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().join(".git/modules/x");
         fs::create_dir_all(&store).unwrap();
-        assert_eq!(tree_of(&store), None);
+        assert_eq!(tree_of(super::Files::OWN, &store), None);
         for (named, expected) in [("../../../lib/x", dir.path().join("lib/x")), ("/y", "/y".into())]
         {
             fs::write(store.join("config"), format!("[core]\n\tworktree = {named}\n")).unwrap();
-            assert_eq!(tree_of(&store), Some(expected));
+            assert_eq!(tree_of(super::Files::OWN, &store), Some(expected));
         }
     }
 }

@@ -38,7 +38,7 @@ impl<'a> Git<'a> {
 
     fn tracked_in(&self, path: &OsStr) -> Result<Vec<PathBuf>, Problem> {
         let Some(module) = self.connected_module(path) else { return Ok(Vec::new()) };
-        let own = module.index()?.paths.into_keys().map(PathBuf::from);
+        let own = module.index(&|_| true)?.paths.into_keys().map(PathBuf::from);
         let all = own.chain(module.tracked_in_submodules()?);
         Ok(all.map(|below| Path::new(path).join(below)).collect())
     }

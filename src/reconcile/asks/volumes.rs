@@ -4,24 +4,61 @@
 use serde_json::Value;
 
 use super::{Asks, list, members, text};
+use crate::config::value::ask::Ask;
 use crate::config::value::choice::Thing;
 use crate::reconcile::model::Model;
+
+/// What a container may do with a mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// Read it.
+    Read,
+    /// Change it too.
+    Write,
+}
+
+/// Lists the paths of the host that a compose service mounts: binds, volumes that are made of folders, and the files
+/// of its secrets and configs.
+#[must_use]
+pub fn mounted_paths(model: Model<'_>, service: &Value) -> Vec<(String, Access)> {
+    let (mut read, mut written) = (Asks::default(), Asks::default());
+    for mount in list(&service["volumes"]) {
+        let asks = if mount["read_only"] == true { &mut read } else { &mut written };
+        asks.mount(mount, model);
+    }
+    for key in ["secrets", "configs"] {
+        read.of_key(key, &service[key], model);
+    }
+    let mut paths = Vec::new();
+    for (asks, access) in [(read, Access::Read), (written, Access::Write)] {
+        for ask in asks.0 {
+            if let Ask::One(Thing::Path, path) = ask {
+                paths.push((path, access));
+            }
+        }
+    }
+    paths
+}
 
 impl Asks {
     pub(super) fn mounts(&mut self, value: &Value, model: Model<'_>) {
         for mount in list(value) {
-            let (kind, source) = match mount.is_object() {
-                true => (text(&mount["type"]), text(&mount["source"])),
-                false => short(&text(mount)),
-            };
-            match kind.as_str() {
-                "tmpfs" | "image" => {}
-                "bind" | "npipe" => self.one(Thing::Path, &source),
-                // One without a name is made for this container alone.
-                "" | "volume" if source.is_empty() => {}
-                "" | "volume" | "cluster" => self.volume(&source, model),
-                other => self.one(Thing::Key, &format!("volumes.{other}")),
-            }
+            self.mount(mount, model);
+        }
+    }
+
+    fn mount(&mut self, mount: &Value, model: Model<'_>) {
+        let (kind, source) = match mount.is_object() {
+            true => (text(&mount["type"]), text(&mount["source"])),
+            false => short(&text(mount)),
+        };
+        match kind.as_str() {
+            "tmpfs" | "image" => {}
+            "bind" | "npipe" => self.one(Thing::Path, &source),
+            // One without a name is made for this container alone.
+            "" | "volume" if source.is_empty() => {}
+            "" | "volume" | "cluster" => self.volume(&source, model),
+            other => self.one(Thing::Key, &format!("volumes.{other}")),
         }
     }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{Contained, covers};
 use crate::config::value::ask::Ask;
 use crate::reconcile::model::Model;
-use crate::reconcile::mounts::real;
+use crate::sys::fs::real;
 
 /// A tree with git's folder, renew's state, data, and a link out of it, beside a folder `media`.
 fn tree(dir: &Path) -> Contained {

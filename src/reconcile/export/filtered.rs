@@ -1,6 +1,5 @@
 //! What compose reads of a commit, as git checks it out: git may keep it encrypted or in another encoding.
 
-use std::fs;
 use std::path::Path;
 
 use super::lay_out::{FILE_BYTES_MAX, is_laid_out};
@@ -8,6 +7,7 @@ use super::{Export, is_readable, is_yaml};
 use crate::gather::Gather;
 use crate::git::{Entry, Git};
 use crate::problem::Problem;
+use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
 
 /// How many files are held in memory at a time, each of a megabyte at most.
@@ -34,10 +34,10 @@ impl Export {
         for (path, content) in git.checked_out(&self.commit.tree, &wanted)? {
             let place = self.root.join(&path);
             let written = match content {
-                Some(content) => fs::write(&place, content),
+                Some(content) => Files::OWN.write(&place, &content),
                 None => {
                     self.unfiltered.borrow_mut().insert(path);
-                    fs::remove_file(&place)
+                    Files::OWN.remove(&place)
                 }
             };
             written.map_err(|cause| {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::plain;
 use crate::docker::engine::{Container, Mount};
 use crate::reconcile::model::Model;
-use crate::reconcile::mounts::real;
+use crate::sys::fs::real;
 
 /// A place where data is kept.
 #[derive(Debug, Clone, PartialEq, Eq)]

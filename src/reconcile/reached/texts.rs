@@ -3,6 +3,17 @@
 /// What ends a line in YAML (yaml.org/spec/1.1, b-char).
 const BREAKS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 
+/// Decodes a file of YAML: UTF-16 if its first bytes say so, else UTF-8 (yaml.org/spec/1.1, 5.2).
+pub fn decode(bytes: &[u8]) -> String {
+    let unit = match bytes {
+        [0xff, 0xfe, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8_lossy(bytes).into_owned(),
+    };
+    let units: Vec<u16> = bytes.chunks_exact(2).map(|two| unit([two[0], two[1]])).collect();
+    String::from_utf16_lossy(&units)
+}
+
 /// A text in which no variable is put in: its dollars are doubled, also those that are written as escapes.
 pub fn as_written(text: &str) -> String {
     let dollars = ["$", r"\x24", r"\u0024", r"\U00000024"];

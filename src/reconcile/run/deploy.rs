@@ -92,7 +92,7 @@ impl Run<'_> {
         let said = report.error.take().or_else(|| self.first_bad(deeds));
         let unreached = || unreached(&deeds.tried, &deeds.verdicts);
         let all: Vec<&Action> = report.actions.iter().collect();
-        let left = || self.waiting().or_else(|| self.not_allowed(&all));
+        let left = || self.waiting().or_else(|| self.asks_too_much(&all));
         report.error = said.or_else(unreached).or(ground.objection).or_else(left);
         self.write_down(lock, &ground.held, deeds, report);
         let result = outcome(report, &deeds.tried, &deeds.verdicts, refused);

@@ -101,13 +101,16 @@ impl Run<'_> {
             report.error = report.error.or_else(|| scripts.unusable());
         }
         let all: Vec<&Action> = report.actions.iter().collect();
-        report.error = report.error.or_else(|| self.not_allowed(&all));
+        report.error = report.error.or_else(|| self.asks_too_much(&all));
         let replaced = report.actions.iter().filter(|action| action.step == Step::Recreate);
         if !supposes {
             self.pass.foresee(replaced.flat_map(|action| sight.ids_of(&key(action))));
         }
-        let inactive = self.seen(sight).inactive.into_iter();
-        report.notes.extend(inactive.map(|(_, name)| {
+        let seen = self.seen(sight);
+        report
+            .notes
+            .extend(seen.exposures.iter().map(|warning| format!("exposes_repository: {warning}")));
+        report.notes.extend(seen.inactive.into_iter().map(|(_, name)| {
             format!("{name} runs and is not active: no profile of it is on; it is left alone")
         }));
         report.notes.extend(self.pass.shared_paths(self.service.name.as_str(), &self.stacks));

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Run;
 use crate::decide::plan::Registry;
 use crate::docker::engine::State;
+use crate::reconcile::exposure::Exposure;
 use crate::reconcile::observe::Sight;
 use crate::reconcile::report::{Seen, Story};
 use crate::reconcile::todo::Key;
@@ -37,7 +38,8 @@ impl Run<'_> {
             };
             inactive.extend(keys.filter(|key| runs(key) && !others(key)));
         }
-        Seen { unasked: unasked.collect(), inactive }
+        let exposures = self.exposures.iter().map(Exposure::warning).collect();
+        Seen { unasked: unasked.collect(), inactive, exposures }
     }
 
     /// Where the run begins, for those who ask later.

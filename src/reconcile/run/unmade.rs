@@ -8,6 +8,7 @@ use crate::decide::plan::{Action, Reason, Step, makes};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::contained::not_allowed;
+use crate::reconcile::exposure::not_accepted;
 use crate::reconcile::observe::Sight;
 use crate::reconcile::pull::Failed;
 use crate::reconcile::report::ServiceReport;
@@ -33,7 +34,7 @@ impl Run<'_> {
         let down = |action: &&Action| {
             let key = key(action);
             let known = self.record.service(&key.0, &key.1).is_some();
-            let is_wanted = makes(action) || self.not_allowed(&[*action]).is_some();
+            let is_wanted = makes(action) || self.asks_too_much(&[*action]).is_some();
             is_wanted && known && !waits(&key) && !is_up(&key) && !is_tried(&key)
         };
         let down: Vec<Action> = report.actions.iter().filter(down).cloned().collect();
@@ -46,7 +47,7 @@ impl Run<'_> {
             let unset = unset.as_ref().filter(|unset| unset.refused.contains(&key(action)));
             let lost = image.and_then(|image| failed.get(image));
             let lost = lost.or(unset.map(|unset| &unset.problem)).or(doomed.get(&key(action)));
-            lost.cloned().or_else(|| self.not_allowed(&[action]))
+            lost.cloned().or_else(|| self.asks_too_much(&[action]))
         };
         let unmade: Vec<(Key, Problem)> =
             down.iter().filter_map(|action| Some((key(action), obstacle(action)?))).collect();
@@ -71,9 +72,11 @@ impl Run<'_> {
         self.keep_up(Some(&sight.observed.images))
     }
 
-    /// Why some of these are refused, if they ask for more of the host than they may have.
-    pub(super) fn not_allowed(&self, actions: &[&Action]) -> Option<Problem> {
+    /// Why some of these are refused, if they ask for more of the host than is allowed or accepted.
+    pub(super) fn asks_too_much(&self, actions: &[&Action]) -> Option<Problem> {
         let refused = actions.iter().filter(|action| action.reason == Reason::Refused);
-        not_allowed(&self.desired, refused.map(|action| key(action)))
+        let refused: Vec<Key> = refused.map(|action| key(action)).collect();
+        not_allowed(&self.desired, refused.iter().cloned())
+            .or_else(|| not_accepted(&self.desired, &self.record, &refused))
     }
 }

@@ -4,17 +4,10 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::sys::identity::Identity;
+
 /// Between TERM and KILL, if not said otherwise.
 const GRACE: Duration = Duration::from_secs(10);
-
-/// Under whose identity a child runs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
-    /// User id.
-    pub uid: u32,
-    /// Primary group id; no supplementary groups are kept.
-    pub gid: u32,
-}
 
 /// What becomes of the two output streams of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +33,7 @@ pub struct Job {
     pub stdin: Option<Vec<u8>>,
     /// Where what it says goes.
     pub output: Output,
-    /// Whose process it is; ours if not said.
+    /// Whose process it is; ours if not said. That of another user gets a session of its own.
     pub identity: Option<Identity>,
     /// How long it may take.
     pub deadline: Duration,

@@ -126,7 +126,7 @@ fn output_without_end_is_cut_off() {
 
 #[test]
 fn a_cancelled_child_is_ended_and_none_is_begun_after_it() {
-    let exec = SystemExec { cancel: Cancel::default() };
+    let exec = SystemExec::until(Cancel::default());
     let cancel = exec.cancel.clone();
     let (done, took) = timed(|| {
         std::thread::scope(|scope| {

@@ -30,7 +30,6 @@ const ELSEWHERE: &str =
 /// Runs renew in a folder of the host's tree, with the configuration that is found there.
 fn renew_in(site: &Site, dir: &str, args: &[&str]) -> super::Said {
     let prepared = site.command("");
-    #[expect(clippy::disallowed_methods, reason = "the product is run as a person runs it")]
     let mut renew = std::process::Command::new(env!("CARGO_BIN_EXE_renew"));
     renew.args(args).current_dir(site.world.host.join(dir)).env_clear();
     renew.envs(prepared.get_envs().filter_map(|(name, value)| Some((name, value?))));

@@ -7,6 +7,7 @@ mod foreign;
 mod layout;
 mod owner;
 mod programs;
+mod second_user;
 mod servers;
 mod signers;
 mod upkeep;
@@ -100,7 +101,6 @@ impl Site {
     }
 
     /// The binary with these arguments.
-    #[expect(clippy::disallowed_methods, reason = "the product is run as a person runs it")]
     pub fn command(&self, args: &str) -> Command {
         let mut renew = Command::new(env!("CARGO_BIN_EXE_renew"));
         let path = renew::sys::env::search_path().into_string().unwrap();

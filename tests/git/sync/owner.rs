@@ -8,7 +8,7 @@ use crate::owners::{SOMEBODY, give_to};
 use crate::world::snapshot;
 
 /// A site whose tree and remote are somebody's; nothing when we may not give things away.
-fn site_of_somebody() -> Option<Site> {
+pub fn site_of_somebody() -> Option<Site> {
     if renew::sys::env::effective_uid() != 0 {
         return None;
     }

@@ -157,7 +157,6 @@ fn a_name_server_that_says_nothing_is_left_in_time() {
     crate::world::write(&resolv, "nameserver 127.0.53.7\noptions timeout:30 attempts:5\n");
     let script = format!("mount --bind '{}' /etc/resolv.conf && exec \"$@\"", resolv.display());
     let sync = site.command("sync --json");
-    #[expect(clippy::disallowed_methods, reason = "a namespace is made by a program")]
     let mut command = Command::new("unshare");
     command.args(["-m", "sh", "-c", &script, "sh"]).arg(sync.get_program()).args(sync.get_args());
     command.current_dir(site.path("")).env_clear();

@@ -49,6 +49,8 @@ pub enum Kind {
     MadeOtherwise,
     /// It asks for more of the host than the configuration allows. Nobody but the configuration can accept that.
     NotAllowed,
+    /// It could write the git directory or the state directory. That stays accepted for as long as it is so.
+    ExposesRepository,
 }
 
 impl Kind {
@@ -62,6 +64,7 @@ impl Kind {
             Kind::Network | Kind::Volume => "topology",
             Kind::MadeOtherwise => "made_otherwise",
             Kind::NotAllowed => "not_allowed",
+            Kind::ExposesRepository => "exposes_repository",
         }
     }
 }
@@ -96,6 +99,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(made_otherwise(stack, memory, observed));
         found.extend(changed_topology(stack, memory));
         found.extend(not_allowed(stack));
+        found.extend(exposing(stack));
     }
     found
 }
@@ -172,6 +176,25 @@ fn not_allowed(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
             way_out: "take it out of the compose file, or add it to `contained.allow`".to_owned(),
         }
     })
+}
+
+/// The compose services that could write a directory of renew. One that is not allowed anyway is told as that.
+#[must_use]
+pub fn exposing(stack: &DesiredStack) -> Vec<Danger> {
+    let mut found = Vec::new();
+    for (name, service) in stack.services.iter().filter(|(_, one)| one.policy.beyond.is_empty()) {
+        found.extend(service.policy.exposes.iter().map(|directory| Danger {
+            kind: Kind::ExposesRepository,
+            project: stack.project.clone(),
+            services: BTreeSet::from([name.clone()]),
+            topology: String::new(),
+            words: format!("it could write {directory}"),
+            way_out:
+                "mount less, or add `:ro`; or if the container may take over this host".to_owned(),
+            fingerprint: format!("exposes_repository {}/{name}: {directory}", stack.project),
+        }));
+    }
+    found
 }
 
 /// Whether a mount came with `volumes_from`: then it is the other one's to keep.

@@ -25,7 +25,7 @@ fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Hos
         _ => answer(out, 404, &[], "{}"),
     });
     let stop = Stop::default();
-    let exec = SystemExec { cancel: stop.cancel().clone() };
+    let exec = SystemExec::until(stop.cancel().clone());
     let place = DockerPlace {
         host: EngineAddress::Config(format!("unix://{}", socket.display())),
         config_dir: dir.to_path_buf(),

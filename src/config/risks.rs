@@ -1,0 +1,141 @@
+//! Setups that work, and let somebody else take over the host. They are warned about; nothing is refused here.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use crate::config::value::path::normal;
+use crate::config::{Config, HttpUrl};
+use crate::problem::Problem;
+use crate::sys::fs::real;
+use crate::sys::trust::{self, Owners};
+
+/// The way out of a mount that reaches a [`Sensitive`] directory.
+pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
+
+/// Lists the risks of a configuration, each with the field that it is about.
+#[must_use]
+pub fn of(config: &Config) -> Vec<(&'static str, Problem)> {
+    let mut risks = Vec::new();
+    if config.repo.allowed_signers.is_none()
+        && config.repo.url.as_deref().is_some_and(is_unprotected)
+    {
+        let message = "the remote is reached without encryption: whoever is on the way decides what runs here";
+        let way_out = "use an https or ssh address, or set repo.allowed_signers";
+        risks.push(("repo.url", Problem::setup("remote_unprotected", message, way_out)));
+    }
+    let env_files: BTreeSet<&PathBuf> =
+        config.here().filter_map(|service| service.env_file.as_ref()).collect();
+    for path in env_files {
+        risks.extend(open_env_file(path).map(|risk| ("env_file", risk)));
+    }
+    risks
+}
+
+fn is_unprotected(url: &str) -> bool {
+    let Some(("http" | "git", rest)) = url.split_once("://") else { return false };
+    !HttpUrl::parse(&format!("http://{rest}")).is_ok_and(|url| url.is_loopback())
+}
+
+fn open_env_file(path: &Path) -> Option<Problem> {
+    let (shown, mode) = (path.display(), path.metadata().ok()?.mode());
+    let (why, way_out) = match trust::check(path, Owners::Root) {
+        Err(distrust) => (distrust.why.clone(), distrust.way_out()),
+        Ok(()) if mode & 0o002 != 0 => {
+            ("can be written by everybody".to_owned(), format!("run `chmod go-w {shown}`"))
+        }
+        Ok(()) => return None,
+    };
+    let message = format!("the env file {shown} {why}: its values can choose images and mounts");
+    Some(Problem::setup("env_file_open", message, way_out))
+}
+
+/// The directories whose content renew obeys: git's, and its own state.
+#[derive(Debug)]
+pub struct Sensitive {
+    /// What each is called, and its path without links.
+    directories: BTreeSet<(&'static str, PathBuf)>,
+    /// The control socket may lie in one of them, and is there to be used.
+    socket: PathBuf,
+}
+
+impl Sensitive {
+    /// Those of a configuration whose repository has these git directories.
+    #[must_use]
+    pub fn of(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
+        let mut directories = BTreeSet::from([("state", real(&config.state_dir))]);
+        directories.extend(git_dirs.into_iter().map(|dir| ("git", real(&dir))));
+        Sensitive { directories, socket: real(&config.control_socket) }
+    }
+
+    /// Names those that a mount of `place`, a path without links, reaches in whole or in part.
+    #[must_use]
+    pub fn reached_by(&self, place: &Path) -> Vec<String> {
+        let place = normal(place);
+        let mut reached = Vec::new();
+        for (kind, dir) in &self.directories {
+            if place != self.socket && (dir.starts_with(&place) || place.starts_with(dir)) {
+                reached.push(format!("the {kind} directory {}", dir.display()));
+            }
+        }
+        reached
+    }
+}
+
+/// Finds the paths that a compose file mounts, as far as its text tells without compose: `./a:/b`, `source: ./a`
+/// and `device: /a`. A relative one is relative to the project.
+pub(super) fn mounts_in(text: &str) -> BTreeSet<String> {
+    let mut sources = BTreeSet::new();
+    for line in text.replace("${PWD}", ".").replace("$PWD", ".").lines() {
+        let mut before = "";
+        let words = line.split(|c: char| c.is_whitespace() || "'\",[]".contains(c));
+        let words = words.map(|word| word.trim_matches(['{', '}']));
+        for word in words.filter(|word| !word.is_empty()).take_while(|word| !word.starts_with('#'))
+        {
+            let source = match (before, word.split_once(":/")) {
+                ("source:" | "device:", _) => word,
+                // Behind another key stands a list of search paths, or the like.
+                (key, _) if key.ends_with(':') && key != "volumes:" => "",
+                (_, Some((source, _))) => source,
+                (_, None) => "",
+            };
+            if source.starts_with(['.', '/']) {
+                sources.insert(source.to_owned());
+            }
+            before = word;
+        }
+    }
+    sources
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{is_unprotected, mounts_in};
+
+    #[test]
+    fn mounts_are_found_in_the_text() {
+        for (text, expected) in [
+            ("  - .:/app", "."),
+            ("volumes: ['../:/a:ro', data:/b, \"/:/host\"]", "../ /"),
+            ("  - ${PWD}/.git:/git", "./.git"),
+            ("- {type: bind, source: ., target: /a}", "."),
+            ("device: \"/srv\"", "/srv"),
+            ("  - ${DATA}/:/data", ""),
+            ("  # - .:/app", ""),
+            ("PYTHONPATH: .:/lib", ""),
+            ("url: http://host/", ""),
+        ] {
+            assert_eq!(Vec::from_iter(mounts_in(text)).join(" "), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_remote_is_protected_by_encryption_or_by_being_here() {
+        for url in ["http://git.example/x", "git://10.0.0.1/x", "http://localhost.example/x"] {
+            assert!(is_unprotected(url), "{url}");
+        }
+        for url in ["https://git.example/x", "git@host:x", "/srv/x", "git://127.0.0.1:9418/x"] {
+            assert!(!is_unprotected(url), "{url}");
+        }
+    }
+}

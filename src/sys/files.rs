@@ -1,0 +1,165 @@
+//! Work on files by their paths, always in somebody's name: renew's own in folders that nobody else can write, or
+//! that of a working tree's owner. So no link and no swapped folder of that owner leads root anywhere.
+
+#![expect(clippy::disallowed_methods, reason = "the replacement of these calls")]
+
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use super::beneath::Beneath;
+use super::identity::Identity;
+
+/// The files of this host as one user may read and change them. Every method fails with the error of its system
+/// call, or because that user's identity cannot be taken on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Files(Option<Identity>);
+
+impl Files {
+    /// With renew's own rights. Only for folders that passed `trust`, and temporary ones that renew made.
+    pub const OWN: Files = Files(None);
+
+    /// With the rights of `owner`, or renew's own if there is no other.
+    #[must_use]
+    pub fn of(owner: Option<Identity>) -> Files {
+        Files(owner)
+    }
+
+    pub(super) fn work<T: Send>(
+        self,
+        work: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        match self.0 {
+            Some(identity) => identity.work(work),
+            None => work(),
+        }
+    }
+
+    /// Reads a regular file of at most `limit` bytes.
+    pub fn read(self, path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+        self.work(|| super::fs::read_bounded(path, limit))
+    }
+
+    /// Lists the paths in a folder.
+    pub fn list(self, dir: &Path) -> io::Result<Vec<PathBuf>> {
+        self.work(|| fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect())
+    }
+
+    /// Writes a file in place. It follows no link at the end of the path, and waits for no FIFO.
+    pub fn write(self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true);
+        self.work(|| super::fs::open_plain(&mut options, path)?.write_all(content))
+    }
+
+    /// Makes a link at `path`.
+    pub fn link(self, target: &Path, path: &Path) -> io::Result<()> {
+        self.work(|| std::os::unix::fs::symlink(target, path))
+    }
+
+    /// Makes a folder and those above it, each new one with mode 0755 less the umask.
+    pub fn create_dirs(self, dir: &Path) -> io::Result<()> {
+        self.work(|| fs::DirBuilder::new().recursive(true).mode(0o755).create(dir))
+    }
+
+    /// Makes a folder and those above it, each new one with mode 0700.
+    pub fn create_private_dirs(self, dir: &Path) -> io::Result<()> {
+        self.work(|| fs::DirBuilder::new().recursive(true).mode(0o700).create(dir))
+    }
+
+    /// Sets the permission bits.
+    pub fn set_mode(self, path: &Path, mode: u32) -> io::Result<()> {
+        self.work(|| fs::set_permissions(path, Permissions::from_mode(mode)))
+    }
+
+    /// Gives `path` the group that `model` has.
+    pub fn copy_group(self, model: &Path, path: &Path) -> io::Result<()> {
+        self.work(|| std::os::unix::fs::lchown(path, None, Some(fs::metadata(model)?.gid())))
+    }
+
+    /// Renames a file or folder.
+    pub fn rename(self, from: &Path, to: &Path) -> io::Result<()> {
+        self.work(|| fs::rename(from, to))
+    }
+
+    /// Waits until the names in a folder are on the disk.
+    pub fn sync_dir(self, dir: &Path) -> io::Result<()> {
+        // With the dot it can only be a folder: a FIFO in its place would block.
+        self.work(|| File::open(dir.join("."))?.sync_all())
+    }
+
+    /// Removes a file or a link.
+    pub fn remove(self, path: &Path) -> io::Result<()> {
+        self.work(|| fs::remove_file(path))
+    }
+
+    /// Removes an empty folder.
+    pub fn remove_dir(self, dir: &Path) -> io::Result<()> {
+        self.work(|| fs::remove_dir(dir))
+    }
+
+    /// Removes a folder with all that is in it.
+    pub fn remove_all(self, dir: &Path) -> io::Result<()> {
+        self.work(|| fs::remove_dir_all(dir))
+    }
+
+    /// Works below a folder without following any link: for a working tree, in parts of which containers write.
+    pub fn beneath(
+        self,
+        dir: &Path,
+        work: impl FnOnce(&mut Beneath) -> io::Result<()> + Send,
+    ) -> io::Result<()> {
+        self.work(|| work(&mut Beneath::create(dir)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::io::ErrorKind;
+    use std::os::unix::fs::{MetadataExt, lchown, symlink};
+
+    use super::{Files, Identity};
+
+    #[test]
+    fn a_link_of_the_owner_leads_to_nothing_of_root() {
+        if crate::sys::env::effective_uid() != 0 {
+            return;
+        }
+        let root = tempfile::tempdir().unwrap();
+        let at = |path: &str| root.path().join(path);
+        fs::create_dir_all(at("roots/empty")).unwrap();
+        fs::create_dir(at("theirs")).unwrap();
+        fs::write(at("roots/file"), "of root").unwrap();
+        // Root's group may do everything, and the owner is not to be in it.
+        Files::OWN.set_mode(&at("roots"), 0o770).unwrap();
+        Files::OWN.set_mode(root.path(), 0o755).unwrap();
+        symlink(at("roots"), at("theirs/link")).unwrap();
+        lchown(at("theirs"), Some(54_321), Some(0)).unwrap();
+        let owner = Files::of(Some(Identity::of_owner(&at("theirs").metadata().unwrap())));
+        let [file, empty, new] = ["file", "empty", "new"].map(|name| at("theirs/link").join(name));
+        for (what, outcome) in [
+            ("read", owner.read(&file, 100).map(drop)),
+            ("list", owner.list(&empty).map(drop)),
+            ("write", owner.write(&file, b"theirs")),
+            ("link", owner.link(&file, &new)),
+            ("create_dirs", owner.create_dirs(&new)),
+            ("create_private_dirs", owner.create_private_dirs(&new)),
+            ("set_mode", owner.set_mode(&file, 0o666)),
+            ("copy_group", owner.copy_group(&at("theirs"), &file)),
+            ("rename", owner.rename(&file, &new)),
+            ("sync_dir", owner.sync_dir(&empty)),
+            ("remove", owner.remove(&file)),
+            ("remove_dir", owner.remove_dir(&empty)),
+            ("remove_all", owner.remove_all(&empty)),
+            ("beneath", owner.beneath(&empty, |_| Ok(()))),
+        ] {
+            assert_eq!(outcome.map_err(|e| e.kind()), Err(ErrorKind::PermissionDenied), "{what}");
+        }
+        owner.write(&at("theirs/own"), b"theirs").unwrap();
+        assert_eq!(owner.read(&at("theirs/own"), 100).unwrap(), b"theirs");
+        assert_eq!(at("theirs/own").metadata().unwrap().uid(), 54_321);
+        assert_eq!(fs::read(at("roots/file")).unwrap(), b"of root", "the caller is still root");
+    }
+}

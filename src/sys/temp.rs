@@ -1,0 +1,179 @@
+//! Temporary folders. Each carries the id of its maker in its name, so that a later run can remove what a killed
+//! one left. Never removes anything of a process that lives.
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rustix::fs::Mode;
+
+use super::files::Files;
+use super::identity::Identity;
+use super::trust::{self, Owners, ReadError};
+
+/// A private directory that is removed with its content when dropped.
+#[derive(Debug)]
+pub struct TempDir {
+    path: PathBuf,
+    /// In whose name it is made and removed.
+    files: Files,
+    /// The folder around it, if that is there for nothing else.
+    own_parent: Option<PathBuf>,
+}
+
+impl TempDir {
+    /// Makes a fresh directory, mode 0700, below `parent`.
+    ///
+    /// # Errors
+    /// Any failure of mkdir(2).
+    pub fn create_in(parent: &Path) -> io::Result<TempDir> {
+        TempDir::create_as(Files::OWN, parent)
+    }
+
+    /// As [`TempDir::create_in`], in the name of some user.
+    ///
+    /// # Errors
+    /// Any failure of mkdir(2).
+    pub fn create_as(files: Files, parent: &Path) -> io::Result<TempDir> {
+        static COUNT: AtomicU64 = AtomicU64::new(0);
+        loop {
+            let count = COUNT.fetch_add(1, Ordering::Relaxed);
+            let path = parent.join(format!("{TEMP_DIR}{}-{count}", std::process::id()));
+            match files.work(|| Ok(rustix::fs::mkdir(&path, Mode::RWXU)?)) {
+                Ok(()) => return Ok(TempDir { path, files, own_parent: None }),
+                Err(cause) if cause.kind() == io::ErrorKind::AlreadyExists => {}
+                Err(cause) => return Err(cause),
+            }
+        }
+    }
+
+    /// As [`TempDir::create_as`], among other people's files: `parent` is made for it, cleared of what killed runs
+    /// left, and removed with it.
+    ///
+    /// # Errors
+    /// Any failure of mkdir(2); or root would work in a `parent` that somebody else made.
+    pub fn create_with_parent(files: Files, parent: &Path) -> io::Result<TempDir> {
+        files.create_private_dirs(parent)?;
+        if files == Files::OWN {
+            trust::check(parent, Owners::Root).map_err(ReadError::Distrusted)?;
+        }
+        sweep_dead(files, parent)?;
+        let mut temp = TempDir::create_as(files, parent)?;
+        temp.own_parent = Some(parent.to_owned());
+        Ok(temp)
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        // Nothing can be done about a failure here; a later run sweeps what is left.
+        let _ = self.files.remove_all(&self.path);
+        if let Some(parent) = &self.own_parent {
+            // Fails while another process works there, which removes it then.
+            let _ = self.files.remove_dir(parent);
+        }
+    }
+}
+
+/// Removes what processes that are gone left in a folder of renew: unfinished replacements and temporary folders.
+///
+/// # Errors
+/// When the folder cannot be read. What cannot be removed is left for the next time.
+pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
+    for path in files.list(dir)? {
+        if is_of_the_dead(&path) {
+            let _ = files.remove_all(&path).or_else(|_| files.remove(&path));
+        }
+    }
+    Ok(())
+}
+
+/// Removes the folders that killed runs left among everybody's temporary files: they may hold secrets. Each is
+/// removed in the name of its owner.
+pub fn sweep_shared() {
+    for path in Files::OWN.list(&trust::temp_dir()).unwrap_or_default() {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if name.starts_with(TEMP_DIR)
+            && is_of_the_dead(&path)
+            && let Ok(meta) = path.symlink_metadata()
+        {
+            let owner =
+                (meta.uid() != super::env::effective_uid()).then(|| Identity::of_owner(&meta));
+            let _ = Files::of(owner).remove_all(&path);
+        }
+    }
+}
+
+fn is_of_the_dead(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    maker(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
+}
+
+/// Stands before the id of its maker in every temporary name. Names of services, and so of files
+/// that are to stay, cannot have it.
+pub(super) const MAKER: char = '~';
+
+/// How the name of every temporary folder begins.
+const TEMP_DIR: &str = "renew~";
+
+/// Whether a text has a path that leads into a temporary folder.
+#[must_use]
+pub fn is_in_temp_dir(text: &str) -> bool {
+    let mut names = text.split(['/', ':', ' ', ',', '=']);
+    names.any(|name| name.starts_with(TEMP_DIR) && maker(name).is_some())
+}
+
+/// The process that made a temporary name, if it is one.
+fn maker(name: &str) -> Option<u32> {
+    let (_, maker) = name.rsplit_once(MAKER)?;
+    let (pid, _) = maker.split_once('-').unwrap_or((maker, ""));
+    pid.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::{Files, TempDir, maker, sweep_dead};
+    use crate::sys::fs::replace;
+
+    #[test]
+    fn temporary_names_tell_their_maker() {
+        let names = [
+            ("renew~12-0", Some(12)),
+            ("shop.json~345", Some(345)),
+            ("shop.0.json~9", Some(9)),
+            ("shop.json", None),
+            // Services may be called so: their records and locks are not leftovers.
+            ("renew-2024-site.json", None),
+            ("web.tmp12", None),
+            ("renew~x-0", None),
+            ("a~", None),
+        ];
+        for (name, pid) in names {
+            assert_eq!(maker(name), pid, "{name}");
+        }
+    }
+
+    #[test]
+    fn only_leftovers_of_the_dead_are_swept() {
+        let dir = tempfile::tempdir().unwrap();
+        let ours = TempDir::create_in(dir.path()).unwrap();
+        // No process has an id above the kernel's largest limit, 2^22 (proc(5), `pid_max`).
+        fs::create_dir_all(dir.path().join("renew~9999999-0/below")).unwrap();
+        fs::write(dir.path().join("shop.json~9999999"), "half").unwrap();
+        replace(&dir.path().join("shop.json"), b"whole").unwrap();
+        sweep_dead(Files::OWN, dir.path()).unwrap();
+        let mut left: Vec<_> =
+            fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path()).collect();
+        left.sort();
+        assert_eq!(left, [ours.path().to_path_buf(), dir.path().join("shop.json")]);
+    }
+}
