@@ -39,9 +39,9 @@ mkdir /root/.docker/cli-plugins
 ln -s /srv/docker-compose /root/.docker/cli-plugins/
 systemd-run --quiet -E "REGISTRY_HTTP_ADDR=$registry" docker-registry serve "$sandbox/registry/config.yml"
 
-useradd --create-home --home-dir /home/renew-owner renew-owner
+useradd --create-home renew-owner
 owner() { setpriv --reuid renew-owner --regid renew-owner --clear-groups --reset-env "$@"; }
-keys=/home/renew-owner/.ssh
+keys=~renew-owner/.ssh
 owner mkdir -m 700 $keys
 owner ssh-keygen -q -t ed25519 -N '' -f $keys/id_ed25519
 ssh-keygen -q -t ed25519 -N '' -f /run/host-key
