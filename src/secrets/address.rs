@@ -14,6 +14,8 @@ pub fn hide_credentials(text: &str) -> String {
 /// Where credentials stand in the addresses of a text.
 pub(super) fn places(text: &str) -> Vec<Range<usize>> {
     let mut places = Vec::new();
+    // Where the last address ended. One within it ends there too, and its query was read with that one.
+    let mut read_to = 0;
     for (at, separator) in text.match_indices("://") {
         let start = at + separator.len();
         let rest = &text[start..];
@@ -24,7 +26,11 @@ pub(super) fn places(text: &str) -> Vec<Range<usize>> {
         let wide = wide.unwrap_or(rest.len());
         let wide = rest[..wide].find(r#"",""#).unwrap_or(wide);
         let host = rest[..wide].rfind('@').unwrap_or(0);
-        let address = &rest[..rest[host..].find(ends).map_or(rest.len(), |end| host + end)];
+        let is_within = start + host <= read_to;
+        if !is_within {
+            read_to = rest[host..].find(ends).map_or(text.len(), |end| start + host + end);
+        }
+        let address = &text[start..read_to];
         let (authority, tail) =
             address.split_at(address.find(['/', '?', '#']).unwrap_or(address.len()));
         let scheme = text[..at].rsplit(|c: char| !c.is_ascii_alphanumeric()).next();
@@ -32,6 +38,9 @@ pub(super) fn places(text: &str) -> Vec<Range<usize>> {
             && !is_account(scheme.unwrap_or_default(), user)
         {
             places.push(start..start + user.len());
+        }
+        if is_within {
+            continue;
         }
         let mut next = start + authority.len();
         for (index, pair) in tail.split(['?', '#', '&']).enumerate() {
