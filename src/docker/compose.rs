@@ -7,7 +7,6 @@ mod up;
 pub use up::{Below, Existing, Up};
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -236,7 +235,7 @@ impl<'a> Compose<'a> {
     fn job(&self, deadline: Duration) -> Job {
         Job::new(&self.program, deadline)
             .env("PATH", sys::env::search_path())
-            .env("HOME", sys::env::var("HOME").unwrap_or_else(|| OsString::from("/root")))
+            .env("HOME", home())
             .env("LANG", "C.UTF-8")
             .env("DOCKER_HOST", &self.host)
             .env("COMPOSE_EXPERIMENTAL_GIT_REMOTE", "false")
@@ -245,6 +244,12 @@ impl<'a> Compose<'a> {
             // An `.env` may say otherwise. What leaves a stack is for the plan to remove.
             .env("COMPOSE_REMOVE_ORPHANS", "false")
     }
+}
+
+/// The folder that `~` and `$HOME` mean in a compose file.
+#[must_use]
+pub fn home() -> PathBuf {
+    sys::env::var("HOME").map_or_else(|| "/root".into(), PathBuf::from)
 }
 
 /// Which package has it.

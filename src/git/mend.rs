@@ -81,7 +81,11 @@ impl Git<'_> {
             .map_err(fail)?;
         for id in known.lines().filter(|id| is_id(id)) {
             // The pack that just came has it, checked; a loose copy may be the damaged one.
-            let _ = files.remove(&objects.join(&id[..2]).join(&id[2..]));
+            let loose = objects.join(&id[..2]).join(&id[2..]);
+            // Few of them are loose, and each call in the name of another user costs a thread.
+            if loose.symlink_metadata().is_ok() {
+                let _ = files.remove(&loose);
+            }
         }
         let tracking = common.join("refs/remotes").join(remote).join(branch);
         if fs::metadata(&tracking).is_ok_and(|meta| meta.len() == 0) {

@@ -18,10 +18,9 @@ use super::named::{Variables, interpolated};
 use super::resolve::DEADLINE;
 use super::values::plain;
 use crate::config::value::path::normal;
-use crate::docker::compose::{Compose, Scope};
+use crate::docker::compose::{Compose, Scope, home};
 use crate::docker::dotenv::assignments;
 use crate::problem::{Problem, Trouble};
-use crate::sys;
 use crate::sys::fs::{read_bounded, real, replace};
 use crate::sys::temp::TempDir;
 
@@ -76,7 +75,10 @@ struct Part {
 impl Part {
     fn variables(&self, scope: &Scope) -> Variables {
         let pwd = scope.pwd.as_ref().unwrap_or(&scope.directory).display().to_string();
-        let mut variables = Variables::from([("PWD".to_owned(), pwd), ("HOME".to_owned(), home())]);
+        let mut variables = Variables::from([
+            ("PWD".to_owned(), pwd),
+            ("HOME".to_owned(), home().display().to_string()),
+        ]);
         for file in &self.env_files {
             let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
             for one in assignments(&String::from_utf8_lossy(&text)) {
@@ -218,7 +220,7 @@ impl Reading<'_> {
         // An absolute name goes to the kernel as it is written, which follows a link before it climbs.
         places.extend(name.starts_with('/').then(|| PathBuf::from(name)));
         places.extend(
-            name.strip_prefix('~').map(|rest| normal(format!("{}/{rest}", home()).as_ref())),
+            name.strip_prefix('~').map(|rest| normal(&home().join(rest.trim_start_matches('/')))),
         );
         let mut there = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
@@ -312,11 +314,6 @@ impl Reading<'_> {
             Err(_) => Ok(Value::Null),
         }
     }
-}
-
-/// What `~` means to compose.
-fn home() -> String {
-    sys::env::text("HOME").unwrap_or_else(|| "/root".to_owned())
 }
 
 /// The names of files in a value of a compose file, or in one object with a `path`.

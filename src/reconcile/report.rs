@@ -210,6 +210,7 @@ impl ServiceReport {
             let unasked = unasked.into_iter().map(|(image, Unknown { why, resolution })| {
                 (hide(&image), Unknown { why: hide(&why), resolution })
             });
+            let exposures = exposures.iter().map(|warning| hide(warning)).collect();
             Seen { unasked: unasked.collect(), inactive, exposures }
         });
         let tried = say_all(tried);
