@@ -10,7 +10,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::image::LABEL;
-use super::process::run;
+use super::process::{Output, run};
 use super::{Sandbox, wait_for};
 
 const PROJECT: &str = "com.docker.compose.project";
@@ -21,12 +21,21 @@ impl Sandbox {
     /// Runs docker, as an operator would; gives its trimmed output.
     #[track_caller]
     pub fn docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> String {
+        self.tries_docker(args).expect(0).stdout.trim().to_owned()
+    }
+
+    /// The same, however it ends.
+    #[track_caller]
+    pub(super) fn tries_docker<S: AsRef<OsStr>>(
+        &self,
+        args: impl IntoIterator<Item = S>,
+    ) -> Output {
         let mut docker = Command::new(&self.wrappers.docker);
         docker
             .current_dir(self.root())
             .args(args)
             .envs(self.docker_host().map(|host| ("DOCKER_HOST", host)));
-        run(docker).expect(0).stdout.trim().to_owned()
+        run(docker)
     }
 
     /// Runs docker compose in the host's checkout, as an operator would.

@@ -51,6 +51,11 @@ busybox find / \"$@\" -xdev \\( $skip \\) -prune -o -type f -exec busybox md5sum
 impl Sandbox {
     /// Every container by its name, as far as another one of the same declaration is the same.
     pub fn likeness(&self) -> BTreeMap<String, Value> {
+        // A one-shot that nobody waits for may end between the list and the look into it.
+        (0..10).find_map(|_| self.likeness_now()).expect("a look into every container that runs")
+    }
+
+    fn likeness_now(&self) -> Option<BTreeMap<String, Value>> {
         let all = self.containers();
         let name = |one: &Value| text(one, "/Name").trim_start_matches('/').to_owned();
         let names: Vec<(String, String)> =
@@ -60,7 +65,7 @@ impl Sandbox {
         for one in &all {
             let mut told = one.clone();
             let seen = match text(one, "/State/Status") {
-                "running" => self.sees(one),
+                "running" => self.sees(one)?,
                 other => other.into(),
             };
             told["Sees"] = seen;
@@ -91,7 +96,7 @@ impl Sandbox {
             sort(&mut told, "");
             found.insert(name(one), told);
         }
-        found
+        Some(found)
     }
 
     /// Makes the stack of the commit that was pushed last by hand and by renew, and compares. In the end renew's
@@ -203,7 +208,7 @@ impl Sandbox {
         fs::remove_dir_all(self.state()).expect("a state directory");
     }
 
-    fn sees(&self, container: &Value) -> Value {
+    fn sees(&self, container: &Value) -> Option<Value> {
         let mounts = container["Mounts"].as_array().expect("mounts");
         // What of the host lies elsewhere changes under everybody's hands.
         let is_own = |mount: &&Value| {
@@ -213,11 +218,15 @@ impl Sandbox {
         let own = mounts.iter().filter(is_own);
         let places = own.map(|mount| text(mount, "/Destination").to_owned());
         let look = ["exec", text(container, "/Id"), "/bin/sh", "-c", LOOK, "look"];
-        let seen = self.docker(look.into_iter().map(str::to_owned).chain(places));
-        let mut lines: Vec<&str> = seen.lines().collect();
+        let seen = self.tries_docker(look.into_iter().map(str::to_owned).chain(places));
+        if seen.code != 0 {
+            eprintln!("{seen}");
+            return None;
+        }
+        let mut lines: Vec<&str> = seen.stdout.lines().collect();
         lines.sort_unstable();
         lines.dedup();
-        lines.into()
+        Some(lines.into())
     }
 
     /// Fails unless both have the same containers, and these are alike.
