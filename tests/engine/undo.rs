@@ -243,7 +243,7 @@ fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
     );
     sandbox.commit(&[("compose.yaml", &dies)], "It dies after a while");
     sandbox.plan_then_sync(0).result("app", "changed");
-    sandbox.docker(["exec", &sandbox.ids()["web"][0], "sh", "-c", "echo > /dead"]);
+    sandbox.docker(["exec", "-d", &sandbox.ids()["web"][0], "sh", "-c", "echo > /dead"]);
     crate::support::wait_for("three restarts", 300, || {
         let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
         (count >= 3).then_some(())
