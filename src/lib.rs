@@ -5,7 +5,7 @@
 //! - [`cli`]: one file per command, the only place that prints or picks an exit code.
 //! - [`daemon`]: the scheduler's thread, the workers, hot reload, the stop.
 //! - [`control`]: the socket on which a running daemon answers and is asked.
-//! - [`standing`]: how everything stands, as one document.
+//! - [`status`]: how everything stands, as one document.
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
 //! - [`docker`]: the engine's socket, the compose plugin, registries and their credentials.
 //! - [`git`]: the working tree and its remote, driven through the git command.
@@ -40,7 +40,7 @@ mod nearest;
 pub mod problem;
 pub mod reconcile;
 mod secrets;
-pub mod standing;
 pub mod state;
+pub mod status;
 mod steady;
 pub mod sys;

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use renew::config;
+use renew::config::field_type::Preset;
 use renew::config::fields::{FIELDS, Status};
-use renew::config::kind::Preset;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -100,9 +100,9 @@ fn every_key_of_what_commands_tell_is_explained() {
     let mut found = BTreeSet::new();
     for source in [
         "src/cli/history.rs",
-        "src/standing/human.rs",
-        "src/standing/live.rs",
-        "src/standing/mod.rs",
+        "src/status/needs_human.rs",
+        "src/status/live.rs",
+        "src/status/mod.rs",
         "src/state/history.rs",
     ] {
         let keys = written_keys(source);

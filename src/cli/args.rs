@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use lexopt::{Arg, Parser, ValueExt};
 
-use super::text::one_line;
+use super::untrusted_text::one_line;
 use crate::nearest::nearest;
 use typed::Typed;
 

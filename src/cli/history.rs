@@ -2,13 +2,13 @@
 
 use serde::Serialize;
 
-use super::heard;
+use super::last_output;
+use super::load;
 use super::render::WIDTH;
-use super::stored;
 use super::sync::EXIT_SETUP;
 use super::table::Table;
-use super::text::{folded, one_line};
-use super::when::minute;
+use super::time::minute;
+use super::untrusted_text::{folded, one_line};
 use crate::config::ConfigFile;
 use crate::decide::plan::BACK;
 use crate::gather::sort_by_key;
@@ -37,7 +37,7 @@ pub fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
     if json {
         let errors: Vec<Told> = problems.iter().map(Told::from).collect();
         let code = if errors.is_empty() { 0 } else { EXIT_SETUP };
-        return stored::print_json(&Document { services, errors }, code);
+        return load::print_json(&Document { services, errors }, code);
     }
     let entries: usize = services.iter().map(|service| service.entries.len()).sum();
     let text = match entries {
@@ -45,11 +45,11 @@ pub fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
         0 => String::new(),
         _ => table(&services) + &last_heard(&services),
     };
-    stored::print_text(&text, problems)
+    load::print_text(&text, problems)
 }
 
 fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<Problem>) {
-    let stored = match stored::load(file) {
+    let stored = match load::load(file) {
         Ok(stored) => stored,
         Err(problems) => return (Vec::new(), problems),
     };
@@ -106,7 +106,7 @@ fn last_heard(services: &[ServicePart]) -> String {
         let bad = service.entries.iter().rev().find(|entry| !entry.evidence.is_empty());
         let Some(entry) = bad else { continue };
         lines.push(format!("{}, {}:", service.name, minute(entry.at)));
-        lines.extend(heard::lines(&entry.evidence, "  "));
+        lines.extend(last_output::lines(&entry.evidence, "  "));
     }
     lines.iter().flat_map(|line| folded(line)).map(|line| line + "\n").collect()
 }

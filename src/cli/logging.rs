@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use log::{Level, LevelFilter};
 
 use super::render::Told;
-use super::text::one_line;
+use super::untrusted_text::one_line;
 use crate::config::value::choice::LogFormat;
 use crate::reconcile::WHY;
 use crate::{secrets, sys};

@@ -2,24 +2,24 @@
 
 mod accept;
 mod args;
-mod heard;
+mod docker_location;
 mod help;
 mod history;
+mod last_output;
+mod load;
 mod logging;
 mod pause;
-mod place;
 mod quiet;
 mod render;
+mod rollback;
 mod run;
 mod signals;
 mod status;
-mod steer;
-mod stored;
 mod sync;
 mod table;
-mod text;
+mod time;
+mod untrusted_text;
 pub mod validate;
-mod when;
 mod why;
 
 use std::io::{self, Write};
@@ -84,10 +84,10 @@ fn obey(line: &Line) -> u8 {
         Command::Status { .. } => status::once(config.as_ref()),
         Command::Why { service } => why::run(config.as_ref(), service, &signals::Signals::listen()),
         Command::Retry { service } => {
-            steer::retry(config.as_ref(), service, &signals::Signals::listen())
+            rollback::retry(config.as_ref(), service, &signals::Signals::listen())
         }
         Command::Rollback { service, to } => {
-            steer::rollback(config.as_ref(), service, *to, &signals::Signals::listen())
+            rollback::rollback(config.as_ref(), service, *to, &signals::Signals::listen())
         }
         Command::History { services, json } => history::run(config.as_ref(), services, *json),
         Command::Pause { whose, hold, reason } => {

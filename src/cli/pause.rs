@@ -6,8 +6,8 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::args::Whose;
-use super::stored::{self, Stored};
-use super::text::one_line;
+use super::load::{self, Stored};
+use super::untrusted_text::one_line;
 use crate::config::ConfigFile;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::pause_in_words;
@@ -35,7 +35,7 @@ pub fn resume(file: Option<&ConfigFile>, whose: &Whose) -> u8 {
 
 /// The configuration; a file that does not load is told, and stands in nobody's way.
 fn load(file: Option<&ConfigFile>) -> Result<Stored, Vec<Problem>> {
-    let stored = stored::load(file)?;
+    let stored = load::load(file)?;
     for problem in &stored.broken {
         log::warn!("{problem}");
     }
@@ -124,5 +124,5 @@ fn told(done: Result<Vec<String>, Vec<Problem>>) -> u8 {
         Err(problems) => (Vec::new(), problems),
     };
     let text: String = lines.iter().map(|line| one_line(line) + "\n").collect();
-    stored::print_text(&text, problems)
+    load::print_text(&text, problems)
 }

@@ -8,15 +8,15 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use super::render::is_news;
-use super::text::one_line;
-use super::when::ago;
+use super::time::ago;
+use super::untrusted_text::one_line;
 use crate::decide::plan::{Action, Reason};
 use crate::decide::repeat::{gist, goes_on, is_due};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StateDir;
-use crate::state::said::{AllSaid, Said};
+use crate::state::reported::{AllSaid, Said};
 
 /// Who gets to know of a sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,7 +172,7 @@ mod tests {
     use super::{Reader, Worth, judge};
     use crate::problem::Problem;
     use crate::reconcile::{Outcome, Report, ServiceReport};
-    use crate::state::said::AllSaid;
+    use crate::state::reported::AllSaid;
 
     fn at(minutes: i64) -> DateTime<Utc> {
         DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes)

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use super::heard;
+use super::last_output;
 use super::table::Table;
-use super::text::{self, one_line};
+use super::untrusted_text::{self, one_line};
 use crate::decide::plan::{Action, Reason, Step, key};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
@@ -271,7 +271,7 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
         one_problem(err, &who, problem)?;
     }
     for service in &report.services {
-        for line in heard::lines(&service.story.heard, "  ") {
+        for line in last_output::lines(&service.story.heard, "  ") {
             writeln!(err, "{line}")?;
         }
     }
@@ -279,7 +279,7 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
 }
 
 fn one_problem(err: &mut impl Write, who: &str, problem: &Problem) -> io::Result<()> {
-    let mut lines = text::lines(&problem.message);
+    let mut lines = untrusted_text::lines(&problem.message);
     writeln!(err, "{who}: {}", lines.next().unwrap_or_default())?;
     for line in lines {
         writeln!(err, "    {line}")?;

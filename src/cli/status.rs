@@ -1,18 +1,18 @@
 //! `renew status`: how each service stands as the last runs left it, and what needs a human. Reads
 //! stored state, and asks a running daemon for what only it knows; waits for no run.
 
-mod shown;
+mod text;
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
+use super::load;
 use super::signals::Signals;
-use super::stored;
 use super::sync::EXIT_SETUP;
 use super::{EXIT_USAGE, ended};
 use crate::config::ConfigFile;
 use crate::control;
-use crate::standing::{HumanPart, Seen};
+use crate::status::{HumanPart, Seen};
 use crate::sys::clock::{Clock, SystemClock};
 
 /// Between two looks of `--watch`.
@@ -26,13 +26,13 @@ const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 pub fn json(file: Option<&ConfigFile>) -> u8 {
     let seen = look(file);
     let code = if seen.problems.is_empty() { 0 } else { EXIT_SETUP };
-    stored::print_json(&seen.document(), code)
+    load::print_json(&seen.document(), code)
 }
 
 /// Prints it for a person and returns the exit code.
 pub fn once(file: Option<&ConfigFile>) -> u8 {
     let seen = look(file);
-    stored::print_text(&shown::text(&seen, SystemClock::default().now()), seen.problems)
+    load::print_text(&text::text(&seen, SystemClock::default().now()), seen.problems)
 }
 
 /// Prints it anew until somebody has seen enough, and returns the exit code.
@@ -45,11 +45,11 @@ pub fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
     loop {
         let seen = look(file);
         let mut shown = String::from(CLEAR);
-        shown.push_str(&shown::text(&seen, SystemClock::default().now()));
+        shown.push_str(&text::text(&seen, SystemClock::default().now()));
         let mut out = io::stdout().lock();
         let written = out.write_all(shown.as_bytes()).and_then(|()| out.flush());
         drop(out);
-        let code = stored::print_text("", seen.problems);
+        let code = load::print_text("", seen.problems);
         if written.is_err() {
             return ended(written, code);
         }
@@ -65,7 +65,7 @@ pub fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
 
 fn look(file: Option<&ConfigFile>) -> Seen {
     let now = SystemClock::default().now();
-    let stored = match stored::load(file) {
+    let stored = match load::load(file) {
         Ok(stored) => stored,
         Err(problems) => return Seen { problems, at: now, ..Seen::default() },
     };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::args::SyncArgs;
-use super::place::place;
+use super::docker_location::place;
 use super::quiet::{Reader, Worth, weigh};
 use super::signals::Signals;
 use super::{NO_CONFIG, ended, logging, render};

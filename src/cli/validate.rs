@@ -1,7 +1,7 @@
 //! `renew validate`: resolves the configuration offline and says what renew would make of it. It
 //! asks neither git nor the engine nor the network, and writes nothing but its report.
 
-mod asked;
+mod privileges;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
+use super::untrusted_text::one_line;
 use crate::cli::table::{Table, wrap};
-use crate::cli::text::one_line;
 use crate::cli::{NO_CONFIG, ended};
 use crate::config::value::Problem;
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
@@ -116,7 +116,7 @@ where
     warnings.extend(loaded.warnings.iter().cloned());
     warnings.extend(config::unreachable_peers(&loaded, path, hostnames));
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
-    let asked = asked::look(&loaded, path);
+    let asked = privileges::look(&loaded, path);
     warnings.extend(asked.warnings);
     sort_by_key(&mut warnings, |warning| (warning.line, warning.column));
     let describe = |service: &Service| service_report(service, now, zone, hostnames);

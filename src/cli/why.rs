@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
-use super::heard;
 use super::history::images;
+use super::last_output;
+use super::load;
 use super::signals::Signals;
-use super::stored;
 use super::sync::host;
-use super::text::{self, folded};
-use super::when::{ago, minute, took};
+use super::time::{ago, minute, took};
+use super::untrusted_text::{self, folded};
 use crate::config::ConfigFile;
 use crate::gather::Gather;
 use crate::problem::Problem;
@@ -46,7 +46,7 @@ pub fn run(file: Option<&ConfigFile>, name: &str, signals: &Signals) -> u8 {
         Ok((facts, broken)) => (story(&facts), broken),
         Err(problems) => (String::new(), problems),
     };
-    signals.exit_code().unwrap_or_else(|| stored::print_text(&text, problems))
+    signals.exit_code().unwrap_or_else(|| load::print_text(&text, problems))
 }
 
 fn look(
@@ -54,7 +54,7 @@ fn look(
     name: &str,
     signals: &Signals,
 ) -> Result<(Facts, Vec<Problem>), Vec<Problem>> {
-    let stored = stored::load(file)?;
+    let stored = load::load(file)?;
     let clock = SystemClock::default();
     let now = clock.now();
     let host = host(&clock, &stored.config, signals);
@@ -105,7 +105,7 @@ fn story(facts: &Facts) -> String {
             let said = said.and_then(|last| last.error.as_ref());
             wrong(entry.error.as_ref().filter(|error| said != Some(*error)), &mut lines);
             remembered(entry, &facts.name, &mut lines);
-            lines.extend(heard::lines(&entry.evidence, "  "));
+            lines.extend(last_output::lines(&entry.evidence, "  "));
         }
         None => lines.push("No run has changed anything yet.".to_owned()),
     }
@@ -221,7 +221,7 @@ fn remembered(entry: &Entry, name: &str, lines: &mut Vec<String>) {
 /// What went wrong, and the way out.
 fn wrong(error: Option<&Told>, lines: &mut Vec<String>) {
     let Some(error) = error else { return };
-    lines.extend(text::lines(&error.message).map(|line| format!("  {line}")));
+    lines.extend(untrusted_text::lines(&error.message).map(|line| format!("  {line}")));
     lines.push(format!("  -> {}", error.resolution));
 }
 

@@ -1,7 +1,7 @@
 //! The one table of configuration fields. The parser, the unknown-key check, the JSON Schema and
 //! the documentation are all made from it; a field that is not here does not exist.
 
-use crate::config::kind::{Kind, Preset};
+use super::field_type::{Kind, Preset};
 use crate::config::value::choice;
 
 /// Whether this version does what the field says.

@@ -8,8 +8,8 @@ use serde_json::{Map, Value as Json};
 use ureq::http::Uri;
 
 use super::disk::expanded;
+use super::json::{self, Node, Value};
 use super::last_good::likely_state_dirs;
-use super::tree::{self, Node, Value};
 use super::value::choice::FilesAction;
 use super::value::{duration, git, glob::HostGlob, name, path, size, url::HttpUrl, window};
 use super::{Diagnostic, Loaded, parse};
@@ -19,7 +19,7 @@ use crate::fuzz::{Parser, seen, text};
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "renew-json",
-        sources: &["config/last_good.rs", "config/mod.rs", "config/read.rs", "config/tree.rs"],
+        sources: &["config/last_good.rs", "config/mod.rs", "config/read.rs", "config/json.rs"],
         words: &[
             "\"defaults\"",
             "\"services\"",
@@ -78,7 +78,7 @@ fn is_below(path: &Path) -> bool {
 /// deployed lies outside of the repository.
 fn renew_json(input: &[u8]) -> Option<u64> {
     let source = text(input.strip_prefix(b"\xef\xbb\xbf").unwrap_or(input));
-    if let Ok(root) = tree::parse(&source) {
+    if let Ok(root) = json::parse(&source) {
         check_places(&root, &source);
         if let Ok(whole) = serde_json::from_str::<Json>(&source) {
             assert_eq!(as_json(&root), whole, "it is the same with and without places");

@@ -10,17 +10,17 @@ use std::path::{Path, PathBuf};
 
 pub mod diagnostic;
 pub mod disk;
+pub mod field_type;
 pub mod fields;
-pub mod kind;
+pub mod json;
 pub mod last_good;
 pub mod load;
 pub mod lookup;
 pub mod risks;
 pub mod schema;
-pub mod tree;
 pub mod value;
 
-mod cross;
+mod cross_checks;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod host;
@@ -28,8 +28,8 @@ mod peers;
 mod policy;
 mod read;
 mod service;
-mod shape;
 mod stack;
+mod unknown_keys;
 mod windows;
 
 pub use diagnostic::{Diagnostic, Extent};
@@ -50,9 +50,9 @@ pub use value::window::Window;
 pub use windows::missed_windows;
 
 use diagnostic::{Lines, Sink};
+use json::Node;
 use read::{Found, Reader};
 use stack::Mark;
-use tree::Node;
 use value::{Problem, path};
 
 /// The largest configuration file that is read, in bytes.
@@ -144,8 +144,8 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
         fail(source, source.len(), "", Problem::new(message, "save the file as UTF-8"))
     })?;
     let mut root =
-        tree::parse(source).map_err(|error| fail(source, error.offset, "", error.into()))?;
-    if !matches!(root.value, tree::Value::Object(_)) {
+        json::parse(source).map_err(|error| fail(source, error.offset, "", error.into()))?;
+    if !matches!(root.value, json::Value::Object(_)) {
         let message = format!("expected an object, found {}", root.noun());
         return Err(fail(source, root.offset, "", message.into()));
     }
@@ -153,7 +153,7 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
         return Err(fail(source, found.offset, "requires", problem));
     }
     let mut sink = Sink::default();
-    shape::check(&mut root, &mut sink);
+    unknown_keys::check(&mut root, &mut sink);
     let mut marks = Vec::new();
     let config = read_document(&root, path, &mut sink, &mut marks);
     let (errors, warnings) = sink.finish(path, source);
@@ -280,6 +280,6 @@ fn read_services(
             origins.push(entry);
         }
     }
-    cross::check(&services, &origins, sink);
+    cross_checks::check(&services, &origins, sink);
     Some(services)
 }

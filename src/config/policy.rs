@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use super::unknown_keys;
 use crate::config::read::{Found, Reader};
-use crate::config::shape;
 use crate::config::value::choice::{
     FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, RecreateOn,
 };
@@ -76,9 +76,11 @@ pub fn read(reader: &mut Reader) -> EffectivePolicy {
 pub fn read_per_service(reader: &mut Reader) -> BTreeMap<String, PerService> {
     let mut all: BTreeMap<String, PerService> = BTreeMap::new();
     for map in reader.find_both("per_service") {
-        let known = map.node.members().iter().filter(|member| !shape::is_foreign(&member.key));
+        let known =
+            map.node.members().iter().filter(|member| !unknown_keys::is_foreign(&member.key));
         for member in known {
-            let entry = Found { node: &member.node, path: shape::join(&map.path, &member.key) };
+            let entry =
+                Found { node: &member.node, path: unknown_keys::join(&map.path, &member.key) };
             let key = Found { node: &member.node, path: entry.path.clone() };
             let named = reader.check(&key, name::compose_service(&member.key));
             let said = read_entry(entry, reader);

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::time::Duration;
 
+use super::field_type::{Kind, Preset};
+use super::json::{Node, Value};
+use super::unknown_keys::join;
 use crate::config::diagnostic::Sink;
 use crate::config::fields;
-use crate::config::kind::{Kind, Preset};
-use crate::config::shape::join;
-use crate::config::tree::{Node, Value};
 use crate::config::value::{Problem, duration, size};
 
 /// Reads the fields of one object of the document.

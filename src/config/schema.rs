@@ -3,14 +3,14 @@
 
 use serde_json::{Map, Value as Json, json};
 
+use super::field_type::Preset;
+use super::unknown_keys::{self, Shape};
 use crate::config::fields::Status;
-use crate::config::kind::Preset;
-use crate::config::shape::{self, Shape};
 
 /// The whole schema as text, with a newline at its end.
 #[must_use]
 pub fn text() -> String {
-    let mut schema = object(shape::document());
+    let mut schema = object(unknown_keys::document());
     if let Json::Object(map) = &mut schema {
         map.insert("$schema".to_owned(), json!("https://json-schema.org/draft/2020-12/schema"));
         map.insert("title".to_owned(), json!("renew.json"));
@@ -28,7 +28,7 @@ fn of(shape: &Shape) -> Json {
             if items.keys.contains_key("compose_files")
                 && let Json::Object(map) = &mut entry
             {
-                map.insert("required".to_owned(), json!(shape::OWN_ONLY));
+                map.insert("required".to_owned(), json!(unknown_keys::OWN_ONLY));
             }
             json!({"type": "array", "items": entry})
         }

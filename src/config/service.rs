@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy, PerService};
 use crate::config::read::Reader;
 use crate::config::stack::{self, Mark, Subject};
-use crate::config::value::ask::Ask;
 use crate::config::value::choice::Whole;
 use crate::config::value::glob::HostGlob;
 use crate::config::value::name::{self, ServiceName};

@@ -4,9 +4,9 @@
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
+use super::json::{Node, Value};
+use super::value::privilege::Ask;
 use crate::config::read::{Found, Reader};
-use crate::config::tree::{Node, Value};
-use crate::config::value::ask::Ask;
 use crate::config::value::{Problem, path};
 
 /// What is worth pointing at when something outside the text turns out wrong.

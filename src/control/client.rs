@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use crate::problem::Problem;
-use crate::standing::Live;
+use crate::status::Live;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, Method, Request, Response};
 

@@ -14,7 +14,7 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use crate::problem::Problem;
-use crate::sys::wake::Ending;
+use crate::sys::stoppable_wait::Ending;
 
 pub use client::live;
 

@@ -13,7 +13,7 @@ use super::socket::Socket;
 use super::{Caller, Desk, http, wire};
 use crate::problem::Problem;
 use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::wake::{Ending, Woken};
+use crate::sys::stoppable_wait::{Ending, Woken};
 
 /// Connections that are served at once; more are turned away.
 const AT_ONCE_MAX: usize = 8;
@@ -125,7 +125,7 @@ mod tests {
     use std::time::Duration;
 
     use crate::control::{Command, Desk, Reply, serve};
-    use crate::sys::wake::ending;
+    use crate::sys::stoppable_wait::ending;
 
     fn ask(path: &Path, text: &str) -> String {
         let mut stream = UnixStream::connect(path).unwrap();

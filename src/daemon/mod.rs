@@ -1,16 +1,16 @@
 //! The daemon: one thread that owns the scheduler and waits for the next thing to happen, and a fixed
 //! pool of workers that carry out what is due. It never looks at a repository or an engine itself.
 
-mod board;
-mod books;
-mod desk;
-mod drain;
-mod follow;
+mod config_watch;
+mod dedup;
 mod pool;
-mod repeat;
+mod reload;
+mod requests;
+mod run_ids;
+mod shutdown;
+mod snapshot;
 mod supervisor;
-mod tell;
-mod watch;
+mod systemd;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,21 +27,21 @@ use crate::decide::scheduler::{Action, Event, First, Now, Scheduler, Trigger};
 use crate::decide::supervisor::Pauses;
 use crate::problem::Problem;
 use crate::reconcile::Restart;
-use crate::standing::{Live, LiveConfig, LiveWorkers};
+use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
 use crate::sys::notify::Notify;
 use crate::sys::stop::Stop;
-use board::{Board, Snapshot, Underway};
-use books::Books;
-use desk::Request;
-use drain::Drain;
-use follow::Follow;
+use dedup::Repeats;
 use pool::Pool;
-use repeat::Repeats;
+use reload::Follow;
+use requests::Request;
+use run_ids::Books;
+use shutdown::Drain;
+use snapshot::{Board, Snapshot, Underway};
 use supervisor::Supervisor;
 
-pub use drain::DRAIN;
 pub use pool::{Ended, Job, Outcome, Work};
+pub use shutdown::DRAIN;
 
 /// Messages on their way to the main thread, which never sends any itself. Whoever sends more waits: a
 /// worker has one at a time, and a caller at the control socket is turned away.
@@ -159,7 +159,7 @@ fn listen(
     clock: &Arc<dyn Clock>,
     inbox: &SyncSender<Message>,
 ) -> Result<(), Problem> {
-    let desk = desk::open(Arc::clone(board), Arc::clone(clock), inbox.clone());
+    let desk = requests::open(Arc::clone(board), Arc::clone(clock), inbox.clone());
     let path = config.control_socket.clone();
     let serve = move |ending: &_, ready: &dyn Fn()| control::serve(&path, &desk, ending, ready);
     match supervisor.start("control", Box::new(serve)) {
@@ -266,7 +266,7 @@ impl Daemon<'_> {
         let id = self.books.begins(&service, trigger.name(), self.clock.now());
         log::debug!("{service}: run {id} begins ({})", trigger.name());
         let stop = Stop::default();
-        let patience = self.config.service(&service).map(follow::patience_with).unwrap_or_default();
+        let patience = self.config.service(&service).map(reload::patience_with).unwrap_or_default();
         let underway = Underway { service: service.clone(), trigger, stop: stop.clone(), patience };
         self.jobs.insert(service.clone(), underway);
         let config = Arc::clone(&self.config);

@@ -12,10 +12,10 @@ use chrono::{DateTime, Utc};
 use super::pool::words;
 use crate::decide::supervisor::{Pauses, Supervision};
 use crate::problem::Problem;
-use crate::standing::LiveComponent;
 use crate::state::history::Complaint;
+use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
-use crate::sys::wake::{End, Ending, Woken, ending};
+use crate::sys::stoppable_wait::{End, Ending, Woken, ending};
 
 /// How long the daemon waits for an internal service before it goes on without it.
 const FIRST_TRY: Duration = Duration::from_secs(5);
@@ -188,7 +188,7 @@ mod tests {
     use crate::decide::supervisor::Pauses;
     use crate::problem::Problem;
     use crate::sys::clock::{Clock, SystemClock};
-    use crate::sys::wake::Ending;
+    use crate::sys::stoppable_wait::Ending;
 
     const SHORT: Pauses = Pauses {
         first: Duration::from_millis(1),

@@ -12,7 +12,7 @@ use super::{Job, Message, Outcome, Setup, Work, run};
 use crate::config::{self, Config};
 use crate::control;
 use crate::reconcile::Report;
-use crate::standing::{Live, LiveService};
+use crate::status::{Live, LiveService};
 use crate::sys::clock::{Clock, SystemClock};
 
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@
 pub mod backoff;
 pub mod duration;
 pub mod gate;
-pub mod hand_over;
+pub mod handover;
 pub mod plan;
 pub mod quarantine;
 #[cfg(test)]

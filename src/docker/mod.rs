@@ -1,15 +1,15 @@
 //! The engine's socket, the compose plugin, registries and their credentials.
 
-pub mod complaint;
 pub mod compose;
 pub mod context;
 pub mod credentials;
 pub mod digest;
 pub mod dotenv;
 pub mod engine;
+pub mod error_hints;
 pub mod reference;
 pub mod registry;
 
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod trouble;
+mod problems;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::Git;
-use super::guard::{self, Guard};
+use super::permissions::{self, Guard};
 use super::remote_url::{Way, is_loopback, way_of};
 use crate::problem::Problem;
 use crate::secrets::{self, Secrets};
@@ -72,17 +72,17 @@ impl Git<'_> {
         let reader = self.reader();
         let mut means = Means::default();
         if let Some(key) = &access.ssh_key_file {
-            guard::check("repo.ssh_key_file", key, Guard::Secret, reader)?;
+            permissions::check("repo.ssh_key_file", key, Guard::Secret, reader)?;
             means.hint = Some(format!("let the server accept the key {}", key.display()));
         }
         if let Some(known) = &access.known_hosts_file {
-            guard::check("repo.known_hosts_file", known, Guard::Public, reader)?;
+            permissions::check("repo.known_hosts_file", known, Guard::Public, reader)?;
         }
         if access.ssh_key_file.is_some() || access.known_hosts_file.is_some() {
             means.ssh = Some(ssh_command(access)?);
         }
         if let Some(token) = &access.token_file {
-            guard::check("repo.token_file", token, Guard::Secret, reader)?;
+            permissions::check("repo.token_file", token, Guard::Secret, reader)?;
             check_token(self.files(), token)?;
             means.settings = token_settings(url, token)?;
             means.hint = Some(format!(

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
-use super::disk::OnDisk;
 use super::objects::SUBMODULE;
+use super::worktree_hash::OnDisk;
 use super::{Blob, Commit, Git};
 use crate::problem::Problem;
 

@@ -10,15 +10,15 @@ use ureq::http::Uri;
 
 use super::differences::parse_raw;
 use super::filtered::changed;
-use super::glance::settled;
 use super::listing::{Entry, Kind, Listing, flaw_in_tree};
 use super::names::flaw_of;
 use super::objects::{Tracked, parse_batch, parse_index};
 use super::redact;
 use super::remote_url::{Way, check_url, way_of};
 use super::signature::{openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
-use super::submodules::bring::resolved;
+use super::status::settled;
 use super::submodules::connected::paths_in;
+use super::submodules::fetch::resolved;
 use super::submodules::{place_of, read_described};
 use super::trust::classify;
 use super::{is_id, is_plain};
@@ -34,7 +34,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "submodules",
-        sources: &["git/submodules.rs", "git/submodules/connected.rs", "git/submodules/bring.rs"],
+        sources: &["git/submodules.rs", "git/submodules/connected.rs", "git/submodules/fetch.rs"],
         words: &["[submodule \"", "path = ", "url = ../", "../", "submodule.x.path\n", ".git"],
         pace_us: 5,
         read: submodules,
@@ -48,7 +48,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "git-words",
-        sources: &["git/differences.rs", "git/filtered.rs", "git/glance.rs", "git/objects.rs"],
+        sources: &["git/differences.rs", "git/filtered.rs", "git/status.rs", "git/objects.rs"],
         words: &[
             "# branch.oid ",
             "# branch.ab +0 -0",

@@ -2,45 +2,45 @@
 //! never asks a question, and never runs `git clean`.
 
 mod access;
+mod checkout;
 mod clone;
 mod command;
 mod differences;
-mod disk;
+mod fast_forward;
 mod fetch;
 mod filtered;
-mod follow;
-mod forward;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod glance;
-mod guard;
-mod large;
+mod in_the_way;
+mod lfs;
 mod listing;
 mod locks;
 mod login;
-mod mend;
 mod names;
 mod objects;
+mod partial_checkout;
+mod permissions;
 mod remote_url;
-mod room;
-mod saved;
+mod repair;
 mod settings;
 mod signature;
+mod stash;
+mod status;
 mod submodules;
-mod torn;
+mod temp_dir;
 mod trust;
 mod unreachable;
 mod unsupported;
-mod way;
+mod worktree_hash;
 
 pub use access::Access;
+pub use checkout::Moves;
 pub use clone::Source;
 pub use differences::{Move, UNMERGED};
 pub use fetch::{Fetched, News};
-pub use follow::Moves;
 pub use listing::{Entry, Kind, Listing};
 pub use objects::{Blob, Tracked};
-pub use saved::{LocalWork, PutAside};
+pub use stash::{LocalWork, PutAside};
 pub use trust::Trust;
 pub use unsupported::{POINTER_BYTES_MAX, Unsupported, is_pointer};
 

@@ -1,8 +1,8 @@
 //! Submodules: what a commit has by naming commits of other repositories. Their objects are read where
 //! `git submodule` keeps them, and count as a part of the tree that names them.
 
-pub(super) mod bring;
 pub(super) mod connected;
+pub(super) mod fetch;
 mod tree;
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::sys::files::Files;
 
-use bring::Above;
+use fetch::Above;
 
 /// How submodules are brought.
 #[derive(Debug, Clone)]

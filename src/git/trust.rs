@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use chrono::Local;
 
 use super::Git;
-use super::guard::{self, Guard};
-use super::room::Room;
+use super::permissions::{self, Guard};
 use super::signature::{Flaw, Format, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
+use super::temp_dir::Room;
 use crate::problem::Problem;
 use crate::sys::trust::{self, Owners, ReadError};
 
@@ -54,7 +54,7 @@ impl Trust {
             Problem::setup("allowed_signers", format!("{FIELD} {shown} {why}"), way_out)
         };
         // It is read by us and handed on as a copy: only who may write it matters.
-        guard::check(FIELD, path, Guard::Public, guard::Reader::ourselves()).map_err(
+        permissions::check(FIELD, path, Guard::Public, permissions::Reader::ourselves()).map_err(
             |mut problem| {
                 problem.reason = "allowed_signers".into();
                 problem

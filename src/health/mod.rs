@@ -8,9 +8,9 @@ use crate::decide::gate::{
 };
 use crate::problem::Problem;
 use crate::sys::clock::Clock;
+use crate::sys::dns::Names;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Http, Method, Request};
-use crate::sys::names::Names;
 
 #[cfg(test)]
 pub(crate) mod fuzz;

@@ -4,8 +4,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use crate::sys::dns;
 use crate::sys::interfaces::OwnAddresses;
-use crate::sys::names;
 
 use super::Target;
 
@@ -60,7 +60,7 @@ impl Identity {
     #[must_use]
     pub fn read() -> Identity {
         let addresses = OwnAddresses::read().map_err(|cause| cause.to_string());
-        Identity { names: names::own_names(), addresses }
+        Identity { names: dns::own_names(), addresses }
     }
 
     /// Whether the name alone shows that it is this host.

@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use crate::decide::gate::{Answer, Peer};
+use crate::sys::dns::NameError;
 use crate::sys::http::{Head, HttpError};
-use crate::sys::names::NameError;
 
 /// One address asked once.
 #[derive(Debug, Clone, PartialEq, Eq)]

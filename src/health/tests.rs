@@ -12,9 +12,9 @@ use super::{History, Own, OwnBy, Prober, Question, Target, Verdict, Why};
 use crate::decide::gate::{Judgement, LocalUrl, Works};
 use crate::problem::Trouble;
 use crate::sys::clock::Clock;
+use crate::sys::dns::{NameError, Names};
 use crate::sys::exec::Cancel;
 use crate::sys::http::HttpError;
-use crate::sys::names::{NameError, Names};
 
 mod world;
 

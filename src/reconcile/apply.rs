@@ -1,20 +1,17 @@
 //! Carrying a plan out, in waves along `depends_on`. The only place that changes containers.
 
+pub mod batch;
+pub mod compose_up;
+pub mod from_worktree;
+pub mod leftovers;
+pub mod networks;
+pub mod order;
+pub mod remove;
+pub mod signal;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::Host;
-use super::by_hand::Tree;
-use super::fair;
-use super::fair::is_of;
-use super::observe::Sight;
-use super::order::order;
-use super::precheck::{Precheck, fixes_an_address};
-use super::report::WHY;
-use super::stack::{Stack, Stacks};
-use super::todo::{Key, key, restarts, starts_again};
-use super::turns::{Turn, in_turn};
-use super::verify::{Subject, Verdict, verify};
 use crate::config::Service;
 use crate::decide::plan::{
     Action, ContainerState, Desired, DesiredService, Lifetime, Sequence, Step, Ties, stack_order,
@@ -26,7 +23,18 @@ use crate::docker::engine::{Container, ContainerId, State};
 use crate::gather::Gather;
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::Host;
+use crate::reconcile::observe::Sight;
+use crate::reconcile::preflight::obstacles::{Key, key, restarts, starts_again};
+use crate::reconcile::preflight::turns::{Turn, in_turn};
+use crate::reconcile::preflight::{Precheck, fixes_an_address};
+use crate::reconcile::report::WHY;
+use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::verify::{Subject, Verdict, verify};
 use crate::state::StateDir;
+use batch::is_of;
+use from_worktree::Tree;
+use order::order;
 
 /// The judgement on every compose service that was acted on or watched: project and name.
 pub type Verdicts = BTreeMap<Key, Verdict>;
@@ -276,7 +284,7 @@ impl Apply<'_> {
         };
         let bad = bad.into_iter().map(|(name, problem)| (name.to_owned(), Verdict::Bad(problem)));
         let mut verdicts: BTreeMap<String, Verdict> = judged.into_iter().chain(bad).gather();
-        fair::tell(&mut verdicts, &complaints);
+        batch::tell(&mut verdicts, &complaints);
         Ok(verdicts)
     }
 

@@ -6,27 +6,32 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::links::Links;
-use super::model::{Model, answer, difference};
-use super::named::{Variables, mounted, named_files};
-use super::precheck::{fixes_an_address, published};
-use super::private::refuse_private;
-use super::unset::unset_variables;
-use super::values::{for_compose, hidden};
-use super::wanted::Wanted;
-use super::{mounts, profiles};
 use crate::decide::plan::Policy;
 use crate::decide::waves::waves;
 use crate::docker::dotenv::assignments;
 use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
+use crate::reconcile::model::private_paths::refuse_private;
+use crate::reconcile::model::variables::{for_compose, hidden};
+use crate::reconcile::model::{Model, difference, parse};
+use crate::reconcile::observe::mounts;
+use crate::reconcile::preflight::unset::unset_variables;
+use crate::reconcile::preflight::{fixes_an_address, published};
+use crate::reconcile::resolve::export::links::Links;
+use crate::reconcile::resolve::export::selection::Wanted;
+use crate::reconcile::resolve::profiles;
+use crate::reconcile::resolve::referenced_files::{Variables, mounted, named_files};
 use crate::state::StateDir;
 use crate::sys::fs::PATH_BYTES_MAX;
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "compose-model",
-        sources: &["reconcile/model.rs", "reconcile/model/answer.rs", "reconcile/values.rs"],
+        sources: &[
+            "reconcile/model.rs",
+            "reconcile/model/parse.rs",
+            "reconcile/model/variables.rs",
+        ],
         words: &[
             "\"depends_on\"",
             "\"network_mode\"",
@@ -40,10 +45,10 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "compose-file",
         sources: &[
-            "reconcile/named.rs",
-            "reconcile/profiles.rs",
-            "reconcile/unset.rs",
-            "reconcile/wanted.rs",
+            "reconcile/resolve/referenced_files.rs",
+            "reconcile/resolve/profiles.rs",
+            "reconcile/preflight/unset.rs",
+            "reconcile/resolve/export/selection.rs",
         ],
         words: &[
             "env_file: ",
@@ -60,7 +65,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "links",
-        sources: &["reconcile/links.rs"],
+        sources: &["reconcile/resolve/export/links.rs"],
         words: &[" -> ", " -> ../", " -> /srv/shop/", ".git", "a/b"],
         pace_us: 20,
         read: links,
@@ -70,7 +75,7 @@ pub(crate) const PARSERS: &[Parser] = &[
 /// What is read of a model as a whole and of each service. No path that git is asked for leaves the tree, and
 /// who depends on whom comes in some order.
 fn model(input: &[u8]) -> Option<u64> {
-    let value = answer::read(input, str::to_owned).ok()?;
+    let value = parse::read(input, str::to_owned).ok()?;
     let (model, top) = (Model::new(&value), Path::new("/srv/shop"));
     let all = model.all_mounted(top);
     for path in &all {

@@ -1,17 +1,21 @@
 //! Reading compose's resolved model: what the planner desires of each service, its definition hash,
 //! what it mounts of the repository, and what it waits for. Reads values only.
 
+pub mod private_paths;
+pub mod privileges;
+pub mod variables;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
-use super::policy;
-use super::values::plain;
 use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
 use crate::gather::Gather;
+use crate::reconcile::stack::policy;
+use variables::plain;
 
 /// Keys of a service that are not part of its definition: the image is compared by itself, the rest says
 /// how to get, order (docker/compose `pkg/compose/hash.go` leaves the same ones out) or develop it.
@@ -145,7 +149,7 @@ impl<'m> Model<'m> {
             };
             all.find(|(name, other)| owns(name, other)).map(|(name, _)| name.clone())
         };
-        let named = ties::of(service).into_iter().filter_map(|tie| match tie.parent {
+        let named = sharing::of(service).into_iter().filter_map(|tie| match tie.parent {
             Parent::Container(container) => owner(container),
             Parent::Service(_) => None,
         });
@@ -172,7 +176,7 @@ impl<'m> Model<'m> {
                 .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
                 .gather(),
             env: None,
-            mounts: super::mounts::declared(*self, service),
+            mounts: crate::reconcile::observe::mounts::declared(*self, service),
             networks: referred(&service["networks"])
                 .into_iter()
                 .map(|name| format!("network {name}"))
@@ -180,7 +184,7 @@ impl<'m> Model<'m> {
             lifetime: self.lifetime(name, service),
             policy,
             container_name: container_name(service).map(str::to_owned),
-            ties: ties::of(service),
+            ties: sharing::of(service),
         }
     }
 
@@ -342,9 +346,9 @@ pub fn sha256_of(content: &[u8]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(super) mod answer;
 mod narrow;
-pub(super) mod ties;
+pub(super) mod parse;
+pub(super) mod sharing;
 
 #[cfg(test)]
 mod tests;

@@ -1,18 +1,16 @@
 //! Looking at the engine and the registries. Changes nothing, decides nothing.
 
+pub mod condition;
+pub mod engine_outage;
+pub mod incidents;
+pub mod mounts;
+pub mod networks;
+pub mod renamed_projects;
+pub mod sharing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::Host;
-use super::attempts;
-use super::connected;
-use super::joins::Joins;
-use super::mounts;
-use super::pass::Pass;
-use super::stack::{Stack, Stacks};
-use super::standing::{self, Stopped};
-use super::todo::Key;
-use super::topology;
 use crate::config::Service;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, Fetch, ImageFact, Join, Mount, Observed,
@@ -23,7 +21,14 @@ use crate::docker::engine::{Container, Image, State};
 use crate::docker::reference::Reference;
 use crate::gather::{Gather, sort_by_key};
 use crate::problem::Problem;
+use crate::reconcile::Host;
+use crate::reconcile::pass::Pass;
+use crate::reconcile::preflight::obstacles::Key;
+use crate::reconcile::record::attempt;
+use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord};
+use condition::Stopped;
+use sharing::Joins;
 
 /// What was seen, and the containers behind it.
 pub struct Sight {
@@ -49,7 +54,10 @@ impl Sight {
     /// The containers of one compose service.
     pub fn of<'s>(&'s self, key: &'s Key) -> impl Iterator<Item = &'s Container> {
         let mine = |c: &&Container| c.project == key.0 && c.compose_service == key.1;
-        self.containers.iter().filter(mine).filter(|c| !super::sweep::is_temporary(&c.name))
+        self.containers
+            .iter()
+            .filter(mine)
+            .filter(|c| !crate::reconcile::apply::leftovers::is_temporary(&c.name))
     }
 
     /// Whether it has containers, and all of them ended well.
@@ -106,8 +114,8 @@ pub fn look(
                 made_from(pass, stacks, container, &joins) == Definition::Foreign
             })
     };
-    let (mut record, unproven) = attempts::settle(record, &containers, &models, &files, is_else);
-    topology::forget(host, desired, &containers, &mut record)?;
+    let (mut record, unproven) = attempt::settle(record, &containers, &models, &files, is_else);
+    crate::reconcile::apply::networks::forget(host, desired, &containers, &mut record)?;
     let mut stopped = Stopped::new(host, desired, &record.stopped);
     let facts = containers
         .iter()
@@ -121,7 +129,7 @@ pub fn look(
             let lost_networks = match state {
                 ContainerState::Absent => Vec::new(),
                 _ => {
-                    connected::of_container(pass, stacks, &record, container, (definition, &joins))?
+                    networks::of_container(pass, stacks, &record, container, (definition, &joins))?
                 }
             };
             Ok(ContainerFact {
@@ -147,7 +155,7 @@ pub fn look(
         mounts::ask_for_volumes(host, desired, &facts, &mut known)?;
     }
     record.stopped = stopped.found;
-    let unhealthy = standing::failing(host, desired, &containers, &unproven)?;
+    let unhealthy = condition::failing(host, desired, &containers, &unproven)?;
     let begun = record.attempts.iter();
     let begun = begun.flat_map(|(project, services)| {
         services.keys().map(|name| (project.clone(), name.clone()))
@@ -171,7 +179,7 @@ fn state_of(
     container: &Container,
     stopped: &mut Stopped<'_>,
 ) -> Result<ContainerState, Problem> {
-    if super::sweep::is_temporary(&container.name) {
+    if crate::reconcile::apply::leftovers::is_temporary(&container.name) {
         return Ok(ContainerState::Absent);
     }
     Ok(match container.state {

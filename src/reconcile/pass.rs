@@ -1,6 +1,9 @@
 //! One pass over services: what they share. The repository is fetched once, paths that no service
 //! uses follow the branch, then each service has its run.
 
+pub mod order;
+pub mod removed_services;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,27 +12,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::Host;
-use super::accept::{self, Accepted};
-use super::chronicle;
-use super::departed;
-use super::exchange::Declared;
-use super::keeper::{Keeper, foretold};
-use super::lineup::Lineup;
-use super::makers::Makers;
-use super::ownership::Ownership;
-use super::repo::{self, Aim};
-use super::report::{Commits, Report, ServiceReport};
-use super::resolve::Resolver;
-use super::run;
-use super::siblings::Siblings;
 use crate::config::{Config, Service};
 use crate::docker::compose::Compose;
 use crate::git::{Commit, Git, Move, Standing};
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::Host;
+use crate::reconcile::handover::exchange::Declared;
+use crate::reconcile::operator::accept::{self, Accepted};
+use crate::reconcile::record::history;
+use crate::reconcile::report::{Commits, Report, ServiceReport};
+use crate::reconcile::resolve::Resolver;
+use crate::reconcile::run;
+use crate::reconcile::run::shared_projects::Siblings;
+use crate::reconcile::source::path_owners::Ownership;
+use crate::reconcile::source::repository::{Keeper, foretold};
+use crate::reconcile::source::target::{self, Aim};
+use crate::reconcile::stack::providers::Makers;
 use crate::secrets;
 use crate::state::StateDir;
 use crate::sys;
+use order::Lineup;
 
 /// What a pass is about.
 pub struct Order<'a> {
@@ -100,7 +102,7 @@ pub fn sync(host: &Host<'_>, order: &Order<'_>) -> Synced {
         Ok(Synced::ConfigMoved(_)) => &[],
         Err(problem) => std::slice::from_ref(problem),
     };
-    chronicle::write_troubles(host, order.config, problems);
+    history::write_troubles(host, order.config, problems);
     synced.unwrap_or_else(|problem| Synced::Done(stopped(order, problem)))
 }
 
@@ -121,21 +123,21 @@ fn stopped(order: &Order<'_>, problem: Problem) -> Report {
 fn try_sync(host: &Host<'_>, order: &Order<'_>) -> Result<Synced, Problem> {
     let config = order.config;
     let state = StateDir::at(&config.state_dir);
-    let git = repo::open_or_clone(host, config, git_deadline(order))?;
+    let git = target::open_or_clone(host, config, git_deadline(order))?;
     state.prepare()?;
-    let left = departed::carry_over(config, &state);
+    let left = removed_services::carry_over(config, &state);
     let child = state.running_git();
     let git = git.recorded_at(child.clone());
     let keeper = keeper(host, order, &git, &child);
     let lock = keeper.lock()?;
-    let (aim, unreached) = repo::arrive(host, config, &state, &keeper, &lock)?;
+    let (aim, unreached) = target::arrive(host, config, &state, &keeper, &lock)?;
     let compose = host.compose()?;
     let ground = Ground { host, config, state, git: &git, compose: &compose, keeper: Some(keeper) };
     let pass = Pass::new(&ground, &aim);
     let stays;
     let (pass, config_moved) = match keeper.work(&lock, |_| pass.follow_branch(&lock)) {
         Ok(config_moved) => {
-            repo::accepted(config, &pass.state, &lock, &aim);
+            target::accepted(config, &pass.state, &lock, &aim);
             (pass, config_moved)
         }
         Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
@@ -164,7 +166,7 @@ fn try_sync(host: &Host<'_>, order: &Order<'_>) -> Result<Synced, Problem> {
     if host.cancel.is_set() && report.services.len() < order.services.len() {
         report.problems.push(Problem::interrupted());
     } else {
-        departed::let_go(&pass);
+        removed_services::let_go(&pass);
     }
     if let Some(news) = host.silence().filter(|now| *now != silent)
         && let Err(problem) = pass.state.store_silences(&news)
@@ -191,7 +193,7 @@ fn try_plan(host: &Host<'_>, order: &Order<'_>) -> Result<Report, Problem> {
             report.services.push(ServiceReport { error, ..foreseen });
         }
         report.notes = pass.foresee_branch();
-        departed::foretell(pass);
+        removed_services::foretell(pass);
         report.measure(host, &pulled);
         report
     })
@@ -223,17 +225,17 @@ fn foreseeing<T>(
     look: impl FnOnce(&Pass<'_>, Option<Problem>) -> T,
 ) -> Result<T, Problem> {
     let config = order.config;
-    let git = repo::open_for_plan(host, config, git_deadline(order))?;
-    let state = departed::under_former_names(config)?;
+    let git = target::open_for_plan(host, config, git_deadline(order))?;
+    let state = removed_services::under_former_names(config)?;
     let (looked, unreached) = match git.look(&config.repo.remote, &config.repo.branch) {
         Ok(looked) => (Some(looked), None),
         Err(problem) => (None, Some(foretold(problem))),
     };
-    let standing = repo::standing(config, &git)?;
+    let standing = target::standing(config, &git)?;
     let last = standing.upstream.clone().unwrap_or_else(|| standing.head.clone());
     let (reader, wanted) =
         looked.as_ref().map_or((&git, &last), |looked| (&looked.git, &looked.target));
-    let aim = repo::aim(config, &state, reader, &standing, wanted.clone(), None)?;
+    let aim = target::aim(config, &state, reader, &standing, wanted.clone(), None)?;
     let compose = host.compose()?;
     let ground = Ground { host, config, state, git: reader, compose: &compose, keeper: None };
     let pass = Pass::new(&ground, &aim);
@@ -276,7 +278,7 @@ struct Ground<'a> {
 impl<'a> Pass<'a> {
     fn new(ground: &'a Ground<'a>, aim: &'a Aim) -> Pass<'a> {
         let Ground { host, config, state, git, compose, keeper } = ground;
-        let in_repo = repo::config_path(config, git);
+        let in_repo = target::config_path(config, git);
         let here = sys::env::hostname();
         let ownership =
             Ownership::read(&config.services, &here, git.base(), state, in_repo.as_deref());

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::Host;
-use super::host::Unknown;
-use super::todo::Key;
 use crate::decide::plan::{Action, ImagePair};
 use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::Host;
+use crate::reconcile::clients::Unknown;
+use crate::reconcile::preflight::obstacles::Key;
 use crate::secrets::hide;
 use crate::state::history::Evidence;
 

@@ -1,8 +1,14 @@
 //! From a commit to models: every stack is resolved by compose itself, out of an export of the
 //! target, and the answer is kept until anything it depends on changes.
 
-mod leads;
-mod read;
+pub mod env_file;
+pub mod export;
+mod inputs;
+mod outside_paths;
+pub mod profiles;
+pub mod referenced_files;
+pub mod spec;
+pub mod survey;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,24 +20,23 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 
-use super::env::{Env, PrivateCopy};
-use super::export::{Export, Opened};
-use super::keeper::Keeper;
-use super::model::{Model, answer, sha256};
-use super::named;
-use super::private::refuse_private;
-use super::profiles::may_hide_services;
-use super::spec::StackSpec;
-use super::unsaid;
-use super::unset::unset_variables;
-use super::values;
-use super::wanted::Wanted;
 use crate::config::Service;
 use crate::docker::compose::{Compose, Scope};
 use crate::gather::Gather;
 use crate::git::{Commit, Git, Listing};
 use crate::problem::Problem;
+use crate::reconcile::model::private_paths::refuse_private;
+use crate::reconcile::model::variables;
+use crate::reconcile::model::{Model, parse, sha256};
+use crate::reconcile::preflight::unset::unset_variables;
+use crate::reconcile::source::repository::Keeper;
+use crate::reconcile::stack::secrets;
 use crate::state::{Resolved, StateDir};
+use env_file::{Env, PrivateCopy};
+use export::selection::Wanted;
+use export::{Export, Opened};
+use profiles::may_hide_services;
+use spec::StackSpec;
 
 /// Compose resolves in tens of milliseconds; one that takes this long hangs.
 pub const DEADLINE: Duration = Duration::from_secs(60);
@@ -147,7 +152,7 @@ impl<'a> Resolver<'a> {
             unresolved(problem, export, (env, copy.as_ref()), &opened, &texts)
         })?;
         let mut model = Self::relocate(export, &text)?;
-        let more = values::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
+        let more = variables::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
         let warnings = format!("{warnings}\n{more}");
         let read = Model::new(&model);
         let active = read.services().map(|(name, _)| name.as_str());
@@ -159,7 +164,7 @@ impl<'a> Resolver<'a> {
         let remote = self.keeper.map(|keeper| keeper.remote);
         let large = export.brings_mounted(self.git, remote, mounted.iter().copied())?;
         let named = self.named(export, spec, env, &opened);
-        export.links().refuse_named(&named, &named::mounted(&model))?;
+        export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let services = self.services(&scope, &model)?;
         let object = |path: &String| export.object(path).map(|oid| (path.clone(), oid.to_owned()));
         let content = |path: &String| Some((path.clone(), export.mounted(path)?));
@@ -180,7 +185,7 @@ impl<'a> Resolver<'a> {
             named: Some(export.objects_of(spec, &named)),
             reached: None,
             linked: self.linked(export, Model::new(&model)),
-            secrets: unsaid::in_model(&model, &texts),
+            secrets: secrets::in_model(&model, &texts),
             warnings: unset_variables(&warnings, &texts),
             env_sha256: env.sha256().map(str::to_owned),
             model,
@@ -270,7 +275,7 @@ impl<'a> Resolver<'a> {
 
     /// Gives the model the paths of this host.
     fn relocate(export: &Export, text: &[u8]) -> Result<Value, Problem> {
-        answer::read(text, |text| export.around().real_in_model(text))
+        parse::read(text, |text| export.around().real_in_model(text))
     }
 }
 
@@ -288,7 +293,7 @@ fn unresolved(
     let message = export.around().real(&problem.message);
     let resolution = export.around().real(&problem.resolution);
     let problem = env.blame(copy, problem.saying(message).mended_by(resolution));
-    let hidden = unsaid::of_compose(&problem.message, texts, &export.written(opened));
+    let hidden = secrets::of_compose(&problem.message, texts, &export.written(opened));
     problem.saying(hidden)
 }
 

@@ -1,57 +1,62 @@
 //! One run of one service: resolve, observe and plan, pull and look again, move the files, apply,
 //! verify, record. Level-triggered: done twice, it does nothing the second time.
 
+mod backoff;
 mod blocked;
 mod change;
-mod company;
 mod deploy;
 mod evidence;
 mod failure;
-mod foretell;
-mod hand_over;
-mod patience;
+mod fallback;
+mod handover;
+mod neighbours;
+mod notes;
+pub mod outcome;
+pub mod pause;
+mod plan_and_pull;
+mod preview;
 mod probation;
-mod pull;
-mod seen;
+pub mod progress;
+mod rollback;
+pub mod scripts;
+pub mod shared_projects;
 mod soak;
-mod undo;
 mod unmade;
-mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Host;
-use super::chronicle;
-use super::deeds::Deeds;
-use super::exposure::{self, Exposure};
-use super::first_sight;
-use super::former::read_anew;
-use super::gate::QuorumGate;
-use super::held::Held;
-use super::in_force::{InForce, image_in_force};
-use super::mounts::directories;
-use super::observe::{Sight, look};
-use super::pass::Pass;
-use super::pause::{paused, sweep};
-use super::policy;
-use super::report::{Outcome, ServiceReport};
-use super::script::Scripts;
-use super::stack::Stacks;
-use super::todo::{Key, key};
-use super::unsaid::of_service;
-use super::unset::{Unset, refuse};
-use super::verify::Verdict;
 use crate::config::Service;
 use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, Step, keep_whole, plan, settle, stay_as_one,
 };
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::Host;
+use crate::reconcile::observe::mounts::directories;
+use crate::reconcile::observe::{Sight, look};
+use crate::reconcile::pass::Pass;
+use crate::reconcile::preflight::exposure::{self, Exposure};
+use crate::reconcile::preflight::obstacles::{Key, key};
+use crate::reconcile::preflight::quorum_gate::QuorumGate;
+use crate::reconcile::preflight::unset::{Unset, refuse};
+use crate::reconcile::record::history;
+use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::policy;
+use crate::reconcile::stack::recorded::{InForce, image_in_force};
+use crate::reconcile::stack::secrets::of_service;
+use crate::reconcile::stack::upgrade::read_anew;
+use crate::reconcile::takeover;
+use crate::reconcile::verify::Verdict;
 use crate::secrets;
 use crate::state::{Record, ServiceLock};
 use crate::sys::child_record::ChildRecord;
+use pause::{paused, sweep};
+use progress::Deeds;
+use scripts::Scripts;
 
-pub use foretell::{foresee, outlook};
+pub use preview::{foresee, outlook};
 
 /// How long the compose of a killed run may take to end after TERM.
 const LEFTOVER_PATIENCE: Duration = Duration::from_secs(20);
@@ -71,7 +76,7 @@ fn run_alone(pass: &Pass<'_>, service: &Service) -> ServiceReport {
         Err(problem) => return ServiceReport::stopped(name, problem),
     }
     let patience = match pass.lineup.has_partner(name) {
-        true => hand_over::PARTNER_PATIENCE,
+        true => handover::PARTNER_PATIENCE,
         false => Duration::ZERO,
     };
     let waits = (pass.host.clock, &pass.host.cancel);
@@ -95,7 +100,7 @@ fn run_alone(pass: &Pass<'_>, service: &Service) -> ServiceReport {
     if pass.lineup.is_put_off(name) {
         return report;
     }
-    chronicle::write(pass, &lock, &report, began);
+    history::write(pass, &lock, &report, began);
     // What was given up is taken before we stop.
     if !pass.lineup.has_called() {
         pass.host.stop.changed();
@@ -197,7 +202,7 @@ impl<'a> Run<'a> {
         read_anew(&mut run.record, &run.stacks, &run.desired, pass.git.top());
         if purpose == Purpose::Follow {
             pass.siblings.claim(pass, service, &run.stacks)?;
-            first_sight::meet(pass, service, &run.stacks, &run.desired, &mut run.record)?;
+            takeover::meet(pass, service, &run.stacks, &run.desired, &mut run.record)?;
         }
         run.keep_up(None)?;
         Ok(run)

@@ -2,21 +2,18 @@
 //! target does not resolve, what last did stands in: it may never have been in force, so nothing of it
 //! may come into force by this.
 
+pub mod containment;
+pub mod policy;
+pub mod providers;
+pub mod recorded;
+pub mod secrets;
+pub mod upgrade;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::Host;
-use super::contained::Contained;
-use super::env::Env;
-use super::makers::{made_by, taken_by};
-use super::model::{Model, difference, sha256};
-use super::policy;
-use super::resolve::Resolver;
-use super::spec::{StackSpec, inputs};
-use super::todo::Key;
-use super::unsaid::of_stack;
 use crate::config::Service;
 use crate::decide::plan::{
     Changes, Desired, DesiredService, DesiredStack, FilesAction, Memory, Orphans, Policy, Renamed,
@@ -24,8 +21,16 @@ use crate::decide::plan::{
 use crate::decide::waves::Dependencies;
 use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
-use crate::secrets;
+use crate::reconcile::Host;
+use crate::reconcile::model::{Model, difference, sha256};
+use crate::reconcile::preflight::obstacles::Key;
+use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::spec::{StackSpec, inputs};
 use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
+use containment::Contained;
+use providers::{made_by, taken_by};
+use secrets::of_stack;
 
 /// One resolved stack with the way it was asked for.
 #[derive(Clone)]
@@ -171,7 +176,7 @@ impl Stacks {
     /// Has hidden what they know, in all that this run says. Their files are those at `place`: the tree at `top`
     /// itself, or a commit that is laid out.
     pub fn keep_secret(&self, top: &Path, place: &Path) {
-        self.list.iter().for_each(|stack| secrets::know(of_stack(stack, top, place)));
+        self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, place)));
     }
 
     /// What the planner desires.

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Host;
 use crate::decide::plan::Lifetime;
-use crate::docker::complaint::way_out;
 use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
+use crate::docker::error_hints::way_out;
 use crate::problem::Problem;
+use crate::reconcile::Host;
 
 /// How often the containers are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

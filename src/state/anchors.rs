@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::{StateDir, seal};
+use super::{StateDir, checksum};
 use crate::sys;
 use crate::sys::fs::read_own;
 
@@ -25,7 +25,8 @@ impl StateDir {
     /// The stored anchor of a schedule, if it has one.
     #[must_use]
     pub fn stored_anchor(&self, service: &str, schedule: &str) -> Option<DateTime<Utc>> {
-        let stored = read_own(&self.anchor_path(service)).ok().filter(|text| seal::holds(text))?;
+        let stored =
+            read_own(&self.anchor_path(service)).ok().filter(|text| checksum::holds(text))?;
         let known = serde_json::from_slice::<Anchor>(&stored).ok()?;
         (known.schedule == schedule).then_some(known.anchor)
     }
@@ -38,7 +39,7 @@ impl StateDir {
         }
         let path = self.anchor_path(service);
         let fresh = Anchor { format: 1, schedule: schedule.to_owned(), anchor: now };
-        let text = seal::seal(serde_json::to_vec_pretty(&fresh).unwrap_or_default());
+        let text = checksum::seal(serde_json::to_vec_pretty(&fresh).unwrap_or_default());
         if let Err(cause) = sys::fs::replace(&path, &text) {
             log::debug!("cannot write {}: {cause}", path.display());
         }

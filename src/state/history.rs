@@ -13,7 +13,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::newer_format;
-pub use super::unasked::Unasked;
+pub use super::unchecked_images::Unasked;
 use crate::problem::Problem;
 use crate::secrets::hide;
 

@@ -4,43 +4,43 @@
 mod anchors;
 mod attempt;
 mod cache;
+mod checksum;
+mod commits;
 mod delays;
-mod entries;
-mod failed;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod head;
 pub mod history;
 mod images;
+mod known_services;
+mod local_work;
 mod locks;
 mod memory;
 mod origin;
+mod pass_problems;
 mod pause;
-mod put_aside;
+mod quarantine;
 mod record;
 mod releases;
-pub mod said;
-mod seal;
-mod silences;
+pub mod reported;
+mod secrets;
+mod silent_registries;
 mod skipped;
-mod troubles;
-mod unasked;
-mod unsaid;
+mod unchecked_images;
 
 pub use attempt::Attempt;
 pub use cache::Resolved;
 pub use delays::{Delay, Delays};
-pub use entries::{Entries, Former};
-pub use failed::{Hold, Probation, Quarantine, Quarantines};
 pub use history::History;
 pub use images::{Fetched, Images};
+pub use known_services::{Entries, Former};
+pub use local_work::PutAside;
 pub use locks::ServiceLock;
 pub use origin::Unlike;
 pub use pause::Pause;
-pub use put_aside::PutAside;
+pub use quarantine::{Hold, Probation, Quarantine, Quarantines};
 pub use record::{FORMAT, ProjectRecord, Projects, Record, ServiceRecord};
 pub use releases::Release;
-pub use silences::{Silence, Silences};
+pub use silent_registries::{Silence, Silences};
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -222,7 +222,7 @@ impl StateDir {
                 let _ = Files::OWN.rename(&path, &path.with_extension("json.corrupt"));
             }
         }
-        let text = seal::seal(record.with_secrets().render());
+        let text = checksum::seal(record.with_secrets().render());
         sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
     }
 
@@ -234,7 +234,7 @@ impl StateDir {
     #[must_use]
     pub fn cached(&self, service: &str, stack: usize) -> Option<Resolved> {
         let text = read_own(&self.cache_path(service, stack)).ok()?;
-        seal::holds(&text).then(|| serde_json::from_slice(&text).ok())?
+        checksum::holds(&text).then(|| serde_json::from_slice(&text).ok())?
     }
 
     /// What compose last made of a stack, wherever it then stood in the configuration.
@@ -255,7 +255,7 @@ impl StateDir {
         resolved: &Resolved,
     ) -> Result<(), Problem> {
         let path = self.cache_path(lock.service(), stack);
-        let text = seal::seal(serde_json::to_vec(resolved).unwrap_or_default());
+        let text = checksum::seal(serde_json::to_vec(resolved).unwrap_or_default());
         sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
     }
 }

@@ -10,11 +10,11 @@ use serde_json::Value;
 
 use super::attempt::Attempt;
 use super::delays::Delays;
-use super::failed::{Hold, Probation, Quarantines};
 use super::images::Images;
 use super::origin::Unlike;
-use super::unsaid::Unsaid;
-use super::{newer_format, seal};
+use super::quarantine::{Hold, Probation, Quarantines};
+use super::secrets::Unsaid;
+use super::{checksum, newer_format};
 use crate::problem::Problem;
 
 /// The format this renew writes. It reads this one and all before.
@@ -191,7 +191,7 @@ impl ServiceRecord {
     fn read_anew(&mut self) {
         let service = self.definition.get_mut("service").and_then(Value::as_object_mut);
         if service.is_some_and(|service| service.remove("develop").is_some()) {
-            self.definition_sha256 = seal::hash(self.definition.to_string().as_bytes());
+            self.definition_sha256 = checksum::hash(self.definition.to_string().as_bytes());
         }
     }
 }
@@ -210,7 +210,7 @@ impl Record {
             );
             Record::default()
         };
-        if !seal::holds(text) {
+        if !checksum::holds(text) {
             return Ok(broken("it is not as it was written".to_owned()));
         }
         if let Some(newer) = newer_format(text, FORMAT, path) {
@@ -226,7 +226,7 @@ impl Record {
     /// Whether a file does not parse, or is not as it was written.
     #[must_use]
     pub fn is_broken(text: &[u8]) -> bool {
-        !seal::holds(text) || serde_json::from_slice::<Record>(text).is_err()
+        !checksum::holds(text) || serde_json::from_slice::<Record>(text).is_err()
     }
 
     /// The bytes of the file.

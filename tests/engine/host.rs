@@ -209,7 +209,7 @@ fn a_record_that_lost_or_changed_a_byte_is_lost_and_restarts_nothing() {
         text[at] = if text[at] == b'7' { b'8' } else { b'7' };
         text
     };
-    // That no byte at all gets through is shown in src/state/seal.rs.
+    // That no byte at all gets through is shown in src/state/checksum.rs.
     let mut texts = vec![Vec::new(), whole[..1].to_vec(), whole[..half].to_vec(), vec![0; half]];
     texts.extend([
         whole[..whole.len() - 2].to_vec(),

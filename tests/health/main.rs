@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 use renew::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use renew::health::{History, Identity, OwnBy, Peers, Prober, Question, Target, Verdict, Why};
 use renew::sys::clock::SystemClock;
+use renew::sys::dns::{BoundedNames, NameError};
 use renew::sys::env;
 use renew::sys::exec::Cancel;
 use renew::sys::http::{Client, Via};
-use renew::sys::names::{BoundedNames, NameError};
 use server::{Endpoint, Manner, OK, nobody};
 
 const PEER: &str = "127.0.0.2";

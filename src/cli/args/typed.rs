@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Command, SyncArgs, Whose};
-use crate::cli::text::one_line;
+use crate::cli::untrusted_text::one_line;
 use crate::config::value::duration;
 
 /// What was typed after a command.

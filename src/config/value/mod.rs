@@ -1,13 +1,13 @@
 //! The kinds of text a configuration holds, one file each: text in, validated value or a problem
 //! out. Nothing here knows the file, the machine or another field.
 
-pub mod ask;
 pub mod choice;
 pub mod duration;
 pub mod git;
 pub mod glob;
 pub mod name;
 pub mod path;
+pub mod privilege;
 pub mod size;
 pub mod url;
 pub mod window;

@@ -1,6 +1,6 @@
 //! What a plan says: one action per compose service, with its reason. Plain values.
 
-use super::ties::Key;
+use super::sharing::Key;
 
 /// One decision about one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]

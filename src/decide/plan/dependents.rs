@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::action::{Action, Reason, Step, key};
 use super::policy::Heal;
-use super::ties::{Join, Joined, Key, Shared, Ties, resolve};
+use super::sharing::{Join, Joined, Key, Shared, Ties, resolve};
 use super::types::{ContainerFact, ContainerState, Desired, Observed};
 use crate::gather::Gather;
 

@@ -8,7 +8,7 @@ mod guard;
 mod judge;
 mod mounts;
 mod policy;
-mod ties;
+mod sharing;
 mod types;
 mod waits;
 
@@ -22,7 +22,7 @@ pub use guard::{
 };
 pub use mounts::{Mount, Mounts, Source};
 pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, blocked};
-pub use ties::{
+pub use sharing::{
     Join, Joined, Key, Parent, Sequence, Shared, Tie, Ties, is_name_of, resolve as ties,
     stack_order,
 };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::mounts::{Mount, Mounts};
 use super::policy::{Changes, Policy};
-use super::ties::{Join, Tie};
+use super::sharing::{Join, Tie};
 
 /// What git declares, resolved by compose.
 #[derive(Debug, Clone, Default)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::action::{Action, Reason, Step, key};
 use super::policy::{FilesAction, turn, wanted};
-use super::ties::Key;
+use super::sharing::Key;
 use super::types::{ContainerState, Desired, Memory, Observed};
 
 /// Begins the detail of an action that makes a container anew as it is in force.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::HttpError;
-use crate::docker::complaint::way_out;
+use crate::docker::error_hints::way_out;
 
 /// For what the engine alone knows.
 const SEE_LOG: &str = "the engine's log has more: `journalctl -u docker`";

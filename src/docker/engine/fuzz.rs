@@ -11,7 +11,7 @@ use super::logs::unframed;
 use super::pull::{End, Patience, classify, follow};
 use super::types::{Container, Image, Info, Inspected, NetworkInspected};
 use super::{parse_version, wire};
-use crate::docker::complaint::way_out;
+use crate::docker::error_hints::way_out;
 use crate::docker::reference::Reference;
 use crate::fuzz::{Parser, seen};
 use crate::sys::exec::Cancel;
@@ -21,7 +21,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "engine-answer",
         sources: &[
-            "docker/complaint.rs",
+            "docker/error_hints.rs",
             "docker/engine/convert.rs",
             "docker/engine/mod.rs",
             "docker/engine/wire.rs",

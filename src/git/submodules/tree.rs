@@ -203,7 +203,7 @@ impl<'a> Git<'a> {
                 continue;
             };
             let (Some(place), Some(address)) =
-                (super::place_of(name), super::bring::resolved(&above, url))
+                (super::place_of(name), super::fetch::resolved(&above, url))
             else {
                 continue;
             };

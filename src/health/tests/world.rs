@@ -11,10 +11,10 @@ use chrono::{DateTime, Utc};
 use crate::decide::gate::{LocalUrl, Stopping, Works};
 use crate::health::{History, Identity, Opinion, Prober, Question, Target};
 use crate::sys::clock::Clock;
+use crate::sys::dns::{NameError, Names};
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Head, Http, HttpError, Lines, Request, Response};
 use crate::sys::interfaces::OwnAddresses;
-use crate::sys::names::{NameError, Names};
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 

@@ -8,10 +8,10 @@ use crate::decide::plan::{Action, Step, blocked};
 use crate::docker::engine::ContainerId;
 use crate::gather::Gather;
 use crate::problem::Problem;
+use crate::reconcile::apply::order::in_need;
 use crate::reconcile::observe::Sight;
-use crate::reconcile::order::in_need;
-use crate::reconcile::precheck::{Doomed, Precheck};
-use crate::reconcile::todo::{Key, Obstacles, key, possible};
+use crate::reconcile::preflight::obstacles::{Key, Obstacles, key, possible};
+use crate::reconcile::preflight::{Doomed, Precheck};
 
 impl Run<'_> {
     /// Of what is planned and was not tried yet: who cannot be made, with what keeps it from that.

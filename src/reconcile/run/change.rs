@@ -8,12 +8,12 @@ use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Sequence};
 use crate::problem::Problem;
 use crate::reconcile::apply::Apply;
-use crate::reconcile::attempts::begin;
-use crate::reconcile::by_hand::Tree;
-use crate::reconcile::held::Held;
-use crate::reconcile::holders::{Holders, hold, outgoing};
+use crate::reconcile::apply::from_worktree::Tree;
+use crate::reconcile::images::retain::{Holders, hold, outgoing};
+use crate::reconcile::preflight::obstacles::{Key, key, makes, starts_again};
+use crate::reconcile::record::attempt::begin;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::todo::{Key, key, makes, starts_again};
+use crate::reconcile::source::unmoved::Held;
 use crate::state::ServiceLock;
 
 impl Run<'_> {

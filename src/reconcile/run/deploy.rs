@@ -3,25 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::outcome::{bad, outcome, unreached, waiting_for_files};
+use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, Waits};
 use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::accept::{refuses, still_accepted};
-use crate::reconcile::gate::stops;
-use crate::reconcile::held::Held;
+use crate::reconcile::images::prune::supersede;
 use crate::reconcile::observe::Sight;
-use crate::reconcile::outcome::{bad, outcome, unreached, waiting_for_files};
-use crate::reconcile::policy::{self, Moving};
-use crate::reconcile::precheck::Doomed;
-use crate::reconcile::prune::supersede;
-use crate::reconcile::remember::{Facts, remember};
+use crate::reconcile::observe::engine_outage::{Witness, is_silence};
+use crate::reconcile::operator::accept::{refuses, still_accepted};
+use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::obstacles::{Obstacles, key, makes};
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::unset::Unset;
+use crate::reconcile::record::{Facts, remember};
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::script::Scripts;
-use crate::reconcile::todo::{Obstacles, key, makes};
-use crate::reconcile::unset::Unset;
+use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::stack::policy::{self, Moving};
 use crate::reconcile::verify::Verdict;
-use crate::reconcile::witness::{Witness, is_silence};
 use crate::state::ServiceLock;
 
 /// What stands in the way of a plan as a whole, and where the files are.

@@ -10,11 +10,11 @@ use crate::decide::plan::{Action, Lifetime, Wait, is_change, makes};
 use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::observe::Sight;
-use crate::reconcile::remember::goal;
-use crate::reconcile::todo::{Key, key};
-use crate::reconcile::turns::bound_to;
+use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
+use crate::reconcile::preflight::obstacles::{Key, key};
+use crate::reconcile::preflight::turns::bound_to;
+use crate::reconcile::record::goal;
 use crate::reconcile::verify::Verdict;
-use crate::reconcile::witness::{SETTLING, was_there_since};
 use crate::secrets::hide;
 use crate::state::{Quarantine, Record, ServiceRecord};
 

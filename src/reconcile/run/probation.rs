@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::company::Company;
+use super::neighbours::Company;
 use super::{Deeds, Run};
 use crate::config::Service;
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{HealthStatus, Inspected, State};
 use crate::problem::Problem;
+use crate::reconcile::apply::leftovers;
+use crate::reconcile::observe::condition::RESTARTS_MAX;
+use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::pass::Pass;
-use crate::reconcile::standing::RESTARTS_MAX;
-use crate::reconcile::sweep;
-use crate::reconcile::todo::{Key, key};
+use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::verify::Verdict;
-use crate::reconcile::witness::{SETTLING, was_there_since};
 use crate::state::{Probation, Projects, Quarantine, Record, Release, ServiceLock, ServiceRecord};
 
 /// The record as it is after what is on probation was looked at. With the lock of a run it is stored.
@@ -46,7 +46,7 @@ pub(super) fn judge(
         let containers = pass.host.engine()?.containers(project)?;
         for name in names {
             let mine = containers.iter().filter(|c| c.compose_service == *name);
-            for container in mine.filter(|c| !sweep::is_temporary(&c.name)) {
+            for container in mine.filter(|c| !leftovers::is_temporary(&c.name)) {
                 let known = service_of(&record.projects, &(project.clone(), name.clone()));
                 if !known.is_some_and(|known| known.containers.contains(&container.id.0)) {
                     continue;

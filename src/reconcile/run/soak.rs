@@ -7,9 +7,9 @@ use super::{Deeds, Run};
 use crate::decide::plan::{Lifetime, makes};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::gate::OwnUrl;
-use crate::reconcile::standing::looping;
-use crate::reconcile::todo::{Key, key, restarts, starts_again};
+use crate::reconcile::observe::condition::looping;
+use crate::reconcile::preflight::obstacles::{Key, key, restarts, starts_again};
+use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::verify::{Subject, Verdict, restarting, soak};
 
 impl Run<'_> {

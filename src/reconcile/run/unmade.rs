@@ -7,12 +7,12 @@ use super::{Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, makes};
 use crate::docker::engine::State;
 use crate::problem::Problem;
-use crate::reconcile::contained::not_allowed;
-use crate::reconcile::exposure::not_accepted;
+use crate::reconcile::images::pull::Failed;
 use crate::reconcile::observe::Sight;
-use crate::reconcile::pull::Failed;
+use crate::reconcile::preflight::exposure::not_accepted;
+use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::todo::{Key, key};
+use crate::reconcile::stack::containment::not_allowed;
 
 impl Run<'_> {
     /// Plans again for those that are down, where their image could not be had, a variable is not set, they ask

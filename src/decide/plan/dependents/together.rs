@@ -2,9 +2,9 @@
 //! gate refused it, its image could not be had, its files did not come.
 
 use super::super::action::{Action, Reason, Step};
-use super::super::ties::resolve;
 use super::super::types::{ContainerState, Desired, Observed};
 use super::{World, by_key, cut_off, key};
+use crate::decide::plan::sharing::resolve;
 
 /// The plan after some of it turned out not to be possible: what would only have followed a parent
 /// that stays is left as it is, and a parent that runs stays when a dependent cannot follow.

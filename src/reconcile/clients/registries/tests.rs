@@ -1,0 +1,103 @@
+//! A host whose engine and registries are scripted servers.
+
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::docker::digest::Digest;
+use crate::docker::reference::{Named, Reference};
+use crate::reconcile::clients::process_cache::Shared;
+use crate::reconcile::clients::{DockerPlace, EngineAddress, Host};
+use crate::sys::clock::SystemClock;
+use crate::sys::exec::SystemExec;
+use crate::sys::http::fake::{self, Asked, answer};
+use crate::sys::stop::Stop;
+
+/// A host with its engine's socket and docker's configuration in a folder. `about` is what the engine says
+/// of itself.
+fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Host<'c> {
+    let socket = dir.join("docker.sock");
+    let about = about.to_string();
+    fake::unix(&socket, move |asked: &Asked, out: &mut dyn Write| match asked.line.as_str() {
+        "GET /_ping" => answer(out, 200, &[("Api-Version", "1.41")], "OK"),
+        line if line.ends_with("/info") => answer(out, 200, &[], &about),
+        _ => answer(out, 404, &[], "{}"),
+    });
+    let stop = Stop::default();
+    let exec = SystemExec::until(stop.cancel().clone());
+    let place = DockerPlace {
+        host: EngineAddress::Config(format!("unix://{}", socket.display())),
+        config_dir: dir.to_path_buf(),
+        auth_config: None,
+        helper_env: Vec::new(),
+    };
+    Host::new(Arc::new(exec), clock, stop, place)
+}
+
+fn name(text: &str) -> Named {
+    Reference::parse(text).unwrap().named().unwrap().clone()
+}
+
+#[test]
+fn mirrors_are_asked_while_the_hub_wants_rest() {
+    let known = Digest::of(b"x");
+    let text = known.to_string();
+    let (mirror, log) =
+        fake::tcp(move |_, out| answer(out, 200, &[("Docker-Content-Digest", &text)], ""));
+    let (dir, clock) = (tempfile::tempdir().unwrap(), SystemClock::default());
+    let mirrors = [format!("http://127.0.0.1:{mirror}/")];
+    let about = serde_json::json!({ "RegistryConfig": { "Mirrors": mirrors } });
+    let shared = Arc::new(Shared::default());
+    let host = host(&clock, dir.path(), about).sharing(&shared);
+    shared.rest("docker.io", host.clock.monotonic(), Duration::from_secs(300));
+    let found = host.registry_digest(&name("nginx"), None, Duration::ZERO);
+    assert_eq!(found, Ok(known));
+    assert_eq!(log.lines(), ["HEAD /v2/library/nginx/manifests/latest"]);
+}
+
+/// A registry that wants a password for `secret`, has `web:1` for another processor and `web:2` for this
+/// one, and nothing else.
+fn registry(asked: &Asked, out: &mut dyn Write) {
+    let made_for = |processor: &str| {
+        let digest = Digest::of(b"x");
+        let platform = serde_json::json!({ "os": "linux", "architecture": processor });
+        serde_json::json!({ "manifests": [{ "digest": digest.as_str(), "platform": platform }] })
+    };
+    match asked.line.as_str() {
+        line if line.contains("/secret/") => {
+            answer(out, 401, &[("WWW-Authenticate", "Basic realm=\"r\"")], "");
+        }
+        line if line.ends_with("/web/manifests/1") => {
+            answer(out, 200, &[], &made_for("s390x").to_string());
+        }
+        line if line.ends_with("/web/manifests/2") => {
+            answer(out, 200, &[], &made_for("amd64").to_string());
+        }
+        _ => answer(out, 404, &[], ""),
+    }
+}
+
+#[test]
+fn what_a_pull_would_find_out_is_foreseen() {
+    let (port, _) = fake::tcp(registry);
+    let (dir, clock) = (tempfile::tempdir().unwrap(), SystemClock::default());
+    let about = serde_json::json!({ "OSType": "linux", "Architecture": "x86_64" });
+    let host = host(&clock, dir.path(), about);
+    let foreseen = |image: &str| {
+        let image = format!("127.0.0.1:{port}/{image}");
+        let problem = host.refusal(&image).or_else(|| host.other_platform(&image));
+        problem.map(|problem| problem.reason.clone().into_owned())
+    };
+    for (image, reason) in [
+        ("web:9", Some("image_not_found")),
+        ("secret:1", Some("pull_denied")),
+        ("web:1", Some("image_platform")),
+        ("web:2", None),
+    ] {
+        assert_eq!(foreseen(image).as_deref(), reason, "{image}");
+    }
+    // The pull needs docker's configuration, whatever the registry wants.
+    std::fs::write(dir.path().join("config.json"), "{").unwrap();
+    assert_eq!(foreseen("web:2").as_deref(), Some("credentials"));
+}

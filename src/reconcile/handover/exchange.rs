@@ -1,0 +1,238 @@
+//! What the services of a configuration want of each other's containers, and what comes of it. Pure.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use crate::decide::handover::{HandOver, Side};
+use crate::decide::plan::{Action, Step};
+use crate::docker::engine::{Container, ContainerId};
+use crate::gather::Gather;
+use crate::problem::Problem;
+use crate::reconcile::preflight::obstacles::{Key, key, makes};
+use crate::reconcile::preflight::{Claim, Doomed, keeps, needed};
+use crate::reconcile::stack::{Stack, declared};
+
+/// What a service is about to do in this pass.
+#[derive(Default)]
+pub struct Outlook {
+    /// Its actions, those included that cannot be.
+    pub actions: Vec<Action>,
+    /// What its containers are made from.
+    pub made: Vec<Stack>,
+}
+
+impl Outlook {
+    /// Whether it takes something from a container of its own.
+    #[must_use]
+    pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {
+        let own = (container.project.clone(), container.compose_service.clone());
+        let keeps =
+            || declared(&self.made, &own).is_some_and(|(s, value)| keeps(s.model(), value, claim));
+        self.actions.iter().any(|action| match action.step {
+            Step::Recreate => key(action) == own && !keeps(),
+            Step::Remove => action.containers.contains(&container.id.0),
+            Step::Start | Step::Signal | Step::Nothing => false,
+        })
+    }
+
+    /// Whether it makes a container that has this.
+    #[must_use]
+    pub fn takes(&self, wanted: &Key, claim: &Claim) -> bool {
+        let made = self.actions.iter().any(|action| makes(action) && key(action) == *wanted);
+        made && declared(&self.made, wanted)
+            .is_some_and(|(s, value)| needed(s.model(), value).contains(claim))
+    }
+
+    /// Whether a compose service is still to be made, now or later. Not so where all is as it is to be, or
+    /// renew only looks on.
+    #[must_use]
+    pub fn is_awaited(&self, wanted: &Key) -> bool {
+        let action = self.actions.iter().find(|action| key(action) == *wanted);
+        action.is_none_or(|action| action.step != Step::Nothing || action.reason.puts_off())
+    }
+}
+
+/// A container, with the service that it belongs to.
+pub type Owned<'c> = (String, &'c Container);
+
+/// Something that changes hands, or was to.
+pub struct Thing {
+    /// The container that has it.
+    pub container: ContainerId,
+    /// Who gives it to whom.
+    pub over: HandOver<Claim>,
+}
+
+/// All that changes hands between a service and others.
+#[derive(Default)]
+pub struct Exchange {
+    /// Each of them.
+    pub things: Vec<Thing>,
+    /// Those who do their half.
+    pub agreed: BTreeSet<Side>,
+    /// The services that fetch an image first.
+    pub fetching: BTreeSet<String>,
+    /// Who else may want what is given up.
+    pub unknown: Option<Unknown>,
+}
+
+/// A service that does not resolve, and names something that another one gives up.
+pub struct Unknown {
+    /// The one that does not resolve.
+    pub service: String,
+    /// What it names.
+    pub claim: Claim,
+    /// Who gives that up.
+    pub giver: Key,
+}
+
+/// What a service declares, or else the text of its files.
+pub type Declared = Rc<Result<Vec<Stack>, String>>;
+
+impl Exchange {
+    /// Containers of others that give way to a service.
+    #[must_use]
+    pub fn given_to(&self, own: &str) -> Vec<ContainerId> {
+        let given = self.things.iter().filter(|one| one.over.taker.0 == own && one.over.is_given);
+        let given = given.filter(|one| self.agreed.contains(&one.over.giver));
+        given.map(|one| one.container.clone()).collect()
+    }
+
+    /// Who gives something to a service.
+    #[must_use]
+    pub fn givers(&self, own: &str) -> BTreeSet<String> {
+        self.happen().filter(|one| one.taker.0 == own).map(|one| one.giver.0.clone()).gather()
+    }
+
+    /// Who is given something by a service.
+    #[must_use]
+    pub fn takers(&self, own: &str) -> BTreeSet<String> {
+        self.happen().filter(|one| one.giver.0 == own).map(|one| one.taker.0.clone()).gather()
+    }
+
+    /// Those of the takers who have to fetch an image for it.
+    #[must_use]
+    pub fn fetchers(&self, own: &str) -> BTreeSet<String> {
+        self.takers(own).intersection(&self.fetching).cloned().collect()
+    }
+
+    fn happen(&self) -> impl Iterator<Item = &HandOver<Claim>> {
+        let agreed = |side| self.agreed.contains(side);
+        let all = self.things.iter().map(|one| &one.over);
+        all.filter(move |one| one.is_given && agreed(&one.giver) && agreed(&one.taker))
+    }
+
+    /// Who of a service keeps what it has, since whoever is to have it cannot be made; and why.
+    #[must_use]
+    pub fn kept(&self, own: &str) -> Doomed {
+        let mut kept = Doomed::new();
+        if let Some(Unknown { service, claim, giver }) = &self.unknown {
+            let who = format!("{service} names it too, and does not resolve");
+            let message = format!("{} keeps {claim}: {who}", giver.1);
+            let resolution = format!("`renew plan --service {service}` says what that one lacks");
+            kept.insert(giver.clone(), Problem::engine("not_reached", message, resolution));
+        }
+        let own = self.things.iter().map(|one| &one.over).filter(|one| one.giver.0 == own);
+        let stays = |side| !self.agreed.contains(side);
+        let own = own.filter(|one| one.is_given && stays(&one.giver) && stays(&one.taker));
+        kept.extend(own.map(|one| (one.giver.1.clone(), waits_for(one))));
+        kept
+    }
+
+    /// The same where another run of the taker is in the way.
+    #[must_use]
+    pub fn kept_from(&self, own: &str, taker: &str, busy: &Problem) -> Doomed {
+        let given = self.happen().filter(|one| one.giver.0 == own && one.taker.0 == taker);
+        let keeps = |one: &HandOver<Claim>| {
+            let message = format!("{} keeps {}: {}", one.giver.1.1, one.thing, busy.message);
+            let problem = Problem::engine("not_reached", message, "the next run gives it up");
+            (one.giver.1.clone(), problem)
+        };
+        given.map(keeps).collect()
+    }
+}
+
+/// A taker is said by name: the way out is there.
+fn waits_for(one: &HandOver<Claim>) -> Problem {
+    let HandOver { thing, giver, taker: (service, (_, taker)), .. } = one;
+    let until = format!("{taker} of {service} can be made, which takes it over");
+    let message = format!("{} keeps {thing} until {until}", giver.1.1);
+    let resolution = format!(
+        "`renew why {service}` says what keeps that one; should both wait for each other, have one of \
+         them give it up in a push of its own"
+    );
+    Problem::engine("not_reached", message, resolution)
+}
+
+/// What the compose services of a service want of containers of others.
+#[must_use]
+pub fn wanted(service: &str, stacks: &[Stack], containers: &[Owned<'_>]) -> Vec<Thing> {
+    let mut things = Vec::new();
+    for stack in stacks {
+        let model = stack.model();
+        for (name, value) in model.services().filter(|(_, value)| model.replicas(value) > 0) {
+            let taker = (service.to_owned(), (stack.project().to_owned(), name.clone()));
+            let own = |(_, one): &&Owned<'_>| {
+                one.project == stack.project() && one.compose_service == *name
+            };
+            let own: Vec<&Container> = containers.iter().filter(own).map(|(_, one)| *one).collect();
+            for claim in needed(model, value) {
+                if claim.is_shared_by(own.iter().copied()) {
+                    continue;
+                }
+                let theirs = containers.iter().filter(|(owner, _)| owner != service);
+                things.extend(theirs.filter(|(_, one)| claim.is_of(one)).map(|(owner, one)| {
+                    let key = (one.project.clone(), one.compose_service.clone());
+                    let giver = (owner.clone(), key);
+                    let (thing, taker) = (claim.clone(), taker.clone());
+                    let over = HandOver { thing, giver, is_given: false, taker };
+                    Thing { container: one.id.clone(), over }
+                }));
+            }
+        }
+    }
+    things
+}
+
+/// Whether compose files name something. What follows a colon is a port inside of a container.
+#[must_use]
+pub fn is_named(text: &str, claim: &Claim) -> bool {
+    let word = match claim {
+        Claim::Port(port) => port.number.to_string(),
+        Claim::Name(name) => name.clone(),
+        Claim::Address(_, address) => address.to_string(),
+        // Whoever names it may only read it.
+        Claim::Data(_) => return false,
+    };
+    text.match_indices(&word).any(|(at, _)| {
+        let before = text[..at].chars().next_back();
+        let after = text[at + word.len()..].chars().next();
+        let goes_on = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
+        !goes_on(before) && !goes_on(after) && (before != Some(':') || after == Some(':'))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Claim, is_named};
+    use crate::sys::ports::{Port, Protocol};
+
+    #[test]
+    fn what_files_name_that_compose_cannot_read() {
+        let port = Claim::Port(Port { address: None, number: 80, protocol: Protocol::Tcp });
+        for (text, named) in [
+            ("ports: [\"80:8080\"]", true),
+            ("ports: [\"127.0.0.1:80:8080\"]", true),
+            ("published: 80\n", true),
+            ("PORT=80", true),
+            ("ports: [\"8080:80\"]", false),
+            ("ports: [\"8080:8080\", 180]", false),
+            ("", false),
+        ] {
+            assert_eq!(is_named(text, &port), named, "{text}");
+        }
+        let name = Claim::Name("front".to_owned());
+        assert!(is_named("container_name: front\n", &name));
+        assert!(!is_named("container_name: frontend\n", &name));
+    }
+}

@@ -1,0 +1,6 @@
+//! Images on this host: pulls them, retains them for a rollback, and prunes them.
+
+pub mod disk_space;
+pub mod prune;
+pub mod pull;
+pub mod retain;

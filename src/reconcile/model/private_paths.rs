@@ -1,0 +1,93 @@
+//! What is renew's own is never handed to a container: a folder that renew cleans up would take the
+//! container's data with it. Reads models only.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::Model;
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::sys::temp::is_in_temp_dir;
+
+/// Refuses a model in which one of the named services uses a path that renew writes and removes.
+///
+/// # Errors
+/// `private_path`, with the first one.
+pub fn refuse_private<'n>(
+    model: Model<'_>,
+    names: impl IntoIterator<Item = &'n str>,
+    state: &StateDir,
+) -> Result<(), Problem> {
+    for name in names {
+        let Some(service) = model.service(name) else { continue };
+        if let Some(path) = private(&model.definition(service), state) {
+            let message = format!("{name} would use {path}, which renew writes and removes");
+            let resolution = "name a folder that is not renew's in the compose file";
+            return Err(Problem::setup("private_path", message, resolution));
+        }
+    }
+    Ok(())
+}
+
+/// The first path in a definition that is ours: a temporary folder, wherever it is named, or a source
+/// of a mount in the folders of the state.
+fn private(definition: &Value, state: &StateDir) -> Option<String> {
+    match definition {
+        Value::String(text) => is_in_temp_dir(text).then(|| text.clone()),
+        Value::Array(items) => items.iter().find_map(|item| private(item, state)),
+        Value::Object(fields) => {
+            let source = ["source", "file", "device"].iter().filter_map(|key| {
+                let path = fields.get(*key)?.as_str()?.replace("$$", "$");
+                state.keeps(Path::new(&path)).then_some(path)
+            });
+            source.into_iter().next().or_else(|| fields.values().find_map(|v| private(v, state)))
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::json;
+
+    use super::refuse_private;
+    use crate::reconcile::model::Model;
+    use crate::state::StateDir;
+
+    #[test]
+    fn nothing_of_ours_is_mounted() {
+        let state = StateDir::at(Path::new("/srv/.renew"));
+        for (source, refused) in [
+            ("/srv/.renew/tmp/renew~31-0/outside/data", true),
+            ("/tmp/renew~31-0/data", true),
+            ("/srv/.renew/models", true),
+            ("/srv/.renew/cache/head", true),
+            // A person may want to look at it, or talk to the daemon.
+            ("/srv/.renew", false),
+            ("/srv/.renew/renew.sock", false),
+            ("/srv/data~31-0", false),
+            ("/srv/renew~1", true),
+            ("/srv/renew~old", false),
+            ("/srv/models", false),
+        ] {
+            let bind = json!({ "type": "bind", "source": source, "target": "/x" });
+            let device = json!({ "driver_opts": { "type": "none", "device": source } });
+            let volume = json!({ "type": "volume", "source": "v", "target": "/x" });
+            for model in [
+                json!({ "services": { "a": { "volumes": [bind] } } }),
+                json!({ "services": { "a": { "secrets": [{ "source": "s" }] } },
+                        "secrets": { "s": { "file": source } } }),
+                json!({ "services": { "a": { "volumes": [volume] } }, "volumes": { "v": device } }),
+            ] {
+                let found = refuse_private(Model::new(&model), ["a", "gone"], &state);
+                assert_eq!(found.is_err(), refused, "{source} in {model}");
+            }
+        }
+        let command = json!({ "services": { "a": { "command": ["ls", "x /t/renew~3-1/y"] } } });
+        assert!(refuse_private(Model::new(&command), ["a"], &state).is_err());
+        assert!(refuse_private(Model::new(&command), [], &state).is_ok(), "others are not asked");
+    }
+}

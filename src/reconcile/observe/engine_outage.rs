@@ -1,0 +1,80 @@
+//! Whether the engine may testify against a change. One that goes down ends containers, and refuses what
+//! is asked, whoever is right; and one that comes up starts all at once. So what it tells counts only if
+//! it was there all the time. Changes nothing.
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use crate::docker::engine::Engine;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::Host;
+use crate::sys::http::Line;
+
+/// How long after the start of an engine containers may fail for want of each other: it heeds no order.
+pub const SETTLING: TimeDelta = TimeDelta::minutes(2);
+
+/// The engine while something is changed.
+pub struct Witness {
+    /// It breaks when the engine ends. Nothing where it could not be had: then it proves nothing.
+    line: Option<Line>,
+}
+
+impl Witness {
+    /// Looks at the engine from now on.
+    ///
+    /// # Errors
+    /// When it cannot be reached.
+    pub fn call(host: &Host<'_>) -> Result<Witness, Problem> {
+        let line = host.engine()?.hold_the_line();
+        Ok(Witness { line: line.inspect_err(|error| log::debug!("{error}")).ok() })
+    }
+
+    /// Why nothing counts that was seen since, if the engine has gone meanwhile, or is about to. An
+    /// engine that is told to end first takes no more calls, then ends the containers, and hangs up last
+    /// (moby `cmd/dockerd/daemon.go`): hence the new call, and hence it comes first. Where systemd holds
+    /// the socket, the next engine answers it.
+    #[must_use]
+    pub fn gone(&self, host: &Host<'_>) -> Option<Problem> {
+        match host.call_engine() {
+            Err(problem) if problem.trouble == Trouble::Interrupted => None,
+            Err(problem) => Some(problem),
+            Ok(_) if self.line.as_ref().is_none_or(Line::stands) => None,
+            Ok(_) => Some(Problem::engine(
+                "engine_interrupted",
+                "the docker engine was stopped while something was changed, so nothing that was seen \
+                 counts against it",
+                "the next run goes on with it",
+            )),
+        }
+    }
+}
+
+/// Whether a problem is that the engine could not be asked.
+#[must_use]
+pub fn is_silence(problem: &Problem) -> bool {
+    matches!(&*problem.reason, "engine" | "engine_not_running")
+}
+
+/// Whether the engine has been there since an instant, or whatever ended it let the containers run. One
+/// without a network that tells so is known by its events, which it forgets when it ends, and by the
+/// containers, which end with it unless it is to leave them alone (`live-restore`). What cannot be shown is
+/// not so.
+///
+/// # Errors
+/// When the engine does not answer.
+pub fn was_there_since(
+    engine: &Engine,
+    at: DateTime<Utc>,
+    now: DateTime<Utc>,
+) -> Result<bool, Problem> {
+    if let Some(began) = engine.began()? {
+        return Ok(began <= at);
+    }
+    let is_older = |created: Option<DateTime<Utc>>| created.is_none_or(|created| created <= at);
+    for container in engine.running_containers()?.iter().filter(|one| is_older(one.created)) {
+        let seen = engine.inspect(&container.id)?;
+        if seen.and_then(|seen| seen.started_at).is_some_and(|started| started <= at) {
+            return Ok(true);
+        }
+    }
+    Ok(engine.first_event(now)?.is_some_and(|first| first <= at))
+}

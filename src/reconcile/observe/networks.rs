@@ -1,0 +1,166 @@
+//! The networks that a container was made to be in, and those of them that it lost: somebody disconnected
+//! it, or the engine came back without them. It runs on, looks good, and cannot be reached. Changes nothing.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::made_from;
+use crate::decide::plan::{Definition, Join};
+use crate::docker::engine::{Container, Network, State};
+use crate::gather::Gather;
+use crate::problem::Problem;
+use crate::reconcile::Host;
+use crate::reconcile::model::{Model, referred};
+use crate::reconcile::pass::Pass;
+use crate::reconcile::stack::Stacks;
+use crate::state::Record;
+
+/// The engine's names of the networks that a definition (as [`Model::definition`] gives it) asks for.
+#[must_use]
+pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
+    let service = &definition["service"];
+    let plain = |text: &str| text.replace("$$", "$");
+    match service["network_mode"].as_str() {
+        Some("none" | "host") => return BTreeSet::new(),
+        // The engine's own network, which has this name.
+        Some("bridge" | "default") => return ["bridge".to_owned()].into(),
+        Some(mode) if mode.contains(':') => return BTreeSet::new(),
+        Some(name) => return [plain(name)].into(),
+        None => {}
+    }
+    let real = |key: String| {
+        let named = Model::new(definition).top("networks", &key)["name"].as_str();
+        named.map_or_else(|| format!("{project}_{key}"), plain)
+    };
+    referred(&service["networks"]).into_iter().map(real).gather()
+}
+
+/// Those of them that a container is not in. What somebody connected in addition does not matter.
+fn missing(asked_for: &BTreeSet<String>, state: &State, is_in: &[Network]) -> Vec<String> {
+    // One that stands still has no interfaces, and is connected when it starts.
+    let holds = |one: &Network| one.is_connected || *state != State::Running;
+    let lacks = |name: &&String| !is_in.iter().any(|one| one.is_called(name) && holds(one));
+    asked_for.iter().filter(lacks).cloned().collect()
+}
+
+/// The networks that a container was made to be in by this definition and is not in, but for those that it
+/// was not in either when it was taken over.
+///
+/// # Errors
+/// When the engine does not answer. It is only asked where the list of containers shows a loss.
+fn lost(
+    host: &Host<'_>,
+    definition: &Value,
+    apart: &BTreeSet<String>,
+    container: &Container,
+) -> Result<Vec<String>, Problem> {
+    let mut asked_for = asked_for(definition, &container.project);
+    asked_for.retain(|name| !apart.contains(name));
+    if missing(&asked_for, &container.state, &container.networks).is_empty() {
+        return Ok(Vec::new());
+    }
+    // The list may be a moment older than a start.
+    let now = host.engine()?.inspect(&container.id)?;
+    Ok(now.map(|now| missing(&asked_for, &now.state, &now.networks)).unwrap_or_default())
+}
+
+/// The networks that a container was made to be in and lost: by what is recorded of it, or by what is declared
+/// where it was made from that.
+///
+/// # Errors
+/// When the engine does not answer.
+pub fn of_container(
+    pass: &Pass<'_>,
+    stacks: &Stacks,
+    record: &Record,
+    container: &Container,
+    (definition, joins): (Definition, &[Join]),
+) -> Result<Vec<String>, Problem> {
+    let known = record.service(&container.project, &container.compose_service);
+    if let (Definition::Known, Some(known)) = (definition, known) {
+        return lost(pass.host, &known.definition, &known.apart, container);
+    }
+    let of_project = stacks.list.iter().filter(|stack| stack.project() == container.project);
+    let mut declared = of_project.filter_map(|stack| {
+        let service = stack.model().service(&container.compose_service)?;
+        Some(stack.model().definition(service))
+    });
+    let Some(declared) = declared.next().filter(|_| definition != Definition::Foreign) else {
+        return Ok(Vec::new());
+    };
+    let lost = lost(pass.host, &declared, &BTreeSet::new(), container)?;
+    // Of one that is seen for the first time nobody knows whether it was ever to be in there.
+    let is_declared = lost.is_empty()
+        || definition == Definition::Declared
+        || made_from(pass, stacks, container, joins) == Definition::Declared;
+    Ok(if is_declared { lost } else { Vec::new() })
+}
+
+/// The networks that containers are not in when they are taken over as they run.
+#[must_use]
+pub fn apart(definition: &Value, containers: &[&Container]) -> BTreeSet<String> {
+    let of =
+        |one: &&Container| missing(&asked_for(definition, &one.project), &one.state, &one.networks);
+    containers.iter().flat_map(of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{Network, State, asked_for, missing};
+
+    #[test]
+    fn what_a_definition_asks_for() {
+        let networks = json!({
+            "default": {"name": "p_default"}, "back": {}, "out": {"name": "a$$b", "external": true},
+            "again": {"name": "p_default"},
+        });
+        for (service, expected) in [
+            (json!({"networks": {"default": null}}), "p_default"),
+            (json!({"networks": {"back": null, "out": {"aliases": ["x"]}}}), "a$b p_back"),
+            (json!({"networks": {"default": null, "again": null}}), "p_default"),
+            (json!({"network_mode": "host"}), ""),
+            (json!({"network_mode": "none"}), ""),
+            (json!({"network_mode": "service:x"}), ""),
+            (json!({"network_mode": "container:x"}), ""),
+            (json!({"network_mode": "bridge"}), "bridge"),
+            (json!({"network_mode": "proxy"}), "proxy"),
+            (json!({}), ""),
+        ] {
+            let definition = json!({"service": service, "networks": networks});
+            let found: Vec<String> = asked_for(&definition, "p").into_iter().collect();
+            assert_eq!(found.join(" "), expected, "{definition}");
+        }
+    }
+
+    #[test]
+    fn what_is_lost() {
+        let network = |text: &str| {
+            let (name, is_connected) = match text.strip_suffix('!') {
+                Some(name) => (name, false),
+                None => (text, true),
+            };
+            let (id, mac) = (format!("id-{name}"), String::new());
+            let name = name.to_owned();
+            let (addresses, chosen) = (Vec::new(), Vec::new());
+            Network { name, id, is_connected, addresses, chosen, mac }
+        };
+        for (asked_for, state, is_in, expected) in [
+            ("a b", State::Running, "a b", ""),
+            ("a b", State::Running, "a", "b"),
+            ("a", State::Running, "a extra", ""),
+            ("id-a", State::Running, "a", ""),
+            ("a", State::Running, "a!", "a"),
+            ("a", State::Exited, "a!", ""),
+            ("a", State::Restarting, "a!", ""),
+            ("a", State::Exited, "", "a"),
+            ("", State::Running, "", ""),
+        ] {
+            let asked_for = asked_for.split_whitespace().map(str::to_owned).collect();
+            let is_in: Vec<Network> = is_in.split_whitespace().map(network).collect();
+            assert_eq!(missing(&asked_for, &state, &is_in).join(" "), expected, "{is_in:?}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Finds the compose services that mount the git directory or the state directory. A container that can write one
+//! of them is root on the host at the next run; one that can read them learns its secrets. Refuses nothing itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::obstacles::Key;
+use crate::config::risks::Sensitive;
+use crate::decide::plan::{Desired, exposing};
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::model::Model;
+use crate::reconcile::model::privileges::{Access, mounted_paths};
+use crate::reconcile::pass::Pass;
+use crate::reconcile::stack::Stack;
+use crate::state::Record;
+use crate::sys::fs::real;
+
+/// A directory of renew that a compose service can reach.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Exposure {
+    /// The compose project and service.
+    pub key: Key,
+    /// The directory, as in `the git directory /srv/app/.git`.
+    pub directory: String,
+    /// The most that any of its mounts allows there.
+    pub access: Access,
+}
+
+impl Exposure {
+    /// The warning, as a sentence without a secret.
+    #[must_use]
+    pub fn warning(&self) -> String {
+        let (name, directory) = (&self.key.1, &self.directory);
+        match self.access {
+            Access::Read => format!("{name} can read {directory}, which may hold secrets"),
+            Access::Write => format!("{name} can write {directory}, and so take over this host"),
+        }
+    }
+}
+
+/// Lists the exposures of some stacks, wherever the links of the commit and of this host lead.
+#[must_use]
+pub fn exposures(pass: &Pass<'_>, stacks: &[Stack]) -> Vec<Exposure> {
+    let sensitive =
+        Sensitive::of(pass.config, [pass.git.top().join(".git"), pass.git.common_dir()]);
+    let mut found: BTreeMap<(Key, String), Access> = BTreeMap::new();
+    for stack in stacks {
+        let model = stack.model();
+        for (name, _) in model.services() {
+            for (source, access) in own_and_borrowed(model, name) {
+                for directory in sensitive.reached_by(&place_of(stack, &source)) {
+                    let key = (stack.project().to_owned(), name.clone());
+                    let most = found.entry((key, directory)).or_insert(access);
+                    *most = access.max(*most);
+                }
+            }
+        }
+    }
+    found
+        .into_iter()
+        .map(|((key, directory), access)| Exposure { key, directory, access })
+        .collect()
+}
+
+/// Lists the paths that a compose service mounts, with those that `volumes_from` takes from others of its stack.
+fn own_and_borrowed(model: Model<'_>, name: &str) -> Vec<(String, Access)> {
+    let (mut paths, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut open = vec![name];
+    while let Some(name) = open.pop() {
+        let Some(service) = model.service(name).filter(|_| seen.insert(name)) else { continue };
+        paths.extend(mounted_paths(model, service));
+        for lender in service["volumes_from"].as_array().into_iter().flatten() {
+            // To be safe, a `:ro` behind the name does not count.
+            open.extend(lender.as_str().and_then(|lender| lender.split(':').next()));
+        }
+    }
+    paths
+}
+
+/// The place that the engine will mount for `source` once the commit is checked out.
+fn place_of(stack: &Stack, source: &str) -> PathBuf {
+    let linked = stack.resolved.linked.get(source).map_or(source, String::as_str);
+    // The engine stands in the root when it reads a path that is not absolute.
+    real(&Path::new("/").join(linked))
+}
+
+/// Tells the planner which compose services could write which directory.
+pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
+    for exposure in exposures.iter().filter(|one| one.access == Access::Write) {
+        let (project, name) = &exposure.key;
+        for stack in desired.stacks.iter_mut().filter(|stack| stack.project == *project) {
+            if let Some(service) = stack.services.get_mut(name) {
+                service.policy.exposes.push(exposure.directory.clone());
+            }
+        }
+    }
+}
+
+/// Says why some of the `refused` compose services are so, if it is for an exposure that nobody accepted.
+#[must_use]
+pub fn not_accepted(desired: &Desired, record: &Record, refused: &[Key]) -> Option<Problem> {
+    let mut open = desired.stacks.iter().flat_map(exposing);
+    open.find_map(|danger| {
+        let (_, name) = refused
+            .iter()
+            .find(|(project, name)| *project == danger.project && danger.services.contains(name))?;
+        let message = format!("{name} is refused: {}", danger.words);
+        let way_out = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
+        let problem = Problem::new(Trouble::Refused, danger.kind.name(), message, way_out);
+        (!record.accepted.contains(&danger.fingerprint)).then_some(problem)
+    })
+}

@@ -1,0 +1,169 @@
+//! Why a run changed something, in words: the commit that asks for it, or what happened beside git. The
+//! commit that happens to be there is no cause. Pure.
+
+use crate::decide::plan::{Action, BACK, CUT_OFF, Reason};
+use crate::reconcile::preflight::obstacles::key;
+use crate::reconcile::report::Story;
+
+/// So many files are named; of more nobody knows which it was.
+const FILES_MAX: usize = 3;
+
+/// Whether it is the commit that asks for what was done, and what else does. `moved` says that files which
+/// the service uses differ between the commit of the release before and this one.
+#[must_use]
+pub fn causes(story: &Story, moved: bool) -> (bool, Vec<String>) {
+    let (mut by_commit, mut others) = (false, Vec::new());
+    for action in &story.tried {
+        let other = match beside_git(action, story) {
+            Some(other) => other,
+            None if moved => {
+                by_commit = true;
+                continue;
+            }
+            None => outside(&story.beside),
+        };
+        if !others.contains(&other) {
+            others.push(other);
+        }
+    }
+    (by_commit, others)
+}
+
+/// What no commit asks for, whatever it changes.
+fn beside_git(action: &Action, story: &Story) -> Option<String> {
+    let name = &action.compose_service;
+    let before = story.images.get(&key(action));
+    let declared = action.image.declared.as_ref();
+    if action.detail.starts_with(BACK) {
+        return Some(format!("{name} was put back to what is in force"));
+    }
+    match action.reason {
+        Reason::Image if before.is_some() && before == declared => {
+            let image = before.map(String::as_str).unwrap_or_default();
+            Some(match action.pull {
+                true => format!("the tag moved in the registry: {image}"),
+                false => format!("the tag means another image on this host: {image}"),
+            })
+        }
+        Reason::Env => Some("the env file was given other content".to_owned()),
+        Reason::Config if action.detail.starts_with("recreated outside renew") => {
+            Some(format!("somebody else made {name} anew, with another definition"))
+        }
+        // Nothing has vanished: more of them are wanted.
+        Reason::Missing if story.grown.contains(&key(action)) => None,
+        // Some of several are there.
+        Reason::Missing if before.is_some() && action.image.running.is_some() => {
+            Some(format!("healed: {name} had only {}", action.detail))
+        }
+        Reason::Missing if before.is_some() => Some(format!("healed: {name} had no container")),
+        Reason::Stopped => Some(format!("healed: {name} had stopped")),
+        Reason::Unhealthy => Some(format!("healed: the health check of {name} failed")),
+        Reason::Dependent => Some(match action.detail.strip_prefix(CUT_OFF) {
+            Some(network) => format!("healed: {name} was not in its {network}"),
+            None => format!("{name} shares something with what changed"),
+        }),
+        _ => None,
+    }
+}
+
+/// What compose reads and git does not have.
+fn outside(files: &[String]) -> String {
+    match files {
+        [] => "the configuration of renew, or how compose reads the same files".to_owned(),
+        [one] => format!("{one} changed, which is not in git"),
+        some if some.len() <= FILES_MAX => {
+            format!("one of these changed, which are not in git: {}", some.join(", "))
+        }
+        _ => "a file changed that compose reads and git does not have".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::causes;
+    use crate::decide::plan::{Action, ImagePair, Reason, Step};
+    use crate::reconcile::report::Story;
+
+    #[test]
+    fn the_cause_is_named_and_not_the_commit_that_is_there() {
+        let tried = |reason: Reason, pull: bool, detail: &str, declared: &str| Action {
+            project: "shop".to_owned(),
+            compose_service: "web".to_owned(),
+            step: Step::Recreate,
+            pull,
+            reason,
+            detail: detail.to_owned(),
+            image: ImagePair { running: None, declared: Some(declared.to_owned()) },
+            containers: Vec::new(),
+        };
+        for (action, moved, by_commit, words) in [
+            (tried(Reason::Image, true, "", "web:1"), true, false, "moved in the registry: web:1"),
+            (tried(Reason::Image, false, "", "web:1"), false, false, "on this host: web:1"),
+            (tried(Reason::Image, true, "", "web:2"), true, true, ""),
+            (tried(Reason::Image, true, "", "web:2"), false, false, ".env changed"),
+            (tried(Reason::Config, false, "changed: command", "web:1"), true, true, ""),
+            (
+                tried(Reason::Config, false, "changed: command", "web:1"),
+                false,
+                false,
+                ".env changed",
+            ),
+            (tried(Reason::Env, false, "", "web:1"), true, false, "the env file"),
+            (tried(Reason::Stopped, false, "", "web:1"), true, false, "healed: web had stopped"),
+            (tried(Reason::Missing, false, "", "web:1"), true, false, "healed: web had no"),
+            (tried(Reason::Files, false, "", "web:1"), true, true, ""),
+        ] {
+            let mut story = Story { beside: vec![".env".to_owned()], ..Story::default() };
+            story.images.insert(("shop".to_owned(), "web".to_owned()), "web:1".to_owned());
+            let told = format!("{action:?} {moved}");
+            story.tried = vec![action];
+            let (found, others) = causes(&story, moved);
+            assert_eq!(found, by_commit, "{told}");
+            assert_eq!(others.is_empty(), words.is_empty(), "{told}: {others:?}");
+            assert!(others.iter().all(|other| other.contains(words)), "{told}: {others:?}");
+        }
+    }
+
+    #[test]
+    fn more_containers_are_no_heal_and_a_lost_network_is_one() {
+        let of = |reason: Reason, detail: &str, running: Option<&str>| Action {
+            project: "shop".to_owned(),
+            compose_service: "web".to_owned(),
+            step: Step::Start,
+            pull: false,
+            reason,
+            detail: detail.to_owned(),
+            image: ImagePair { running: running.map(str::to_owned), declared: None },
+            containers: Vec::new(),
+        };
+        let (one_of_two, none) = ("1 of 2 containers", "no container");
+        for (action, grown, found) in [
+            (of(Reason::Missing, one_of_two, Some("i")), true, None),
+            (of(Reason::Missing, none, None), true, None),
+            (
+                of(Reason::Missing, one_of_two, Some("i")),
+                false,
+                Some("healed: web had only 1 of 2 containers"),
+            ),
+            (of(Reason::Missing, none, None), false, Some("healed: web had no container")),
+            (
+                of(Reason::Dependent, "is not in its network back any more", Some("i")),
+                false,
+                Some("healed: web was not in its network back any more"),
+            ),
+            (
+                of(Reason::Dependent, "uses the network of db, which started later", Some("i")),
+                false,
+                Some("web shares something with what changed"),
+            ),
+        ] {
+            let key = ("shop".to_owned(), "web".to_owned());
+            let mut story = Story { tried: vec![action], ..Story::default() };
+            story.images.insert(key.clone(), "web:1".to_owned());
+            story.grown.extend(grown.then_some(key));
+            let (by_commit, others) = causes(&story, true);
+            let others: Vec<&str> = others.iter().map(String::as_str).collect();
+            assert_eq!((by_commit, others), (found.is_none(), found.into_iter().collect()));
+        }
+    }
+}

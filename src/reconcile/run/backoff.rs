@@ -1,0 +1,288 @@
+//! What failed more than once is not tried again in every run: neither images that cannot be had nor
+//! containers that do not get good. Another target is tried at once. Changes no container.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Deeds, Purpose, Run};
+use crate::decide::plan::{Action, Reason, Step, makes, ties};
+use crate::gather::Gather;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::images::pull::Failed;
+use crate::reconcile::model::sha256;
+use crate::reconcile::observe::Sight;
+use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::obstacles::{Key, key, starts_again};
+use crate::reconcile::preflight::turns::{Turn, turns, unready};
+use crate::reconcile::preflight::unset::Unset;
+use crate::reconcile::stack::Stack;
+use crate::reconcile::verify::Verdict;
+use crate::state::{Delay, Delays};
+
+/// What this host tells by itself costs nobody anything to ask again.
+const ASKED_ALWAYS: &[&str] = &["disk_low", "image_reference"];
+
+/// What a container that stands still needs of the host or the engine to be started.
+const LACKS: &[&str] = &[
+    "port_taken",
+    "address_taken",
+    "address_outside",
+    "container_missing",
+    "network_missing",
+    "runtime_missing",
+    "device_missing",
+    "mount_missing",
+];
+
+/// Pulls that failed before the registry had said whether it gives the image.
+const UNANSWERED: &[&str] = &["pull_network", "pull_stalled", "pull_failed"];
+
+impl Run<'_> {
+    /// Images that are wanted and not pulled yet, and why; then those of them which their registry refuses
+    /// for another reason by now. Who undoes does not wait.
+    pub(super) fn images_delayed(&self, wanted: &[Action], sight: &Sight) -> (Failed, Failed) {
+        let (known, now) = (&self.record.delays, self.host.clock.now());
+        let delayed = |action: &Action| {
+            let image = action.image.declared.clone().filter(|_| action.pull)?;
+            let problem = known.of("", &image)?.problem(&meant(&image, sight), now)?;
+            Some((image, problem))
+        };
+        let mut unasked = match self.purpose {
+            Purpose::Follow => wanted.iter().filter_map(delayed).gather(),
+            Purpose::Undo => Failed::new(),
+        };
+        let refused = overtaken(&mut unasked, |image| self.host.refusal(image));
+        (unasked, refused)
+    }
+
+    /// Compose services that would be started or made and are not yet, and why. One that fails for want
+    /// of another is tried as soon as something is done about that one, which those that are stuck do
+    /// not let happen.
+    pub(super) fn delayed(
+        &self,
+        actions: &[Action],
+        stuck: &BTreeSet<Key>,
+        sight: &Sight,
+    ) -> Doomed {
+        if self.purpose == Purpose::Undo || self.record.delays.is_empty() {
+            return Doomed::new();
+        }
+        let now = self.host.clock.now();
+        let delayed = |action: &Action| {
+            let key = key(action);
+            let known = self.record.delays.of(&key.0, &key.1)?;
+            let problem = known.problem(&self.would_run(&key, sight), now)?;
+            Some((key, problem))
+        };
+        let mut delayed: Doomed =
+            actions.iter().filter(|one| is_tried(one, sight)).filter_map(delayed).gather();
+        let acting = actions.iter().filter(|one| one.step != Step::Nothing).map(key);
+        let acting: BTreeSet<Key> = acting.filter(|key| !stuck.contains(key)).gather();
+        loop {
+            let acts = |other: &Key| acting.contains(other) && !delayed.contains_key(other);
+            let helped = |key: &Key| self.below(key).iter().any(acts);
+            let Some(key) = delayed.keys().find(|key| helped(key)).cloned() else {
+                return delayed;
+            };
+            delayed.remove(&key);
+        }
+    }
+
+    /// What went bad of that on which a compose service depends.
+    pub(super) fn bad_below<'b, T>(&self, key: &Key, bad: &'b BTreeMap<Key, T>) -> Option<&'b Key> {
+        self.below(key).iter().find_map(|other| bad.get_key_value(other)).map(|(key, _)| key)
+    }
+
+    /// Everything that a compose service depends on, in other stacks as well. Only asked about what failed.
+    pub(super) fn below(&self, key: &Key) -> BTreeSet<Key> {
+        let (depends_on, ties) = (self.stacks.depends_on(), ties(&self.desired));
+        let (mut below, mut left) = (BTreeSet::new(), vec![key.clone()]);
+        while let Some(one) = left.pop() {
+            let all = depends_on.get(&one.0).and_then(|all| all.get(&one.1)).into_iter().flatten();
+            let own = all.map(|(name, _)| (one.0.clone(), name.clone()));
+            let shared = ties.get(&one).into_iter().flatten().map(|(_, parent)| parent.clone());
+            left.extend(own.chain(shared).filter(|one| below.insert(one.clone())));
+        }
+        below.remove(key);
+        below
+    }
+
+    /// Who cannot be made, whatever else is done: for want of an image or a variable, or as is known
+    /// beforehand.
+    pub(super) fn stuck(
+        &self,
+        actions: &[Action],
+        failed: &Failed,
+        doomed: &Doomed,
+        unset: Option<&Unset>,
+    ) -> BTreeSet<Key> {
+        let lost = |action: &&Action| {
+            let image = action.image.declared.as_ref().filter(|_| action.pull);
+            image.is_some_and(|image| failed.contains_key(image))
+        };
+        let lost = actions.iter().filter(lost).map(key);
+        let unset = unset.into_iter().flat_map(|unset| unset.refused.iter().cloned());
+        lost.chain(doomed.keys().cloned()).chain(unset).gather()
+    }
+
+    /// What changes hands where these are carried out.
+    pub(super) fn turns(&self, sight: &Sight, actions: &[Action]) -> Vec<Turn> {
+        let target: &[Stack] = match self.purpose {
+            Purpose::Follow => &self.stacks.list,
+            Purpose::Undo => &[],
+        };
+        turns(&self.kept_up().0.list, target, sight, actions)
+    }
+
+    /// Who keeps what another one is to have that is not made in this run. Nothing else waits for them.
+    pub(super) fn keepers(&self, turns: &[Turn]) -> Doomed {
+        let turns: Vec<Turn> = turns.iter().filter(|turn| turn.taker_waits).cloned().collect();
+        let takers = turns.iter().map(|turn| turn.taker.clone()).gather();
+        unready(&turns, &takers)
+    }
+
+    /// Who waits for the other half of a hand-over, which cannot happen now. What is in force comes back
+    /// whatever else can be done.
+    pub(super) fn unready(
+        &self,
+        turns: &[Turn],
+        stuck: &BTreeSet<Key>,
+        delayed: &Doomed,
+    ) -> Doomed {
+        let stuck = stuck.iter().chain(delayed.keys()).cloned().gather();
+        match self.purpose {
+            Purpose::Follow => {
+                let turns: Vec<Turn> =
+                    turns.iter().filter(|turn| !turn.taker_waits).cloned().collect();
+                unready(&turns, &stuck)
+            }
+            Purpose::Undo => Doomed::new(),
+        }
+    }
+
+    /// Until when what was not tried is left alone.
+    pub(super) fn note_delays(&self, unasked: &Failed, delayed: &Doomed, notes: &mut Vec<String>) {
+        let images = unasked.keys().map(|image| ("", image.as_str()));
+        let services = delayed.keys().map(|(project, name)| (project.as_str(), name.as_str()));
+        let known = images.chain(services).filter_map(|(p, name)| self.record.delays.of(p, name));
+        notes.extend(known.map(|delay| delay.note(self.service.name.as_str())));
+    }
+
+    /// What would run of a compose service, in one word: all that makes a difference to whether it gets
+    /// good.
+    fn would_run(&self, key: &Key, sight: &Sight) -> String {
+        let declared = self.kept_up().1.of(&key.0, &key.1);
+        let image = declared.and_then(|one| sight.observed.images.get(&one.image));
+        let id = image.and_then(|image| image.local_id.as_ref());
+        let parts = declared.map(|one| (&one.definition, &one.files, &one.env, one.replicas));
+        sha256(&format!("{parts:?} {id:?}"))
+    }
+
+    /// What is put off from now on: what failed in this run, and what it did not get to again. All else
+    /// is forgotten. A look at what an earlier run made is no try.
+    pub(super) fn delays(&self, deeds: &Deeds, actions: &[Action]) -> Delays {
+        let (known, now) = (&self.record.delays, self.host.clock.now());
+        let mut delays = Vec::new();
+        let asked = deeds.failed.iter().filter(|(_, one)| !ASKED_ALWAYS.contains(&&*one.reason));
+        for (image, problem) in asked {
+            let before = known.of("", image);
+            let stopped = problem.trouble == Trouble::Interrupted;
+            let delay = match stopped || deeds.unasked.contains_key(image) {
+                true => before.cloned(),
+                false => {
+                    let meant = meant(image, &deeds.sight);
+                    Some(Delay::after(before, ("", image), &meant, problem, now))
+                }
+            };
+            delays.extend(delay);
+        }
+        let tried: BTreeSet<Key> = deeds.tried.iter().map(key).gather();
+        // It may have failed for want of what has just begun to come up.
+        let lacks = |other: &Key| deeds.verdicts.get(other).is_some_and(|v| *v != Verdict::Good);
+        let waits = |key: &Key| self.below(key).iter().any(lacks);
+        for action in actions.iter().filter(|one| is_tried(one, &deeds.sight)) {
+            let key = key(action);
+            let before = known.of(&key.0, &key.1);
+            let delay = match deeds.verdicts.get(&key) {
+                // The engine refuses at once, and nothing stops for it.
+                Some(Verdict::Bad(problem))
+                    if starts_again(action) && LACKS.contains(&&*problem.reason) =>
+                {
+                    None
+                }
+                Some(Verdict::Bad(problem))
+                    if tried.contains(&key) && is_its_own(problem) && !waits(&key) =>
+                {
+                    let would_run = self.would_run(&key, &deeds.sight);
+                    Some(Delay::after(before, (&key.0, &key.1), &would_run, problem, now))
+                }
+                Some(Verdict::Good | Verdict::Starting) => None,
+                Some(Verdict::Bad(_)) | None => {
+                    // Of another target it says nothing.
+                    let same = |known: &&Delay| known.is_of(&self.would_run(&key, &deeds.sight));
+                    before.filter(same).cloned()
+                }
+            };
+            delays.extend(delay);
+        }
+        Delays(delays)
+    }
+}
+
+/// Takes out of what failed before what would fail for another reason `now`, and returns that.
+fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Failed {
+    let mut others = Failed::new();
+    before.retain(|image, known| {
+        if !UNANSWERED.contains(&&*known.reason) {
+            return true;
+        }
+        let other = now(image).filter(|now| now.reason != known.reason);
+        let stays = other.is_none();
+        others.extend(other.map(|other| (image.clone(), other)));
+        stays
+    });
+    others
+}
+
+/// Whether it is a failure of what was tried, and not of what it was tried with: renew's own files, or
+/// an engine that does not answer.
+fn is_its_own(problem: &Problem) -> bool {
+    problem.trouble == Trouble::Engine && !problem.reason.starts_with("engine")
+}
+
+/// Whether an action is one that is put off once it has failed: not one that only follows another.
+fn is_tried(action: &Action, sight: &Sight) -> bool {
+    let follows = action.reason == Reason::Dependent && !sight.has_lost_a_network(&key(action));
+    (makes(action) || starts_again(action)) && !follows
+}
+
+/// What the registry has under this name, if that is known.
+fn meant(image: &str, sight: &Sight) -> String {
+    let fact = sight.observed.images.get(image);
+    fact.and_then(|fact| fact.meant.clone()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Failed, overtaken};
+    use crate::problem::Problem;
+
+    #[test]
+    fn what_a_registry_says_now_counts_more_than_what_failed_before() {
+        let problem = |reason, message: &str| Problem::engine(reason, message, "wait");
+        let mut before = Failed::new();
+        for image in ["gone:1", "down:1", "known:1"] {
+            before.insert(image.to_owned(), problem("pull_network", "as it was"));
+        }
+        let others = overtaken(&mut before, |image| match image {
+            "gone:1" => Some(problem("image_not_found", "no such tag")),
+            "known:1" => Some(problem("pull_network", "in other words")),
+            _ => None,
+        });
+        assert_eq!(
+            others.into_iter().collect::<Vec<_>>(),
+            [("gone:1".to_owned(), problem("image_not_found", "no such tag"))]
+        );
+        assert_eq!(before.keys().collect::<Vec<_>>(), ["down:1", "known:1"]);
+        assert!(before.values().all(|known| known.message == "as it was"), "word for word");
+    }
+}

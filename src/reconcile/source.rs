@@ -1,0 +1,10 @@
+//! The git side of a pass: the repository, the target commit and the working tree.
+
+pub mod local_work;
+pub mod open;
+pub mod path_owners;
+pub mod repository;
+pub mod target;
+pub mod unmoved;
+pub mod validate;
+pub mod worktree;

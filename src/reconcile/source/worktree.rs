@@ -1,0 +1,243 @@
+//! The working tree of a pass: which of its paths follow the branch at once, and which wait for the
+//! run of a service. Moves files and nothing else.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::rc::Rc;
+
+use super::path_owners::meets;
+use super::target;
+use super::unmoved::Held;
+use crate::config::Service;
+use crate::gather::Gather;
+use crate::git::{Git, Move, Moves, PutAside, UNMERGED};
+use crate::problem::Problem;
+use crate::reconcile::pass::Pass;
+use crate::reconcile::resolve::short;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::policy::{self, Moving};
+use crate::sys::lock::Lock;
+
+impl Pass<'_> {
+    /// Moves every path that no service uses. Returns whether the configuration file was one. Where renew only
+    /// looks on, the tree is somebody else's to move, unless that file itself changes.
+    ///
+    /// # Errors
+    /// When an untracked file is in the way or git fails.
+    pub fn follow_branch(&self, lock: &Lock) -> Result<bool, Problem> {
+        let changes = self.differences()?;
+        let (moving, held): (Vec<&Move>, Vec<&Move>) =
+            changes.iter().partition(|change| self.ownership.borrow().is_free(change));
+        let config = target::config_path(self.config, self.git);
+        let config_moves =
+            moving.iter().any(|change| config.as_deref() == Some(Path::new(&change.path)));
+        if self.only_observes() && !config_moves {
+            return Ok(false);
+        }
+        let behind = self.standing.borrow().head != *self.target;
+        if behind || !moving.is_empty() {
+            let put_aside = self.move_tree(self.git, &moving, &held)?;
+            self.tell_aside(lock, self.git, put_aside, None);
+        }
+        Ok(config_moves)
+    }
+
+    /// Whether no service of this host is ever changed.
+    pub fn only_observes(&self) -> bool {
+        let mut here = self.config.here().peekable();
+        here.peek().is_some() && here.all(policy::is_observed)
+    }
+
+    /// The paths that a service uses and that are not yet as the target has them.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn held(&self, service: &str, paths: BTreeSet<String>) -> Result<Held, Problem> {
+        self.ownership.borrow_mut().add(service, paths);
+        let ownership = self.ownership.borrow();
+        let uses =
+            |change: &Move| ownership.uses(service, &change.path).then(|| change.path.clone());
+        match self.differences() {
+            // Nothing moves in the middle of somebody's merge, whatever it is.
+            Err(problem) if problem.reason == UNMERGED => Ok(Held(ownership.of(service))),
+            changes => Ok(Held(changes?.iter().filter_map(uses).collect())),
+        }
+    }
+
+    /// Moves the paths that one service uses, now that it may, but for those that stay.
+    ///
+    /// # Errors
+    /// When an untracked file is in the way or git fails; nothing was moved then.
+    pub fn move_files(
+        &self,
+        service: &Service,
+        stacks: &Stacks,
+        moving: &Moving,
+    ) -> Result<(), Problem> {
+        if *moving == Moving::Nothing {
+            return Ok(());
+        }
+        self.take_up_checkout()?;
+        self.ownership.borrow_mut().add(service.name.as_str(), stacks.paths());
+        let changes = self.differences()?;
+        let (moving, held): (Vec<&Move>, Vec<&Move>) =
+            changes.iter().partition(|change| self.moves_with(service, moving, change));
+        let large = stacks.large_paths();
+        if moving.is_empty() && large.is_empty() {
+            return Ok(());
+        }
+        let Some(keeper) = &self.keeper else { return Ok(()) };
+        let lock = keeper.lock()?;
+        // Files and containers change together.
+        if !self.host.stop.may_change() {
+            return Err(Problem::interrupted());
+        }
+        if !moving.is_empty() {
+            let put_aside = keeper.work(&lock, |git| self.move_tree(git, &moving, &held))?;
+            self.tell_aside(&lock, self.git, put_aside, Some(stacks));
+        }
+        if !large.is_empty() {
+            keeper.work(&lock, |git| git.fill_pointers(&large))?;
+        }
+        Ok(())
+    }
+
+    /// Whether a path moves with the files of a service.
+    pub fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
+        let Moving::AllBut(staying) = moving else { return false };
+        self.ownership.borrow().uses(service.name.as_str(), &change.path)
+            && !meets(staying, &change.path)
+    }
+
+    /// Takes paths that nobody else uses back to an earlier commit.
+    ///
+    /// # Errors
+    /// When an untracked file is in the way, git fails, or the commit is not there any more.
+    pub fn move_back(
+        &self,
+        service: &Service,
+        paths: &BTreeSet<String>,
+        commit: &str,
+    ) -> Result<(), Problem> {
+        let Some(keeper) = &self.keeper else { return Ok(()) };
+        let Some(target) = self.git.commit(commit)? else {
+            return Err(Problem::setup(
+                "commit_gone",
+                format!(
+                    "the files of {service} cannot go back: commit {} is not here",
+                    short(commit),
+                    service = service.name.as_str()
+                ),
+                "what runs stays; push a good commit, or put the files back by hand",
+            ));
+        };
+        self.take_up_checkout()?;
+        let changes = self.git.differences(&target)?;
+        let ownership = self.ownership.borrow();
+        let goes = |change: &&Move| {
+            let alone = ownership.others(service.name.as_str(), &change.path).is_empty();
+            let free = alone && !self.is_config(change);
+            free && change.is_of_the_file() && meets(paths, &change.path)
+        };
+        let moving: Vec<&Move> = changes.iter().filter(goes).collect();
+        if moving.is_empty() {
+            return Ok(());
+        }
+        let lock = keeper.lock()?;
+        let standing = self.standing.borrow().clone();
+        let save_as = self.save_as();
+        let count = moving.len();
+        let moves =
+            Moves { from: &standing, target: &target, moving, held: Vec::new(), save_as: &save_as };
+        *self.differences.borrow_mut() = None;
+        let put_aside = keeper.work(&lock, |git| git.go_back(&moves))?;
+        self.tell_aside(&lock, self.git, put_aside, None);
+        let paths = if count == 1 { "path" } else { "paths" };
+        log::info!("moved {count} {paths} back to {}", short(commit));
+        let behind = self.differences()?;
+        self.move_tree(self.git, &[], &behind.iter().collect::<Vec<_>>())?;
+        Ok(())
+    }
+
+    /// After a checkout of this pass that was cut off the tree is looked at anew.
+    fn take_up_checkout(&self) -> Result<(), Problem> {
+        if let Some(keeper) = self.keeper.filter(|keeper| keeper.git.is_cut_off()) {
+            drop(keeper.lock()?);
+            *self.differences.borrow_mut() = None;
+        }
+        Ok(())
+    }
+
+    fn is_config(&self, change: &Move) -> bool {
+        target::config_path(self.config, self.git).as_deref() == Some(Path::new(&change.path))
+    }
+
+    /// A name for local work that has to give way: the time.
+    fn save_as(&self) -> String {
+        self.host.clock.now().format("%Y%m%dT%H%M%S%.3fZ").to_string().replace('.', "-")
+    }
+
+    fn move_tree(
+        &self,
+        git: &Git<'_>,
+        moving: &[&Move],
+        held: &[&Move],
+    ) -> Result<Option<PutAside>, Problem> {
+        // Should it fail on the way, it is looked at again how far it came.
+        *self.differences.borrow_mut() = None;
+        let save_as = self.save_as();
+        let count = moving.len();
+        let standing = self.standing.borrow().clone();
+        let put_aside = git.follow(&Moves {
+            from: &standing,
+            target: self.target,
+            moving: moving.to_vec(),
+            held: held.to_vec(),
+            save_as: &save_as,
+        })?;
+        if count > 0 {
+            let paths = if count == 1 { "path" } else { "paths" };
+            log::info!("moved {count} {paths} to {}", short(&self.target.id));
+        } else {
+            // Only the branch moved: what differed still does, or it is looked at again.
+            let taught: Option<Vec<Move>> = held.iter().map(|change| change.taught()).collect();
+            *self.differences.borrow_mut() = taught.map(Rc::new);
+        }
+        let mut standing = self.standing.borrow_mut();
+        if standing.head != *self.target {
+            standing.before = Some(std::mem::replace(&mut standing.head, self.target.clone()));
+        }
+        Ok(put_aside)
+    }
+
+    /// Where the tree differs from the target, looked up again after every move.
+    pub fn differences(&self) -> Result<Rc<Vec<Move>>, Problem> {
+        if let Some(known) = self.differences.borrow().as_ref() {
+            return Ok(Rc::clone(known));
+        }
+        let found = Rc::new(self.git.differences(self.target)?);
+        *self.differences.borrow_mut() = Some(Rc::clone(&found));
+        Ok(found)
+    }
+
+    /// Changed paths that a service shares with others: they move with the first of them.
+    #[must_use]
+    pub fn shared_paths(&self, service: &str, stacks: &Stacks) -> Vec<String> {
+        let Ok(changes) = self.differences() else { return Vec::new() };
+        self.ownership.borrow_mut().add(service, stacks.paths());
+        let ownership = self.ownership.borrow();
+        let note = |change: &Move| {
+            let others = ownership.others(service, &change.path);
+            let mine = ownership.uses(service, &change.path) && !others.is_empty();
+            mine.then(|| format!("{} moves for {} too", change.path, others.join(", ")))
+        };
+        changes.iter().filter_map(note).collect()
+    }
+}
+
+impl Stacks {
+    /// Mounted paths with something in large file storage.
+    fn large_paths(&self) -> BTreeSet<String> {
+        self.list.iter().flat_map(|stack| stack.resolved.large.iter().cloned()).gather()
+    }
+}

@@ -1,0 +1,250 @@
+//! What the configuration allows for one compose service, in the planner's words. Decides nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use chrono::{DateTime, Local, Utc};
+use serde_json::Value;
+
+use super::Stacks;
+use crate::config::value::choice;
+use crate::config::{ImageCheck, Reason, Service};
+use crate::decide::plan::{
+    Changes, Desired, DesiredService, Fetch, FilesAction, Heal, Policy, Waits,
+};
+use crate::decide::window::{self, Opening, Window};
+use crate::problem::Problem;
+use crate::reconcile::Host;
+use crate::state::Record;
+use crate::sys::zone;
+
+/// How a compose service may be treated while the changes of its service may be made at `changes`.
+#[must_use]
+pub fn of(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
+    let effective = service.for_compose_service(compose_service);
+    Policy {
+        on_image: effective.recreate_on.contains(Reason::Image),
+        on_config: effective.recreate_on.contains(Reason::Config),
+        on_files: effective.recreate_on.contains(Reason::Files),
+        on_unhealthy: effective.recreate_on.contains(Reason::Unhealthy),
+        files: match effective.files_action {
+            choice::FilesAction::Recreate => FilesAction::Recreate,
+            choice::FilesAction::Signal(name) => FilesAction::Signal(name),
+            choice::FilesAction::Nothing => FilesAction::Nothing,
+        },
+        heal: match effective.heal {
+            choice::Heal::All => Heal::All,
+            choice::Heal::Crashed => Heal::Crashed,
+            choice::Heal::None => Heal::Nothing,
+        },
+        changes: match effective.mode {
+            choice::Mode::Apply => changes.clone(),
+            choice::Mode::Observe => Changes::Observed,
+        },
+        ..Policy::default()
+    }
+}
+
+/// When changes of a service may be made: in its windows, and at any time while nothing of it was
+/// ever here, since then there is nothing that a window protects. Where the local time is not known,
+/// no window is known to be open, and the problem is told.
+///
+/// # Errors
+/// When the engine does not answer.
+pub fn changes(
+    host: &Host<'_>,
+    service: &Service,
+    stacks: &Stacks,
+    record: &Record,
+) -> Result<(Changes, Option<Problem>), Problem> {
+    match in_windows(&service.windows, host.clock.now()) {
+        (Changes::Deferred(_), _) if is_first(host, stacks, record)? => {
+            Ok((Changes::Allowed, None))
+        }
+        known => Ok(known),
+    }
+}
+
+fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Problem>) {
+    if windows.is_empty() {
+        return (Changes::Allowed, None);
+    }
+    if let Err(bad) = zone::check() {
+        let problem = Problem::setup("time_zone", bad.to_string(), "windows are in local time");
+        return (Changes::Deferred("the time zone is known".to_owned()), Some(problem));
+    }
+    let changes = match window::opening(windows, now, &Local) {
+        Opening::Open => Changes::Allowed,
+        Opening::Closed { opens: None } => Changes::Deferred("a window opens".to_owned()),
+        Opening::Closed { opens: Some(opens) } => {
+            Changes::Deferred(opens.with_timezone(&Local).format("%Y-%m-%d %H:%M %:z").to_string())
+        }
+    };
+    (changes, None)
+}
+
+fn is_first(host: &Host<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
+    if !record.projects.is_empty() {
+        return Ok(false);
+    }
+    for project in stacks.projects() {
+        if !host.engine()?.containers(&project)?.is_empty() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether renew only looks on, whatever changes in a service.
+#[must_use]
+pub fn is_observed(service: &Service) -> bool {
+    let observes = |mode: choice::Mode| mode == choice::Mode::Observe;
+    observes(service.policy.mode)
+        && service.per_service.keys().all(|one| observes(service.for_compose_service(one).mode))
+}
+
+/// What holds for containers that no compose service stands behind.
+#[must_use]
+pub fn of_orphans(service: &Service, changes: &Changes) -> Changes {
+    match service.policy.mode {
+        choice::Mode::Apply => changes.clone(),
+        choice::Mode::Observe => Changes::Observed,
+    }
+}
+
+/// When the image of a compose service is fetched: as git says with `pull_policy`, and never for a tag
+/// that moved where `image_check` is `local`.
+#[must_use]
+pub fn fetch(service: &Service, compose_service: &str, declared: &Value) -> Fetch {
+    let said =
+        fetch_said(declared["pull_policy"].as_str(), declared["pull_refresh_after"].as_str());
+    match service.for_compose_service(compose_service).image_check {
+        ImageCheck::Local if said.follows() => Fetch::Missing,
+        ImageCheck::Local | ImageCheck::Registry => said,
+    }
+}
+
+/// As compose means it (compose-go `types/types.go`, `GetPullPolicy`; docker/compose
+/// `pkg/compose/pull.go`, `mustPull`), but for one thing: where git says nothing, compose fetches only
+/// what is missing, and renew follows the tag.
+fn fetch_said(policy: Option<&str>, refresh_after: Option<&str>) -> Fetch {
+    let every = |period: &str| period_of(period).map_or(Fetch::Follow, Fetch::Every);
+    match policy {
+        None | Some("" | "always") => Fetch::Follow,
+        Some("never" | "build") => Fetch::Never,
+        Some("daily") => every("1d"),
+        Some("weekly") => every("1w"),
+        Some("refresh") => refresh_after.map_or(Fetch::Follow, every),
+        Some(other) => other.strip_prefix("every_").map_or(Fetch::Missing, every),
+    }
+}
+
+/// Whether the image of a service with a `build:` section is fetched all the same: git names it, and says
+/// in so many words when. Others build it.
+#[must_use]
+pub fn is_fetched(service: &Value) -> bool {
+    let policy = service["pull_policy"].as_str().unwrap_or_default();
+    service["image"].is_string() && !["", "never", "build"].contains(&policy)
+}
+
+/// `2w`, `1d12h`: weeks, days, hours, minutes and seconds.
+fn period_of(text: &str) -> Option<Duration> {
+    let (mut seconds, mut number) = (0_u64, None);
+    for c in text.chars() {
+        let unit = match c {
+            '0'..='9' => {
+                let digit = u64::from(c.to_digit(10)?);
+                number = Some(number.unwrap_or(0_u64).checked_mul(10)?.checked_add(digit)?);
+                continue;
+            }
+            'w' => 7 * 24 * 3600,
+            'd' => 24 * 3600,
+            'h' => 3600,
+            'm' => 60,
+            's' => 1,
+            _ => return None,
+        };
+        seconds = seconds.checked_add(number.take()?.checked_mul(unit)?)?;
+    }
+    (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
+}
+
+/// Which files of a service may move.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Moving {
+    /// None: its changes wait, or it is only observed.
+    Nothing,
+    /// All but these mounted ones, whose compose services are only observed.
+    AllBut(BTreeSet<String>),
+}
+
+/// Which files of a service may move with what is planned, while some of it may wait.
+#[must_use]
+pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
+    if waits.all.is_some() {
+        return Moving::Nothing;
+    }
+    let stays = |project: &str, name: &str, service: &DesiredService| {
+        let waits = waits.of.contains_key(&(project.to_owned(), name.to_owned()));
+        waits || service.policy.changes != Changes::Allowed
+    };
+    let (mut staying, mut moving) = (Vec::new(), Vec::new());
+    for stack in &desired.stacks {
+        for (name, service) in &stack.services {
+            let list =
+                if stays(&stack.project, name, service) { &mut staying } else { &mut moving };
+            list.push(service);
+        }
+    }
+    let nothing_changes = desired.changes == Changes::Observed || !staying.is_empty();
+    if moving.is_empty() && nothing_changes {
+        return Moving::Nothing;
+    }
+    let paths = |list: Vec<&DesiredService>| -> BTreeSet<String> {
+        list.into_iter().flat_map(|service| service.files.keys().cloned()).collect()
+    };
+    Moving::AllBut(&paths(staying) - &paths(moving))
+}
+
+/// Compose services that `per_service` names and no compose file has.
+#[must_use]
+pub fn unknown_names(service: &Service, known: impl Fn(&str) -> bool) -> Vec<String> {
+    service.per_service.keys().filter(|name| !known(name)).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::fetch_said;
+    use crate::decide::plan::Fetch;
+
+    #[test]
+    fn images_are_fetched_as_compose_means_it() {
+        let hours = |hours: u64| Fetch::Every(Duration::from_secs(hours * 3600));
+        for (policy, expected) in [
+            ("", Fetch::Follow),
+            ("always", Fetch::Follow),
+            ("never", Fetch::Never),
+            ("build", Fetch::Never),
+            ("missing", Fetch::Missing),
+            ("if_not_present", Fetch::Missing),
+            ("daily", hours(24)),
+            ("weekly", hours(7 * 24)),
+            ("every_12h", hours(12)),
+            ("every_1w2d", hours(9 * 24)),
+            ("every_1h30m1800s", hours(2)),
+            // Compose refuses these, or pulls each time.
+            ("every_", Fetch::Follow),
+            ("every_0s", Fetch::Follow),
+            ("every_12", Fetch::Follow),
+            ("every_99999999999999999999w", Fetch::Follow),
+            ("refresh", Fetch::Follow),
+            ("something newer", Fetch::Missing),
+        ] {
+            assert_eq!(fetch_said(Some(policy), None), expected, "{policy}");
+        }
+        assert_eq!(fetch_said(None, None), Fetch::Follow, "a moving tag is followed");
+        assert_eq!(fetch_said(Some("refresh"), Some("12h")), hours(12));
+    }
+}

@@ -1,0 +1,295 @@
+//! What former versions of renew wrote down, read as this one would have written it: an upgrade is no change.
+//! They knew neither whether a mounted file may be executed, nor what lies behind links of the repository,
+//! nor what is in the variables that configs and secrets are made from. All that counts as it is now.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::{Stack, Stacks};
+use crate::decide::plan::Desired;
+use crate::reconcile::model::sha256;
+use crate::reconcile::model::variables;
+use crate::reconcile::resolve::spec::inputs;
+use crate::state::{Record, ServiceRecord};
+use crate::sys::fs::Stamp;
+
+/// What is written down of a compose service in the form of this version.
+#[derive(Debug, Clone, Copy)]
+pub struct Known<'k> {
+    /// Its definition.
+    pub definition: &'k Value,
+    /// The content of what it mounts.
+    pub files: &'k BTreeMap<String, String>,
+    /// The root of the repository.
+    pub top: &'k Path,
+}
+
+/// Reads a record anew, once it is known what git declares. What last did, where the target does not
+/// resolve, may be of a former version itself and proves nothing.
+pub fn read_anew(record: &mut Record, stacks: &Stacks, desired: &Desired, top: &Path) {
+    if stacks.fallen_back.is_some() {
+        return;
+    }
+    for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
+        for (name, value) in stack.model().services() {
+            let Some(declared) = declared.services.get(name) else { continue };
+            let mut all = of_service(record, stack.project(), name).peekable();
+            if all.peek().is_none() {
+                continue;
+            }
+            let definition = &stack.model().definition(value);
+            let known = Known { definition, files: &declared.files, top };
+            let former = former_inputs(stack, top);
+            for one in all {
+                if one.inputs == former {
+                    one.inputs = inputs(&stack.resolved, &stack.spec);
+                }
+                complete(one, known);
+            }
+        }
+    }
+}
+
+/// All that former versions wrote down of a compose service.
+fn of_service<'r>(
+    record: &'r mut Record,
+    project: &str,
+    name: &str,
+) -> impl Iterator<Item = &'r mut ServiceRecord> {
+    let in_force = record.projects.get_mut(project).and_then(|past| past.services.get_mut(name));
+    let begun = record.attempts.get_mut(project).and_then(|all| all.get_mut(name));
+    let failed = record.quarantine.get_mut(project).and_then(|all| all.get_mut(name));
+    let all = in_force.into_iter().chain(begun.map(|attempt| &mut attempt.goal));
+    let all = all.chain(failed.into_iter().flatten().map(|failed| &mut failed.target));
+    all.filter(|one| !one.whole)
+}
+
+/// Adds to what a former version wrote down of a compose service what it did not know, from what is known
+/// of the same service now.
+pub fn complete(one: &mut ServiceRecord, known: Known<'_>) {
+    if one.whole {
+        return;
+    }
+    let declared = sha256(&known.definition.to_string());
+    if one.definition.is_null() {
+        // Of what failed only the hash is kept.
+        let mut former = variables::as_before(known.definition).into_iter();
+        if former.any(|former| sha256(&former.to_string()) == one.definition_sha256) {
+            one.definition_sha256.clone_from(&declared);
+        }
+    } else if variables::complete(&mut one.definition, known.definition) {
+        one.definition_sha256 = sha256(&one.definition.to_string());
+    }
+    if one.definition != *known.definition
+        && differs_by_the_root(&one.definition, known.definition, &in_a_model(known.top))
+    {
+        one.definition.clone_from(known.definition);
+        one.definition_sha256.clone_from(&declared);
+    }
+    let same = one.definition_sha256 == declared;
+    for (path, content) in known.files {
+        let of_old = one.files.get(path);
+        if of_old.map_or(same, |old| content.strip_suffix(PROGRAM) == Some(old)) {
+            one.files.insert(path.clone(), content.clone());
+        }
+    }
+    one.whole = same && one.files == *known.files;
+}
+
+/// A path as compose prints it.
+fn in_a_model(path: &Path) -> String {
+    path.to_string_lossy().replace('$', "$$")
+}
+
+/// Whether all that differs is how a former version wrote the root of the repository: `PWD` had a slash too
+/// many at its end there.
+fn differs_by_the_root(former: &Value, now: &Value, top: &str) -> bool {
+    match (former, now) {
+        (Value::Object(former), Value::Object(now)) => {
+            let same = |(key, value): (&String, &Value)| {
+                now.get(key).is_some_and(|now| differs_by_the_root(value, now, top))
+            };
+            former.len() == now.len() && former.iter().all(same)
+        }
+        (Value::Array(former), Value::Array(now)) => {
+            let mut pairs = former.iter().zip(now);
+            former.len() == now.len() && pairs.all(|(one, now)| differs_by_the_root(one, now, top))
+        }
+        (Value::String(former), Value::String(now)) => {
+            former == now || without_the_fault(former, top) == *now
+        }
+        _ => former == now,
+    }
+}
+
+/// A value without the slash too many behind the root: at its end, before another slash, or before what cannot
+/// go on with a name.
+fn without_the_fault(former: &str, top: &str) -> String {
+    let in_a_name = |c: char| c.is_alphanumeric() || "._-$".contains(c);
+    let mut value = String::new();
+    let mut rest = former;
+    while let Some(at) = rest.find(top) {
+        let (before, behind) = (&rest[..at], &rest[at + top.len()..]);
+        value.push_str(before);
+        let begins = !value.ends_with(in_a_name);
+        value.push_str(top);
+        let without = behind.strip_prefix('/').filter(|rest| !rest.starts_with(in_a_name));
+        rest = without.filter(|_| begins).unwrap_or(behind);
+    }
+    value + rest
+}
+
+/// How the content of a file that may be executed ends.
+pub const PROGRAM: &str = "+x";
+
+/// The hash of what compose read, as former versions reckoned it: an `.env` of the commit counted as one
+/// beside it, too.
+fn former_inputs(stack: &Stack, top: &Path) -> String {
+    let own = stack.folder(top).join(".env");
+    let mut read = stack.resolved.clone();
+    if !read.untracked.iter().any(|(path, _)| *path == own) {
+        read.untracked.push((own, Stamp::Absent));
+        read.untracked.sort_by(|(one, _), (other, _)| one.cmp(other));
+    }
+    inputs(&read, &stack.spec)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::path::Path;
+
+    use serde_json::{Value, json};
+
+    use super::{Known, complete, sha256};
+    use crate::state::{Record, ServiceRecord};
+
+    fn files(list: &[(&str, &str)]) -> BTreeMap<String, String> {
+        list.iter().map(|(path, oid)| ((*path).to_owned(), (*oid).to_owned())).collect()
+    }
+
+    fn top() -> &'static Path {
+        Path::new("/srv/app")
+    }
+
+    fn former(definition: &Value, list: &[(&str, &str)]) -> ServiceRecord {
+        ServiceRecord {
+            definition: definition.clone(),
+            definition_sha256: sha256(&definition.to_string()),
+            files: files(list),
+            ..ServiceRecord::default()
+        }
+    }
+
+    /// As the version before wrote it of a stack that was taken over.
+    const GOLDEN: &str = include_str!("../../../tests/golden/service-record-v1-former.json");
+
+    #[test]
+    fn a_record_of_the_version_before_is_the_same_in_other_words() {
+        let record = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
+        assert_eq!(String::from_utf8(record.render()).unwrap(), GOLDEN, "and not written anew");
+        let [db, web] = ["db", "web"].map(|name| record.service("shop", name).unwrap());
+        let mut with_values = db.definition.clone();
+        with_values["secrets"]["password"]["x-value"] = json!("s3c$$r");
+        with_values["configs"]["level"]["x-value"] = json!("1");
+        let mut mounted = web.files.clone();
+        let program = format!("{}+x", mounted["run.sh"]);
+        mounted.insert("run.sh".to_owned(), program);
+        mounted.insert("releases/one".to_owned(), "3".repeat(40));
+        for (one, definition, files) in
+            [(db, &with_values, &BTreeMap::new()), (web, &web.definition, &mounted)]
+        {
+            let mut one = one.clone();
+            complete(&mut one, Known { definition, files, top: top() });
+            assert!(one.whole && one.files == *files && one.definition == *definition);
+            assert_eq!(one.definition_sha256, sha256(&definition.to_string()));
+        }
+    }
+
+    #[test]
+    fn what_was_not_known_is_as_it_is_now() {
+        let of_now = files(&[("run.sh", "1+x"), ("conf", "2"), ("behind/conf", "3")]);
+        let definition = json!({ "service": { "command": ["a"] } });
+        let known = Known { definition: &definition, files: &of_now, top: top() };
+        for (was, becomes, whole) in [
+            (&[("run.sh", "1"), ("conf", "2")][..], &of_now, true),
+            (
+                &[("run.sh", "0"), ("conf", "2")],
+                &files(&[("run.sh", "0"), ("conf", "2"), ("behind/conf", "3")]),
+                false,
+            ),
+            (
+                &[("gone", "0")],
+                &files(&[("gone", "0"), ("run.sh", "1+x"), ("conf", "2"), ("behind/conf", "3")]),
+                false,
+            ),
+        ] {
+            let mut one = former(&definition, was);
+            complete(&mut one, known);
+            assert_eq!((&one.files, one.whole), (becomes, whole), "{was:?}");
+        }
+        // Another definition may mount something else.
+        let mut other = former(&json!({ "service": { "command": ["b"] } }), &[("run.sh", "1")]);
+        complete(&mut other, known);
+        assert_eq!((&other.files, other.whole), (&files(&[("run.sh", "1+x")]), false));
+        // What this version wrote is as it says.
+        let mut own = ServiceRecord { whole: true, ..former(&definition, &[("run.sh", "1")]) };
+        complete(&mut own, known);
+        assert_eq!(own.files, files(&[("run.sh", "1")]));
+    }
+
+    #[test]
+    fn a_slash_is_a_change_but_for_the_one_behind_the_root() {
+        for (was, is, same) in [
+            ("/srv/app/", "/srv/app", true),
+            ("/srv/app//conf", "/srv/app/conf", true),
+            ("--dir=/srv/app//conf", "--dir=/srv/app/conf", true),
+            ("/srv/app/:/srv/app//bin", "/srv/app:/srv/app/bin", true),
+            ("/srv/app", "/srv/app/", false),
+            ("/srv/app/conf", "/srv/app//conf", false),
+            ("/srv/app/conf/", "/srv/app/conf", false),
+            ("/srv/app/2", "/srv/app2", false),
+            ("/srv/app//a/b", "/srv/app/ab", false),
+            ("/srv//app", "/srv/app", false),
+            ("/other/", "/other", false),
+            ("https://x/api", "https://x/api/", false),
+            ("https://x/api/", "https://x/api", false),
+            ("https://x/srv/app/", "https://x/srv/app", false),
+        ] {
+            let of =
+                |value: &str| json!({ "service": { "environment": { "A": value }, "b": ["/"] } });
+            let (was_of, is_of) = (of(was), of(is));
+            let mut one = former(&was_of, &[]);
+            let known = Known { definition: &is_of, files: &BTreeMap::new(), top: top() };
+            complete(&mut one, known);
+            assert_eq!((one.definition == is_of, one.whole), (same, same), "{was} {is}");
+        }
+    }
+
+    #[test]
+    fn values_of_variables_are_no_change() {
+        let with = |more: &Value| {
+            let mut secret = json!({ "environment": "KEY" });
+            let fields = secret.as_object_mut().expect("an object");
+            fields.extend(more.as_object().cloned().unwrap_or_default());
+            json!({ "service": {}, "configs": { "key": secret }, "secrets": { "f": { "file": "/f" } } })
+        };
+        let (now, none) = (with(&json!({ "x-value": "new" })), BTreeMap::new());
+        let known = Known { definition: &now, files: &none, top: top() };
+        for (was, whole) in [
+            (json!({}), true),
+            // Later versions of compose printed what was in it.
+            (json!({ "content": "new" }), true),
+            (json!({ "content": "old" }), false),
+        ] {
+            let mut in_force = former(&with(&was), &[]);
+            let mut failed = ServiceRecord { definition: Value::Null, ..in_force.clone() };
+            complete(&mut in_force, known);
+            complete(&mut failed, known);
+            assert_eq!((in_force.whole, failed.whole), (whole, whole), "{was}");
+            assert!(in_force.definition["configs"]["key"]["x-value"].is_string());
+        }
+    }
+}
