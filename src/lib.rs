@@ -16,7 +16,7 @@
 //! - [`decide`]: pure deciders: what a service needs, and when it is due.
 //! - [`sys`]: the narrow door to clock, processes, files, network and environment.
 //! - `secrets`: takes out of every text what must not be said.
-//! - `gather`, `harmless`, `nearest`, `steady`: small tools that know nothing of renew.
+//! - `harmless`, `nearest`, `steady`: small tools that know nothing of renew.
 
 #![cfg_attr(
     test,
@@ -32,7 +32,6 @@ pub mod docker;
 #[cfg(test)]
 #[path = "../tests/fuzz/mod.rs"]
 mod fuzz;
-mod gather;
 pub mod git;
 mod harmless;
 pub mod health;

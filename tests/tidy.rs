@@ -41,7 +41,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("problem", &[]),
     ("decide", &[]),
     ("sys", &[]),
-    ("gather", &[]),
     ("harmless", &[]),
     ("secrets", &[]),
     ("steady", &[]),
@@ -136,7 +135,7 @@ fn no_file_is_too_long() {
 }
 
 /// What knows nothing of renew may be used by everybody.
-const TOOLS: &[&str] = &["gather", "harmless", "nearest", "secrets", "steady"];
+const TOOLS: &[&str] = &["harmless", "nearest", "secrets", "steady"];
 
 #[test]
 fn imports_point_down() {

@@ -11,7 +11,6 @@ use super::time::minute;
 use super::untrusted_text::{folded, one_line};
 use crate::config::ConfigFile;
 use crate::decide::plan::BACK;
-use crate::gather::sort_by_key;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::history::{Done, Entry, Told};
@@ -79,7 +78,7 @@ fn table(services: &[ServicePart]) -> String {
     for service in services {
         rows.extend(service.entries.iter().map(|entry| (service.name.as_str(), entry)));
     }
-    sort_by_key(&mut rows, |(_, entry)| entry.last_at);
+    rows.sort_by_key(|(_, entry)| entry.last_at);
     let mut table = Table::new(&["SERVICE", "ID", "WHEN", "COMMIT", "WHAT", "RESULT"]);
     for (name, entry) in rows {
         let mut what: Vec<String> = entry.actions.iter().map(action).collect();

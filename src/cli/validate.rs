@@ -14,7 +14,6 @@ use crate::cli::table::{Table, wrap};
 use crate::cli::{NO_CONFIG, ended};
 use crate::config::value::Problem;
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
-use crate::gather::sort_by_key;
 use crate::sys::{env, zone};
 
 /// How many fire times are shown.
@@ -118,7 +117,7 @@ where
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
     let asked = privileges::look(&loaded, path);
     warnings.extend(asked.warnings);
-    sort_by_key(&mut warnings, |warning| (warning.line, warning.column));
+    warnings.sort_by_key(|warning| (warning.line, warning.column));
     let describe = |service: &Service| service_report(service, now, zone, hostnames);
     let described = loaded.config.services.iter().map(describe).zip(checked.projects);
     let services = described.zip(asked.of);

@@ -13,7 +13,6 @@ use super::sync::host;
 use super::time::{ago, minute, took};
 use super::untrusted_text::{self, folded};
 use crate::config::ConfigFile;
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::{Finding, Happened, inquire, pause_in_words, short};
 use crate::state::history::{Done, Entry, Told};
@@ -65,7 +64,7 @@ fn look(
         let found = inquire(&host, &record);
         let (history, paused) = (state.history(&name)?, state.paused(&name, now)?);
         let begun = record.attempts.values().flatten().filter(|(_, attempt)| !attempt.ended);
-        let begun = begun.map(|(name, _)| name.clone()).gather();
+        let begun = begun.map(|(name, _)| name.clone()).collect();
         let told =
             |(name, how): (&str, &str)| format!("{name} was made {how}: not as git declares");
         let unlike = record.unlike().map(told).collect();

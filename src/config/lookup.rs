@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::{Config, Service, tree_top};
-use crate::gather::Gather;
 use crate::nearest::nearest;
 use crate::problem::Problem;
 use crate::sys::env;
@@ -35,9 +34,9 @@ impl Config {
         let of = |service: &Service| {
             let files = service.stacks.iter().flatten();
             let files = files.map(|file| base.join(file).to_string_lossy().into_owned());
-            (service.name.to_string(), files.gather())
+            (service.name.to_string(), files.collect())
         };
-        self.here().map(of).gather()
+        self.here().map(of).collect()
     }
 
     /// The service of this name, if it is meant for this host.

@@ -5,7 +5,6 @@
 //! `shape` holds a document against the table; `read` gives typed access; `host`, `service`,
 //! `policy` and `stack` are what comes out; `cross` judges services against each other.
 
-use crate::gather::sort_by_key;
 use std::path::{Path, PathBuf};
 
 pub mod diagnostic;
@@ -167,7 +166,7 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
 }
 
 fn places(mut marks: Vec<Mark>, source: &str) -> Vec<Place> {
-    sort_by_key(&mut marks, |mark| mark.offset);
+    marks.sort_by_key(|mark| mark.offset);
     let mut lines = Lines::new(source);
     let placed = marks.into_iter().map(|mark| {
         let (line, column) = lines.at(mark.offset);

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::state::history::Complaint;
 use crate::status::{LiveEnd, LiveRun, LiveService};
@@ -38,7 +37,7 @@ impl Books {
     pub fn keep<'s>(&mut self, services: impl Iterator<Item = &'s str>) {
         let mut before = std::mem::take(&mut self.services);
         let kept = services.map(|name| (name.to_owned(), before.remove(name).unwrap_or_default()));
-        self.services = kept.gather();
+        self.services = kept.collect();
         // Whoever left while it ran is written down until it ends.
         self.services.extend(before.into_iter().filter(|(_, book)| book.running.is_some()));
     }

@@ -3,8 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::gather::Gather;
-
 /// What a service waits for on one it depends on: compose's `condition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
@@ -33,14 +31,14 @@ pub fn waves(changing: &BTreeSet<String>, depends_on: &Dependencies) -> Vec<BTre
             let below = reachable(name, depends_on);
             (name, below.intersection(changing).filter(|other| *other != name).cloned().collect())
         })
-        .gather();
+        .collect();
     let mut result = Vec::new();
     while !waiting.is_empty() {
         let ready: BTreeSet<String> = waiting
             .iter()
             .filter(|(_, needs)| needs.is_empty())
             .map(|(name, _)| (*name).clone())
-            .gather();
+            .collect();
         let wave = if ready.is_empty() {
             waiting.keys().map(|name| (*name).clone()).collect()
         } else {
@@ -80,9 +78,9 @@ fn with_joining(
 /// What is reached over dependencies of one kind alone.
 fn reachable_by(name: &str, depends_on: &Dependencies, how: Condition) -> BTreeSet<String> {
     let of_kind = |on: &BTreeMap<String, Condition>| {
-        on.iter().filter(|(_, one)| **one == how).map(|(n, c)| (n.clone(), *c)).gather()
+        on.iter().filter(|(_, one)| **one == how).map(|(n, c)| (n.clone(), *c)).collect()
     };
-    let alone = depends_on.iter().map(|(name, on)| (name.clone(), of_kind(on))).gather();
+    let alone = depends_on.iter().map(|(name, on)| (name.clone(), of_kind(on))).collect();
     reachable(name, &alone)
 }
 

@@ -10,7 +10,6 @@ use super::filtered::Storage;
 use super::objects::{SUBMODULE, enter};
 use super::stash::PutAside;
 use super::{Commit, Git, Move, Standing};
-use crate::gather::Gather;
 use crate::problem::Problem;
 
 /// Where a move goes from and to, and what it carries.
@@ -116,8 +115,8 @@ impl Git<'_> {
             .iter()
             .filter(|change| change.to.is_some())
             .map(|change| Path::new(&change.name))
-            .gather();
-        let repositories: BTreeSet<OsString> = self.repositories_here().into_iter().gather();
+            .collect();
+        let repositories: BTreeSet<OsString> = self.repositories_here().into_iter().collect();
         let (mut feed, mut linked) = (Vec::new(), Vec::new());
         for change in moving {
             // Git would look into it: only the index learns of its commit here.

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use super::objects::{LINK, SUBMODULE};
 use super::{Blob, Commit, Git, Move};
-use crate::gather::Gather;
 use crate::problem::Problem;
 
 /// What is on disk where a path shall come.
@@ -28,7 +27,7 @@ impl Git<'_> {
     pub fn refuse_obstacles(&self, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
         let leaves = moving.iter().filter(|change| change.to.is_none());
         let leaves = leaves.map(|change| PathBuf::from(&change.name));
-        let leaving = leaves.chain(self.leaving_with_submodules(moving)?).gather();
+        let leaving = leaves.chain(self.leaving_with_submodules(moving)?).collect();
         let mut untracked = Vec::new();
         for change in moving {
             match self.place(change, &leaving) {

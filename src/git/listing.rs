@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Git;
 use super::names::{Flaw, flaw_of};
-use crate::gather::{Gather, sort_by};
 use crate::problem::Problem;
 
 /// What a tree entry is.
@@ -97,7 +96,7 @@ impl Listing {
         }
         let mut listing = Listing { text, ..Listing::default() };
         let path = |start: &u32| listing.record(*start).map_or("", |entry| entry.path);
-        sort_by(&mut starts, |a, b| path(a).cmp(path(b)));
+        starts.sort_by(|a, b| path(a).cmp(path(b)));
         if let Some(pair) = starts.windows(2).find(|pair| path(&pair[0]) == path(&pair[1])) {
             return Err(Flaw::new(path(&pair[0]).as_bytes(), "is there twice"));
         }
@@ -131,7 +130,7 @@ impl Listing {
     pub(super) fn bomb(&self) -> Option<String> {
         let oid = |start: &u32| self.record(*start).map_or("", |entry| entry.oid);
         let mut starts = self.starts.clone();
-        sort_by(&mut starts, |a, b| oid(a).cmp(oid(b)));
+        starts.sort_by(|a, b| oid(a).cmp(oid(b)));
         let mut repeated_bytes = 0_u64;
         for same in starts.chunk_by(|a, b| oid(a) == oid(b)) {
             let Some(first) = self.record(same[0]) else { continue };
@@ -209,7 +208,8 @@ impl Git<'_> {
     /// in a folder.
     fn check_names(&self, tree: &str, listing: &Listing) -> Result<(), Problem> {
         let folders = listing.entries().filter(|entry| entry.kind == Kind::Folder);
-        let mut above: BTreeMap<&str, &str> = folders.map(|entry| (entry.oid, entry.path)).gather();
+        let mut above: BTreeMap<&str, &str> =
+            folders.map(|entry| (entry.oid, entry.path)).collect();
         above.insert(tree, "");
         let mut flaw = None;
         self.read_objects(above.keys().copied(), |oid, content| {

@@ -6,7 +6,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::{Commit, Entry, Git};
-use crate::gather::sort_by;
 use crate::problem::Problem;
 
 /// What a path is in a commit or in the index.
@@ -78,7 +77,7 @@ impl Git<'_> {
             let own = text.split(|byte| *byte == 0).filter(|path| !path.is_empty());
             let below = below.iter().map(|path| path.as_os_str().as_bytes());
             let mut all: Vec<&[u8]> = own.chain(below).collect();
-            sort_by(&mut all, Ord::cmp);
+            all.sort();
             text = all.join(&0);
         }
         Ok(Tracked::read(text))

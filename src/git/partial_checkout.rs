@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use super::differences::RawLine;
 use super::objects::{SUBMODULE, enter};
 use super::{Blob, Commit, Git, is_id};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::sys::child_record::ChildRecord;
 use crate::sys::fs::read_bounded;
@@ -96,7 +95,7 @@ impl Git<'_> {
         let same = |(name, blob): &(&OsStr, &Blob)| {
             disk.get(name).is_some_and(|file| file.oid == blob.oid)
         };
-        Ok(files.into_iter().filter(same).map(|(name, _)| name).gather())
+        Ok(files.into_iter().filter(same).map(|(name, _)| name).collect())
     }
 
     /// There is nothing half written any more.

@@ -7,7 +7,6 @@ use std::io;
 use std::path::Path;
 
 use super::{Git, is_id};
-use crate::gather::sort_by_key;
 use crate::problem::Problem;
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
@@ -165,7 +164,7 @@ impl Git<'_> {
 fn add_packs(files: Files, from: &Path, to: &Path) -> io::Result<()> {
     files.create_dirs(to)?;
     let mut packs = files.list(from)?;
-    sort_by_key(&mut packs, |path| path.extension().is_some_and(|ext| ext == "idx"));
+    packs.sort_by_key(|path| path.extension().is_some_and(|ext| ext == "idx"));
     for pack in packs {
         if let Some(name) = pack.file_name() {
             files.rename(&pack, &to.join(name))?;

@@ -7,7 +7,6 @@ use std::os::unix::ffi::OsStrExt;
 
 use super::worktree_hash::OnDisk;
 use super::{Blob, Git, Move, Moves};
-use crate::gather::Gather;
 use crate::problem::Problem;
 
 /// How many objects one look through the history searches for: arguments have a limit.
@@ -177,7 +176,7 @@ impl Git<'_> {
             true => Vec::new(),
             false => self.raw_diff(&["--cached", &moves.from.head.id])?,
         };
-        let staged: BTreeSet<&OsStr> = staged.iter().map(|line| line.name.as_os_str()).gather();
+        let staged: BTreeSet<&OsStr> = staged.iter().map(|line| line.name.as_os_str()).collect();
         let unread: Vec<(&OsStr, &Blob)> = tracked
             .iter()
             .filter(|(change, indexed)| self.known(change, indexed).is_none())
@@ -228,7 +227,7 @@ impl Git<'_> {
         let text = done.text();
         let answers: Vec<&str> = text.lines().collect();
         if answers.len() != 2 * sought.len() {
-            return Ok(sought.iter().map(|(_, name)| *name).gather());
+            return Ok(sought.iter().map(|(_, name)| *name).collect());
         }
         let mut edited = BTreeSet::new();
         let mut elsewhere: Vec<(&String, &OsStr)> = Vec::new();
@@ -253,7 +252,7 @@ impl Git<'_> {
         target: &str,
         oids: impl Iterator<Item = &'o String>,
     ) -> Result<BTreeSet<&'o String>, Problem> {
-        let mut unknown: BTreeSet<&String> = oids.gather();
+        let mut unknown: BTreeSet<&String> = oids.collect();
         for list in [&["rev-list", NEWEST, target][..], &["rev-list", "--all"]] {
             if !unknown.is_empty() {
                 let found = self.came_or_went(list, &unknown)?;

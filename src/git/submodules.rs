@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 use super::listing::malformed;
 use super::{Entry, Git, Kind, Listing, is_plain};
-use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::sys::files::Files;
 
@@ -198,7 +197,7 @@ pub(super) fn read_described(text: &str) -> BTreeMap<String, (String, String)> {
         let url = urls.get(name)?;
         Some((path.trim_end_matches('/').to_owned(), (name.to_owned(), (*url).to_owned())))
     };
-    paths.into_iter().filter_map(whole).gather()
+    paths.into_iter().filter_map(whole).collect()
 }
 
 /// A submodule's name may have slashes, and its repository has those of its own submodules

@@ -20,7 +20,6 @@ use crate::decide::plan::{
 use crate::decide::waves::{Condition, Dependencies, reachable, waves};
 use crate::docker::compose::{Existing, Scope};
 use crate::docker::engine::{Container, ContainerId, State};
-use crate::gather::Gather;
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Host;
@@ -122,7 +121,7 @@ impl Apply<'_> {
                 .filter(|a| a.project == stack.project() && a.step != Step::Remove)
                 .filter(|a| desired.services.contains_key(&a.compose_service))
                 .map(|action| (action.compose_service.as_str(), action))
-                .gather();
+                .collect();
             let depends_on = order(stack.model(), &desired.services, &acting);
             let mut work = Work {
                 stack,
@@ -167,7 +166,7 @@ impl Apply<'_> {
         verdicts: &Verdicts,
     ) -> BTreeSet<String> {
         let below: BTreeSet<String> =
-            acting.keys().flat_map(|name| reachable(name, &work.depends_on)).gather();
+            acting.keys().flat_map(|name| reachable(name, &work.depends_on)).collect();
         let watched = |name: &String, declared: &DesiredService| {
             let key = work.key(name);
             let still_runs = self.sight.observed.containers.iter().any(|c| {
@@ -214,7 +213,7 @@ impl Apply<'_> {
                     let waits = waits || work.waits_elsewhere(name, verdicts);
                     !waits || action.is_some_and(|a| starts_again(a) && !restarts(a))
                 })
-                .gather();
+                .collect();
             for (name, verdict) in self.run_wave(work, &reached)? {
                 verdicts.insert(work.key(&name), verdict);
             }
@@ -283,7 +282,7 @@ impl Apply<'_> {
             Ok(judged) => judged,
         };
         let bad = bad.into_iter().map(|(name, problem)| (name.to_owned(), Verdict::Bad(problem)));
-        let mut verdicts: BTreeMap<String, Verdict> = judged.into_iter().chain(bad).gather();
+        let mut verdicts: BTreeMap<String, Verdict> = judged.into_iter().chain(bad).collect();
         batch::tell(&mut verdicts, &complaints);
         Ok(verdicts)
     }
@@ -320,7 +319,7 @@ impl Apply<'_> {
         let started = |id: &ContainerId| from_rest.is_some_and(|a| a.containers.contains(&id.0));
         let ran = |c: &&Container| c.state == State::Running || c.state == State::Restarting;
         let before: BTreeSet<ContainerId> =
-            self.sight.of(&work.key(name)).filter(ran).map(|c| c.id.clone()).gather();
+            self.sight.of(&work.key(name)).filter(ran).map(|c| c.id.clone()).collect();
         Some(Subject {
             name: name.to_owned(),
             lifetime: work.services.get(name)?.lifetime,
@@ -334,5 +333,5 @@ impl Apply<'_> {
 
 /// The engine does not answer any more: nothing is known of the whole wave.
 fn all_bad(wave: &BTreeMap<&str, Option<&Action>>, problem: &Problem) -> BTreeMap<String, Verdict> {
-    wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone()))).gather()
+    wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone()))).collect()
 }

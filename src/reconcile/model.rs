@@ -13,7 +13,6 @@ use sha2::{Digest, Sha256};
 
 use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
-use crate::gather::Gather;
 use crate::reconcile::stack::policy;
 use variables::plain;
 
@@ -67,7 +66,7 @@ impl<'m> Model<'m> {
             let real = self.real_name(section, name);
             Some((key, real))
         };
-        self.topology().into_keys().filter_map(real).gather()
+        self.topology().into_keys().filter_map(real).collect()
     }
 
     /// The engine's names of the networks that a service is in, external ones included.
@@ -127,9 +126,9 @@ impl<'m> Model<'m> {
                 let declared = declared.map(|(other, how)| (other.clone(), condition(how)));
                 let by_name = self.named_parents(service).map(|other| (other, Condition::Started));
                 // What is said twice counts as declared.
-                (name.clone(), by_name.chain(declared).gather())
+                (name.clone(), by_name.chain(declared).collect())
             })
-            .gather()
+            .collect()
     }
 
     /// The profiles that its services name. All of these are on: others are left out of a model.
@@ -174,7 +173,7 @@ impl<'m> Model<'m> {
             files: mounted
                 .into_iter()
                 .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
-                .gather(),
+                .collect(),
             env: None,
             mounts: crate::reconcile::observe::mounts::declared(*self, service),
             networks: referred(&service["networks"])
@@ -286,7 +285,7 @@ pub fn difference(before: &Value, after: &Value) -> String {
 fn differing(before: &Value, after: &Value, path: &mut Vec<String>, keys: &mut BTreeSet<String>) {
     match (before, after) {
         (Value::Object(old), Value::Object(new)) if path.len() < 3 => {
-            let names: BTreeSet<&String> = old.keys().chain(new.keys()).gather();
+            let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
             for name in names {
                 path.push(name.clone());
                 let [a, b] = [old.get(name), new.get(name)].map(|v| v.unwrap_or(&Value::Null));

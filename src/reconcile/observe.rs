@@ -19,7 +19,6 @@ use crate::decide::plan::{
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image, State};
 use crate::docker::reference::Reference;
-use crate::gather::{Gather, sort_by_key};
 use crate::problem::Problem;
 use crate::reconcile::Host;
 use crate::reconcile::pass::Pass;
@@ -101,9 +100,9 @@ pub fn look(
         containers.extend(host.engine()?.containers(&project)?);
     }
     // Compose takes the highest numbers away first; so do we.
-    sort_by_key(&mut containers, |c| (c.compose_service.clone(), c.number));
+    containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
     let top = pass.git.top();
-    let files = stacks.list.iter().map(|stack| stack.files_label(top)).gather();
+    let files = stacks.list.iter().map(|stack| stack.files_label(top)).collect();
     let models = pass.state.models();
     let mut joins = Joins::new(host, desired, pass.replaced());
     // What was to become something that git does not declare any more is replaced anyway.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::decide::plan::{Action, ImagePair};
-use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Host;
 use crate::reconcile::clients::Unknown;
@@ -205,7 +204,7 @@ impl ServiceReport {
         // Paths are for git, and evidence was hidden before its lines were cut.
         let Story { from, commit, tried, used, beside, heard, images, grown, seen } = story;
         let say_all = |actions: Vec<Action>| actions.into_iter().map(say).collect();
-        let images = images.into_iter().map(|(key, image)| (key, hide(&image))).gather();
+        let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let seen = seen.map(|Seen { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, Unknown { why, resolution })| {
                 (hide(&image), Unknown { why: hide(&why), resolution })

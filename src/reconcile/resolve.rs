@@ -22,7 +22,6 @@ use serde_json::Value;
 
 use crate::config::Service;
 use crate::docker::compose::{Compose, Scope};
-use crate::gather::Gather;
 use crate::git::{Commit, Git, Listing};
 use crate::problem::Problem;
 use crate::reconcile::model::private_paths::refuse_private;
@@ -159,7 +158,7 @@ impl<'a> Resolver<'a> {
         refuse_private(read, active, &StateDir::at(&self.skip))?;
         let mounted = Model::new(&model).all_mounted(self.git.top());
         let behind = export.behind(&mounted);
-        let mounted: BTreeSet<&String> = mounted.iter().chain(behind.values().flatten()).gather();
+        let mounted: BTreeSet<&String> = mounted.iter().chain(behind.values().flatten()).collect();
         export.brings(self.git, opened.tracked.iter())?;
         let remote = self.keeper.map(|keeper| keeper.remote);
         let large = export.brings_mounted(self.git, remote, mounted.iter().copied())?;
@@ -176,11 +175,11 @@ impl<'a> Resolver<'a> {
             services,
             compose_version,
             compose: self.compose.executable(),
-            tracked: opened.tracked.iter().filter_map(object).gather(),
+            tracked: opened.tracked.iter().filter_map(object).collect(),
             untracked: self.stamps(export, spec, env, &opened, &model),
             submodules: export.submodules_of(opened.tracked.iter().chain(mounted.iter().copied())),
             large,
-            sources: mounted.into_iter().filter_map(content).gather(),
+            sources: mounted.into_iter().filter_map(content).collect(),
             behind: Some(behind),
             named: Some(export.objects_of(spec, &named)),
             reached: None,

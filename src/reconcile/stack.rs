@@ -19,7 +19,6 @@ use crate::decide::plan::{
     Changes, Desired, DesiredService, DesiredStack, FilesAction, Memory, Orphans, Policy, Renamed,
 };
 use crate::decide::waves::Dependencies;
-use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Host;
 use crate::reconcile::model::{Model, difference, sha256};
@@ -215,7 +214,7 @@ impl Stacks {
             });
             desired.stacks.push(DesiredStack {
                 project: model.project().to_owned(),
-                services: services.gather(),
+                services: services.collect(),
                 topology: model.topology(),
                 real_names: model.real_names(),
                 takes: taken_by(stack),
@@ -337,7 +336,7 @@ impl Stacks {
             .iter()
             .filter(|stack| !stack.resolved.warnings.is_empty())
             .map(|stack| (stack.project(), stack.resolved.warnings.as_slice()))
-            .gather()
+            .collect()
     }
 }
 

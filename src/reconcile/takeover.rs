@@ -12,7 +12,6 @@ use crate::config::Service;
 use crate::decide::plan::{Desired, DesiredStack, Lifetime};
 use crate::docker::engine::{Container, Inspected, State};
 use crate::docker::reference::Reference;
-use crate::gather::{Gather, sort_by_key};
 use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::leftovers::is_temporary;
@@ -103,7 +102,7 @@ fn strangers(
         ran.contains(&one.state) && !is_temporary(&one.name)
     };
     all.retain(ran);
-    sort_by_key(&mut all, |one| (one.compose_service.clone(), one.number));
+    all.sort_by_key(|one| (one.compose_service.clone(), one.number));
     let mut strangers = Vec::new();
     for name in std::iter::once(first).chain(unknown) {
         let mine = all.iter().filter(|one| one.compose_service == *name);
@@ -184,7 +183,7 @@ impl FirstSight<'_> {
         let read = &self.target.stack.resolved.tracked;
         let listed = self.target.stack.spec.files.iter();
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
-        let files: BTreeSet<String> = listed.chain(read.keys().cloned()).gather();
+        let files: BTreeSet<String> = listed.chain(read.keys().cloned()).collect();
         for commit in pass.git.last_changes(target, &files, COMMITS_MAX)? {
             if !open(&*self) {
                 break;
@@ -343,8 +342,8 @@ fn seen_difference(declared: &Value, container: &Inspected) -> String {
             keys.insert(format!("environment.{name}"));
         }
     }
-    let published: BTreeSet<u16> = published(declared).gather();
-    let has: BTreeSet<u16> = container.ports.iter().map(|port| port.number).gather();
+    let published: BTreeSet<u16> = published(declared).collect();
+    let has: BTreeSet<u16> = container.ports.iter().map(|port| port.number).collect();
     if published != has {
         keys.insert("ports".to_owned());
     }

@@ -8,7 +8,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde_json::Value;
 
 use super::{Secrets, hide_by, to_hide};
-use crate::gather::Gather;
 
 /// So much is known for good; the oldest is forgotten first.
 const LASTING_MAX: usize = 256;
@@ -101,7 +100,7 @@ pub fn known_in(document: &Value) -> BTreeSet<String> {
     let stands = |value: &&str| {
         value.chars().count() >= CHARS_MIN && texts.iter().any(|text| text.contains(*value))
     };
-    values.into_iter().filter(stands).map(str::to_owned).gather()
+    values.into_iter().filter(stands).map(str::to_owned).collect()
 }
 
 fn collect<'v>(document: &'v Value, texts: &mut Vec<&'v str>) {

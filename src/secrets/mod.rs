@@ -13,8 +13,6 @@ pub use known::{Scope, hide, hide_in_log, know, known_in};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use crate::gather::sort_by_key;
-
 /// Stands in the place of what is hidden.
 const HIDDEN: &str = "***";
 /// One letter says nothing, and is in every text.
@@ -124,7 +122,7 @@ fn hide_by(sets: &[&Secrets], text: &str) -> String {
 
 /// The text with `***` in these places; where they meet it stands once.
 fn cover(text: &str, mut places: Vec<Range<usize>>) -> String {
-    sort_by_key(&mut places, |place| place.start);
+    places.sort_by_key(|place| place.start);
     let (mut shown, mut end) = (String::with_capacity(text.len()), None);
     for place in places {
         if end.is_none_or(|end| place.start > end) {

@@ -2,7 +2,6 @@
 
 use super::record::{ProjectRecord, Record, ServiceRecord};
 use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory};
-use crate::gather::Gather;
 
 impl Record {
     /// What the planner may know of it.
@@ -20,10 +19,10 @@ impl Record {
         };
         let project = |record: &ProjectRecord| ProjectMemory {
             topology: record.topology.clone(),
-            services: record.services.iter().map(|(n, s)| (n.clone(), service(s))).gather(),
+            services: record.services.iter().map(|(n, s)| (n.clone(), service(s))).collect(),
         };
         Memory {
-            projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).gather(),
+            projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).collect(),
             accepted: self.accepted.clone(),
         }
     }

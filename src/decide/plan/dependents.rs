@@ -8,7 +8,6 @@ use super::action::{Action, Reason, Step, key};
 use super::policy::Heal;
 use super::sharing::{Join, Joined, Key, Shared, Ties, resolve};
 use super::types::{ContainerFact, ContainerState, Desired, Observed};
-use crate::gather::Gather;
 
 /// Turns the actions of dependents into what their parents' actions ask for. A parent that runs is
 /// not replaced while a dependent that would lose a namespace by it must stay as it is.
@@ -127,7 +126,7 @@ impl World<'_> {
         let stale = containers.iter().filter(runs).filter(|c| c.joins.iter().any(|j| lost(&j)));
         let stale: Vec<&ContainerFact> = stale.copied().collect();
         let join = stale.first().and_then(|c| c.joins.iter().find(lost))?;
-        let mut ids: BTreeSet<String> = stale.iter().map(|c| c.id.clone()).gather();
+        let mut ids: BTreeSet<String> = stale.iter().map(|c| c.id.clone()).collect();
         ids.extend(action.containers.iter().cloned());
         let whose = whose(action, self.parent_of(action, join));
         Some(Action {
@@ -292,7 +291,7 @@ fn is_of(container: &ContainerFact, key: &Key) -> bool {
 }
 
 fn by_key(actions: &[Action]) -> BTreeMap<Key, &Action> {
-    actions.iter().filter(|a| a.reason != Reason::Orphan).map(|a| (key(a), a)).gather()
+    actions.iter().filter(|a| a.reason != Reason::Orphan).map(|a| (key(a), a)).collect()
 }
 
 fn whose(action: &Action, parent: Option<&Key>) -> String {

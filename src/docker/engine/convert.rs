@@ -13,7 +13,6 @@ use super::wire::{
     RestartPolicy,
 };
 use crate::docker::digest::Digest;
-use crate::gather::Gather;
 use crate::sys::ports::{Port, Protocol};
 
 impl From<Info> for types::Info {
@@ -25,7 +24,7 @@ impl From<Info> for types::Info {
             server_version: raw.server_version,
             root_dir: raw.docker_root_dir,
             insecure_registries: types::InsecureRegistries {
-                named: named.map(|(name, config)| (name, config.secure)).gather(),
+                named: named.map(|(name, config)| (name, config.secure)).collect(),
                 blocks: blocks.filter_map(|text| text.parse().ok()).collect(),
             },
             platform: Platform::from_machine(&raw.os_type, &raw.architecture),
@@ -229,7 +228,7 @@ impl From<Network> for types::NetworkInspected {
                 && matches!(raw.ipam.driver.as_str(), "" | "default"),
             labels: raw.labels,
             pools: raw.ipam.config.iter().map(pool).collect(),
-            containers: containers.map(|(id, end)| (ContainerId(id), end.name)).gather(),
+            containers: containers.map(|(id, end)| (ContainerId(id), end.name)).collect(),
         }
     }
 }

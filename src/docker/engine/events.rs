@@ -5,7 +5,6 @@ use chrono::{DateTime, Utc};
 
 use super::containers::{PROJECT, instant};
 use super::{Engine, EngineError, refusal, wire};
-use crate::gather::sort_by_key;
 use crate::sys::http::{Method, escape};
 
 /// The label with the name of a compose service.
@@ -58,7 +57,7 @@ impl Engine {
             return Err(refusal(&path, &answer));
         }
         let mut events: Vec<Event> = told(&answer.body).filter_map(event).collect();
-        sort_by_key(&mut events, |event| event.at);
+        events.sort_by_key(|event| event.at);
         Ok(events)
     }
 

@@ -6,7 +6,6 @@ use serde::Deserialize;
 
 use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
-use crate::gather::Gather;
 
 /// What we can read; the registry must not turn it into something older.
 pub(super) const ACCEPTED: [&str; 4] = [
@@ -81,7 +80,7 @@ impl ImageManifest {
     /// What a pull downloads where these others are already; a layer that occurs twice comes once.
     pub(super) fn bytes_beside(&self, others: &[ImageManifest]) -> u64 {
         // A manifest may name a hundred thousand layers.
-        let mut seen: BTreeSet<&str> = others.iter().flat_map(ImageManifest::digests).gather();
+        let mut seen: BTreeSet<&str> = others.iter().flat_map(ImageManifest::digests).collect();
         let mut sum = 0_u64;
         for blob in self.layers.iter().chain([&self.config]) {
             if seen.insert(&blob.digest) {

@@ -9,7 +9,6 @@ use serde_json::Value;
 use super::{Apply, Work};
 use crate::docker::compose::{Below, Existing, Scope, Up};
 use crate::docker::engine::{Container, State};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::private_paths::refuse_private;
@@ -128,7 +127,7 @@ impl Apply<'_> {
         let Some(named) = &stack.resolved.named else { return false };
         let read = named.iter().chain(&stack.resolved.tracked);
         let read: BTreeMap<&str, &str> =
-            read.map(|(path, oid)| (path.as_str(), oid.as_str())).gather();
+            read.map(|(path, oid)| (path.as_str(), oid.as_str())).collect();
         let tracked = read.keys().map(|path| self.top.join(path));
         let beside = stack.resolved.untracked.iter().map(|(path, _)| path.clone());
         let places: Vec<PathBuf> = tracked.chain(beside).map(|path| real(&path)).collect();
@@ -198,7 +197,7 @@ impl Apply<'_> {
         let others: Vec<&str> = there.iter().filter(other).map(|one| one.name.as_str()).collect();
         let own: Vec<&str> = there.iter().filter(own).map(|one| one.name.as_str()).collect();
         let count = |name: &String| there.iter().filter(|one| one.compose_service == *name).count();
-        let below: Below = names.iter().map(|name| (name.clone(), count(name))).gather();
+        let below: Below = names.iter().map(|name| (name.clone(), count(name))).collect();
         let keeps = up.existing == Existing::Keep || own.is_empty();
         if !keeps && !compose.leaves_others_alone(up, &below, &own, &others)? {
             return compose.up(up);

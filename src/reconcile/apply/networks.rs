@@ -7,7 +7,6 @@ use super::{Apply, Work};
 use crate::decide::plan::{Action, Desired, DesiredStack, Kind, changed_topology};
 use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected, State};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::Host;
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
@@ -94,7 +93,7 @@ impl Apply<'_> {
                     && desired.services.contains_key(&action.compose_service)
             };
             let acting: BTreeSet<Key> =
-                todo.iter().filter(|a| makes(a)).filter(of_stack).map(key).gather();
+                todo.iter().filter(|a| makes(a)).filter(of_stack).map(key).collect();
             if acting.is_empty() {
                 continue;
             }
@@ -135,7 +134,7 @@ impl Apply<'_> {
     /// Lets the networks go of a project that is empty now and has another name: under that one the same
     /// addresses may be wanted. One that somebody is in stays.
     pub fn leave_networks(&self, removed: &[&Action]) {
-        let projects: BTreeSet<&String> = removed.iter().map(|action| &action.project).gather();
+        let projects: BTreeSet<&String> = removed.iter().map(|action| &action.project).collect();
         for project in projects.into_iter().filter(|project| self.stacks.had_another_name(project))
         {
             if let Err(problem) = self.leave_networks_of(project) {

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use crate::decide::handover::{HandOver, Side};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, ContainerId};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::preflight::{Claim, Doomed, keeps, needed};
@@ -101,13 +100,13 @@ impl Exchange {
     /// Who gives something to a service.
     #[must_use]
     pub fn givers(&self, own: &str) -> BTreeSet<String> {
-        self.happen().filter(|one| one.taker.0 == own).map(|one| one.giver.0.clone()).gather()
+        self.happen().filter(|one| one.taker.0 == own).map(|one| one.giver.0.clone()).collect()
     }
 
     /// Who is given something by a service.
     #[must_use]
     pub fn takers(&self, own: &str) -> BTreeSet<String> {
-        self.happen().filter(|one| one.giver.0 == own).map(|one| one.taker.0.clone()).gather()
+        self.happen().filter(|one| one.giver.0 == own).map(|one| one.taker.0.clone()).collect()
     }
 
     /// Those of the takers who have to fetch an image for it.

@@ -6,7 +6,6 @@ use std::path::Path;
 
 use super::pull::Failed;
 use crate::decide::plan::Action;
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::Host;
 
@@ -79,12 +78,12 @@ pub fn lacking(
     for_a_person: bool,
 ) -> Failed {
     let pulls = actions.iter().filter(|action| action.pull);
-    let images: BTreeSet<&String> = pulls.filter_map(|a| a.image.declared.as_ref()).gather();
+    let images: BTreeSet<&String> = pulls.filter_map(|a| a.image.declared.as_ref()).collect();
     let lacks = |image: &String| {
         let refused = room_for(host, image, floor_bytes).err().or_else(|| host.refusal(image));
         refused.or_else(|| for_a_person.then(|| host.other_platform(image)).flatten())
     };
-    images.into_iter().filter_map(|image| Some((image.clone(), lacks(image)?))).gather()
+    images.into_iter().filter_map(|image| Some((image.clone(), lacks(image)?))).collect()
 }
 
 /// How many bytes a refused pull would bring, 0 when the disk is too full without it; nothing when

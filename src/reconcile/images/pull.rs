@@ -7,7 +7,6 @@ use super::disk_space::{name_the_disk, room_for};
 use crate::decide::plan::Action;
 use crate::docker::engine::PullProgress;
 use crate::docker::reference::Reference;
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::Host;
 
@@ -30,7 +29,7 @@ pub fn pull(host: &Host<'_>, actions: &[Action], mut failed: Failed, limits: Lim
         .filter(|action| action.pull)
         .filter_map(|action| action.image.declared.as_ref())
         .filter(|image| !failed.contains_key(*image))
-        .gather();
+        .collect();
     for reference in wanted {
         let room = room_for(host, reference, limits.floor_bytes);
         if let Err(problem) = room.and_then(|()| pull_one(host, reference, limits.stall)) {

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Action, Step, makes};
 use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
 use crate::docker::reference::Reference;
-use crate::gather::Gather;
 use crate::reconcile::observe::Sight;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::obstacles::key;
@@ -91,10 +90,10 @@ pub fn let_go(pass: &Pass<'_>, record: &mut Record, sight: &Sight) {
 /// The holders of images that are not kept, or that containers of the service itself hold.
 fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Holders {
     let kept: BTreeSet<&str> =
-        record.image_pairs().map(|(_, id)| id).chain(record.images.kept()).gather();
+        record.image_pairs().map(|(_, id)| id).chain(record.images.kept()).collect();
     let needed = |id: &str| kept.contains(id) && !used.contains(id);
     let held = record.images.held.iter().filter(|(id, _)| !needed(id));
-    held.map(|(id, name)| (id.clone(), name.clone())).gather()
+    held.map(|(id, name)| (id.clone(), name.clone())).collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use crate::docker::compose::{Compose, Scope};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::sys::fs::replace;
 use crate::sys::temp::TempDir;
@@ -65,7 +64,7 @@ fn variables(model: &Value) -> BTreeSet<String> {
     let each =
         SECTIONS.iter().flat_map(|section| model[*section].as_object().into_iter().flatten());
     let named = each.filter_map(|(_, one)| one["environment"].as_str());
-    named.filter(|name| is_name(name)).map(str::to_owned).gather()
+    named.filter(|name| is_name(name)).map(str::to_owned).collect()
 }
 
 /// Whether compose can be asked for a variable of this name: others would mean something else in `${}`.
@@ -154,7 +153,7 @@ pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     }
     let Some(services) = model["services"].as_object_mut() else { return (model, variables) };
     services.values_mut().for_each(make_readable);
-    let there: BTreeSet<String> = services.keys().cloned().gather();
+    let there: BTreeSet<String> = services.keys().cloned().collect();
     for on in services.values_mut().filter_map(|one| one.get_mut("depends_on")) {
         if let Some(on) = on.as_object_mut() {
             on.retain(|name, _| there.contains(name));

@@ -8,7 +8,6 @@ use serde_json::Value;
 use super::made_from;
 use crate::decide::plan::{Definition, Join};
 use crate::docker::engine::{Container, Network, State};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::Host;
 use crate::reconcile::model::{Model, referred};
@@ -33,7 +32,7 @@ pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
         let named = Model::new(definition).top("networks", &key)["name"].as_str();
         named.map_or_else(|| format!("{project}_{key}"), plain)
     };
-    referred(&service["networks"]).into_iter().map(real).gather()
+    referred(&service["networks"]).into_iter().map(real).collect()
 }
 
 /// Those of them that a container is not in. What somebody connected in addition does not matter.

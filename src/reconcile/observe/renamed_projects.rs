@@ -10,7 +10,6 @@ use serde_json::json;
 use super::Sight;
 use crate::decide::plan::{Desired, Renamed};
 use crate::docker::engine::Container;
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::Host;
 use crate::reconcile::apply::leftovers::is_temporary;
@@ -28,7 +27,7 @@ pub fn renamed(stacks: &[Stack], record: &Record) -> Vec<Renamed> {
         let declared = |name: &String| {
             stacks.iter().filter(here).any(|stack| stack.resolved.services.contains(name))
         };
-        let gone: BTreeSet<&String> = past.services.keys().filter(|name| !declared(name)).gather();
+        let gone: BTreeSet<&String> = past.services.keys().filter(|name| !declared(name)).collect();
         let is_whole = !stacks.iter().any(|stack| stack.project() == from);
         let mut to: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         for name in &gone {
@@ -127,7 +126,7 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
         services: BTreeSet::new(),
         tracked: BTreeMap::new(),
         untracked: Vec::new(),
-        sources: files.map(|(path, content)| (path.clone(), content.clone())).gather(),
+        sources: files.map(|(path, content)| (path.clone(), content.clone())).collect(),
         behind: None,
         named: None,
         reached: None,

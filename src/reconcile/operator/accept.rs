@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use crate::config::Service;
 use crate::decide::plan::{Action, Danger, Desired, Kind, Reason, dangers, wanted, withholds};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::observe::Sight;
 use crate::reconcile::pass::Pass;
@@ -100,6 +99,6 @@ pub fn still_accepted(
         return record.accepted.clone();
     }
     let found = dangers(desired, &stacks.memory(record), &sight.observed);
-    let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).gather();
+    let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }

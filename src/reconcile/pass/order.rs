@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::Service;
-use crate::gather::Gather;
 
 /// What is known in one pass.
 #[derive(Debug, Default)]
@@ -99,7 +98,7 @@ impl Lineup {
 
     /// Enters the services of a pass.
     pub fn expect(&self, services: &[&Service]) {
-        self.to_come.replace(services.iter().map(|one| one.name.to_string()).gather());
+        self.to_come.replace(services.iter().map(|one| one.name.to_string()).collect());
     }
 
     /// Puts the run of a service off behind that of another.

@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::{Candidate, Precheck, plain};
 use crate::docker::engine::Info;
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::sys;
 
@@ -79,7 +78,7 @@ fn cdi_devices(declared: &Value) -> BTreeSet<String> {
     let devices = declared["devices"].as_array().into_iter().flatten().filter_map(source);
     let asked = reserved(declared).filter(|one| one["driver"] == "cdi");
     let by_id = asked.flat_map(|one| one["device_ids"].as_array().into_iter().flatten());
-    devices.chain(by_id.filter_map(|id| id.as_str().map(plain))).gather()
+    devices.chain(by_id.filter_map(|id| id.as_str().map(plain))).collect()
 }
 
 fn has_device(info: &Info, device: &str) -> bool {

@@ -9,7 +9,6 @@ use crate::decide::plan::{
     Action, ContainerState, Desired, Observed, Reason, Renamed, Step, Wait, Waits, together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::gather::Gather;
 use crate::reconcile::apply::order::follows;
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::source::unmoved::Held;
@@ -133,7 +132,8 @@ pub fn possible(
         |action: &Action| follows(action) && !obstacles.is_restored(action) && runs(&key(action));
     let done = |action: &Action| tried.iter().any(|tried| key(tried) == key(action));
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
-    let blocked: BTreeSet<Key> = acting.filter(|action| !obstacles.allow(action)).map(key).gather();
+    let blocked: BTreeSet<Key> =
+        acting.filter(|action| !obstacles.allow(action)).map(key).collect();
     let waits = |action: &Action| {
         let all = obstacles.depends_on.get(&action.project);
         let mut on = all.and_then(|all| all.get(&action.compose_service)).into_iter().flatten();
@@ -222,7 +222,7 @@ pub fn before_pull(
         .iter()
         .filter(|action| action.step != Step::Nothing && !ready(action))
         .map(key)
-        .gather();
+        .collect();
     let depends = |action: &&Action| {
         let Some(dependencies) = depends_on.get(&action.project) else { return false };
         let below = reachable(&action.compose_service, dependencies);

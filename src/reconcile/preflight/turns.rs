@@ -10,7 +10,6 @@ use super::{Claim, Doomed, claimed, keeps, may_get, writes};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Sight;
@@ -224,7 +223,7 @@ pub fn bound_to(
             either.then(|| [turn.taker.clone(), turn.giver.clone()]).into_iter().flatten()
         });
         let more: BTreeSet<Key> =
-            dependents.chain(partners).filter(|k| !bound.contains(k)).gather();
+            dependents.chain(partners).filter(|k| !bound.contains(k)).collect();
         if more.is_empty() {
             return &bound - keys;
         }

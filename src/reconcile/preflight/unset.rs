@@ -6,7 +6,6 @@ use std::path::PathBuf;
 
 use super::obstacles::{Key, key, makes};
 use crate::decide::plan::{Action, Desired, Memory, is_change};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::stack::Stacks;
 
@@ -56,7 +55,7 @@ pub fn unset_variables(complaint: &str, env_files: &[(PathBuf, String)]) -> Vec<
         let (name, _) = rest.split_once(" variable")?;
         Some((name.trim_matches(|c| c == '"' || c == '\\'), None))
     });
-    let mut places: BTreeMap<&str, Option<String>> = named.gather();
+    let mut places: BTreeMap<&str, Option<String>> = named.collect();
     for (path, text) in env_files {
         for (number, line) in (1..).zip(text.lines()) {
             for name in references(line) {

@@ -17,7 +17,6 @@ use std::rc::Rc;
 
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
-use crate::gather::Gather;
 use crate::git::{Commit, Entry, Git, Kind, Listing, Tracked};
 use crate::problem::Problem;
 use crate::reconcile::stack::upgrade::PROGRAM;
@@ -138,7 +137,7 @@ impl Export {
     /// The submodules in which some paths lie: these move as a whole.
     #[must_use]
     pub fn submodules_of<'p>(&self, paths: impl Iterator<Item = &'p String>) -> BTreeSet<String> {
-        paths.filter_map(|path| self.listing.submodule_of(path)).map(str::to_owned).gather()
+        paths.filter_map(|path| self.listing.submodule_of(path)).map(str::to_owned).collect()
     }
 
     /// Of some paths those that are reached through links of the commit, with these links and the path of
@@ -148,10 +147,10 @@ impl Export {
         let met = |path: &String| -> BTreeSet<String> {
             let met = self.links.behind(Path::new(path));
             let names = met.iter().filter_map(|path| path.to_str());
-            names.filter(|name| self.entry(name).is_some()).map(str::to_owned).gather()
+            names.filter(|name| self.entry(name).is_some()).map(str::to_owned).collect()
         };
         let all = paths.iter().map(|path| (path.clone(), met(path)));
-        all.filter(|(_, met)| !met.is_empty()).gather()
+        all.filter(|(_, met)| !met.is_empty()).collect()
     }
 
     /// The compose files of a stack and what they name in the real tree, with the links that lead there:
@@ -164,7 +163,7 @@ impl Export {
         let met = all.flat_map(|path| self.links.behind(&path).into_iter().chain([path]));
         let entries = met.filter_map(|path| self.entry(path.to_str()?));
         let files = entries.filter(|entry| !is_folder(entry));
-        files.map(|entry| (entry.path.to_owned(), entry.oid.to_owned())).gather()
+        files.map(|entry| (entry.path.to_owned(), entry.oid.to_owned())).collect()
     }
 
     /// The links of the commit.
@@ -252,7 +251,7 @@ impl Export {
     pub fn anything_readable(&self) -> Opened {
         let files = self.listing.entries().filter(|entry| !is_folder(entry));
         let tracked = files.map(|entry| entry.path).filter(|path| is_readable(path));
-        let tracked = tracked.map(str::to_owned).gather();
+        let tracked = tracked.map(str::to_owned).collect();
         let untracked = self
             .linked
             .iter()

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, makes, ties};
-use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::model::sha256;
@@ -47,7 +46,7 @@ impl Run<'_> {
             Some((image, problem))
         };
         let mut unasked = match self.purpose {
-            Purpose::Follow => wanted.iter().filter_map(delayed).gather(),
+            Purpose::Follow => wanted.iter().filter_map(delayed).collect(),
             Purpose::Undo => Failed::new(),
         };
         let refused = overtaken(&mut unasked, |image| self.host.refusal(image));
@@ -74,9 +73,9 @@ impl Run<'_> {
             Some((key, problem))
         };
         let mut delayed: Doomed =
-            actions.iter().filter(|one| is_tried(one, sight)).filter_map(delayed).gather();
+            actions.iter().filter(|one| is_tried(one, sight)).filter_map(delayed).collect();
         let acting = actions.iter().filter(|one| one.step != Step::Nothing).map(key);
-        let acting: BTreeSet<Key> = acting.filter(|key| !stuck.contains(key)).gather();
+        let acting: BTreeSet<Key> = acting.filter(|key| !stuck.contains(key)).collect();
         loop {
             let acts = |other: &Key| acting.contains(other) && !delayed.contains_key(other);
             let helped = |key: &Key| self.below(key).iter().any(acts);
@@ -121,7 +120,7 @@ impl Run<'_> {
         };
         let lost = actions.iter().filter(lost).map(key);
         let unset = unset.into_iter().flat_map(|unset| unset.refused.iter().cloned());
-        lost.chain(doomed.keys().cloned()).chain(unset).gather()
+        lost.chain(doomed.keys().cloned()).chain(unset).collect()
     }
 
     /// What changes hands where these are carried out.
@@ -136,7 +135,7 @@ impl Run<'_> {
     /// Who keeps what another one is to have that is not made in this run. Nothing else waits for them.
     pub(super) fn keepers(&self, turns: &[Turn]) -> Doomed {
         let turns: Vec<Turn> = turns.iter().filter(|turn| turn.taker_waits).cloned().collect();
-        let takers = turns.iter().map(|turn| turn.taker.clone()).gather();
+        let takers = turns.iter().map(|turn| turn.taker.clone()).collect();
         unready(&turns, &takers)
     }
 
@@ -148,7 +147,7 @@ impl Run<'_> {
         stuck: &BTreeSet<Key>,
         delayed: &Doomed,
     ) -> Doomed {
-        let stuck = stuck.iter().chain(delayed.keys()).cloned().gather();
+        let stuck = stuck.iter().chain(delayed.keys()).cloned().collect();
         match self.purpose {
             Purpose::Follow => {
                 let turns: Vec<Turn> =
@@ -195,7 +194,7 @@ impl Run<'_> {
             };
             delays.extend(delay);
         }
-        let tried: BTreeSet<Key> = deeds.tried.iter().map(key).gather();
+        let tried: BTreeSet<Key> = deeds.tried.iter().map(key).collect();
         // It may have failed for want of what has just begun to come up.
         let lacks = |other: &Key| deeds.verdicts.get(other).is_some_and(|v| *v != Verdict::Good);
         let waits = |key: &Key| self.below(key).iter().any(lacks);

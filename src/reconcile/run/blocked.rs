@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use super::{Purpose, Run};
 use crate::decide::plan::{Action, Step, blocked};
 use crate::docker::engine::ContainerId;
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::apply::order::in_need;
 use crate::reconcile::observe::Sight;
@@ -23,10 +22,10 @@ impl Run<'_> {
         sight: &Sight,
     ) -> Doomed {
         let able = possible(planned, obstacles, tried, &sight.observed, |_| true);
-        let able: BTreeSet<Key> = able.iter().chain(tried).map(key).gather();
+        let able: BTreeSet<Key> = able.iter().chain(tried).map(key).collect();
         let stays = planned.iter().filter(|action| action.step != Step::Nothing);
         let stays = stays.filter(|action| !able.contains(&key(action)));
-        stays.map(|action| (key(action), why(action, obstacles))).gather()
+        stays.map(|action| (key(action), why(action, obstacles))).collect()
     }
 }
 

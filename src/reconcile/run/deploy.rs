@@ -7,7 +7,6 @@ use super::outcome::{bad, outcome, unreached, waiting_for_files};
 use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, Waits};
-use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::observe::Sight;
@@ -244,7 +243,7 @@ impl Run<'_> {
             let past = self.record.service(project, name);
             let declared = self.desired.of(project, name).map(|declared| &declared.files);
             let files = past.map(|past| &past.files).into_iter().chain(declared);
-            let files: BTreeSet<String> = files.flat_map(BTreeMap::keys).cloned().gather();
+            let files: BTreeSet<String> = files.flat_map(BTreeMap::keys).cloned().collect();
             mounted.extend(files.iter().cloned());
             let own = past.map(|past| past.commit.as_str()).filter(|commit| !commit.is_empty());
             back.entry(own.unwrap_or(&self.record.commit)).or_default().extend(&files - &theirs);

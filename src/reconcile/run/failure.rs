@@ -7,7 +7,6 @@ use super::{Deeds, Purpose, Run};
 use crate::config::value::choice::OnFailure;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, Lifetime, Wait, is_change, makes};
-use crate::gather::Gather;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::observe::Sight;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
@@ -71,7 +70,7 @@ impl Run<'_> {
             .filter(|(_, problem)| !DISTURBED.contains(&&*problem.reason))
             .filter(|(key, _)| !self.is_in_force(key, deeds))
             .filter(|(key, problem)| is_evidence(problem) || is_down(key, deeds))
-            .gather();
+            .collect();
         if bad.is_empty() {
             return None;
         }
@@ -83,7 +82,7 @@ impl Run<'_> {
         let is_moved = |key: &Key| self.stacks.renamed.iter().any(|one| one.to == key.0);
         let went_bad = bad.values().any(|problem| WENT_BAD.contains(&&*problem.reason))
             || bad.keys().any(is_moved);
-        let refused: BTreeSet<Key> = bad.keys().cloned().gather();
+        let refused: BTreeSet<Key> = bad.keys().cloned().collect();
         let bound = bound_to(&refused, &self.stacks.depends_on(), &deeds.turns);
         let with = changed.keys().filter(goes_back).filter(|key| went_bad || bound.contains(*key));
         let with = with.filter(|key| !deeds.sight.is_completed(key) && !bad.contains_key(*key));
@@ -102,7 +101,7 @@ impl Run<'_> {
         let meant = deeds.tried.iter().chain(&deeds.put_off);
         let tried = meant.filter(|action| self.changes(action, deeds));
         let mut changed: BTreeMap<Key, bool> =
-            tried.map(|action| (key(action), makes(action))).gather();
+            tried.map(|action| (key(action), makes(action))).collect();
         if !self.record.projects.is_empty() {
             let found = deeds.sight.unproven.iter().filter(|key| !self.restores(key));
             // What became of others was seen, and decided upon.
@@ -177,7 +176,7 @@ impl Run<'_> {
             .iter()
             .filter(often)
             .map(|action| (key(action), problem(&action.compose_service)))
-            .gather();
+            .collect();
         (!bad.is_empty()).then(|| Failure { bad, with: BTreeSet::new() })
     }
 

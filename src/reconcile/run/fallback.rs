@@ -8,7 +8,6 @@ use chrono::{DateTime, Utc};
 use super::{Purpose, Run};
 use crate::decide::plan::{ImageFact, Wait, Waits};
 use crate::decide::quarantine::{self, AllFailed, Failed, Target};
-use crate::gather::Gather;
 use crate::problem::Problem;
 use crate::reconcile::resolve::short;
 use crate::state::{Quarantine, ServiceRecord};
@@ -35,7 +34,7 @@ impl Run<'_> {
             let declared = stacks
                 .flat_map(|s| s.services.keys().map(|name| (s.project.clone(), name.clone())));
             let all = recorded.chain(declared);
-            waits.of = all.map(|key| (key, Wait::Hold(words.clone()))).gather();
+            waits.of = all.map(|key| (key, Wait::Hold(words.clone()))).collect();
         } else if !self.record.quarantine.is_empty() {
             let failed = self.failed();
             waits.of = quarantine::waits(&failed, &self.desired, images, now);

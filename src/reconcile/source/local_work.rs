@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::config::{Retention, Service};
-use crate::gather::Gather;
 use crate::git::{self, Git, LocalWork, Move, Moves};
 use crate::problem::Problem;
 use crate::reconcile::pass::Pass;
@@ -162,7 +161,7 @@ fn forget(git: &Git<'_>, expired: &[PutAside]) -> Result<(), Problem> {
     if expired.is_empty() {
         return Ok(());
     }
-    let there: BTreeSet<String> = git.saved()?.into_iter().gather();
+    let there: BTreeSet<String> = git.saved()?.into_iter().collect();
     let names = expired.iter().map(|one| one.reference.clone());
     git.forget_saved(&names.filter(|name| there.contains(name)).collect::<Vec<_>>())
 }

@@ -1,7 +1,6 @@
 //! Paths of the repository that are not yet as the target has them, and what that means for the
 //! services that mount them. Pure.
 
-use crate::gather::Gather;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -36,7 +35,7 @@ impl Held {
             let oid = if self.touches(path) { past?.get(path)? } else { oid };
             Some((path.clone(), oid.clone()))
         };
-        declared.iter().filter_map(real).gather()
+        declared.iter().filter_map(real).collect()
     }
 }
 

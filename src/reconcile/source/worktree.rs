@@ -9,7 +9,6 @@ use super::path_owners::meets;
 use super::target;
 use super::unmoved::Held;
 use crate::config::Service;
-use crate::gather::Gather;
 use crate::git::{Git, Move, Moves, PutAside, UNMERGED};
 use crate::problem::Problem;
 use crate::reconcile::pass::Pass;
@@ -238,6 +237,6 @@ impl Pass<'_> {
 impl Stacks {
     /// Mounted paths with something in large file storage.
     fn large_paths(&self) -> BTreeSet<String> {
-        self.list.iter().flat_map(|stack| stack.resolved.large.iter().cloned()).gather()
+        self.list.iter().flat_map(|stack| stack.resolved.large.iter().cloned()).collect()
     }
 }

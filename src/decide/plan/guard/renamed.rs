@@ -10,7 +10,6 @@ use crate::decide::plan::policy::{turn, wanted};
 use crate::decide::plan::types::{
     ContainerState, Desired, DesiredStack, Memory, Observed, Renamed,
 };
-use crate::gather::Gather;
 
 /// What stands against it that a project goes by another name: one danger for all that would be made, and
 /// one for each compose service that would go, which says what becomes of its data. Nothing once the
@@ -29,7 +28,7 @@ pub fn renamed_project(
     let is_new = |name: &&String| known.is_none_or(|known| !known.services.contains_key(*name));
     let stacks = desired.stacks.iter().filter(|stack| stack.project == *to);
     let made: BTreeSet<String> =
-        stacks.flat_map(|stack| stack.services.keys()).filter(is_new).cloned().gather();
+        stacks.flat_map(|stack| stack.services.keys()).filter(is_new).cloned().collect();
     // Else some of its compose services moved to another stack.
     let goes_on = |stack: &DesiredStack| stack.project == *from && !stack.services.is_empty();
     let is_whole = !desired.stacks.iter().any(goes_on);
@@ -94,7 +93,7 @@ fn data_of(
             },
         }
     };
-    let all: BTreeSet<String> = there.flat_map(|one| &one.mounts).map(said).gather();
+    let all: BTreeSet<String> = there.flat_map(|one| &one.mounts).map(said).collect();
     let all: Vec<String> = all.into_iter().collect();
     (!all.is_empty()).then(|| all.join(", "))
 }

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use super::lay_out::{FILE_BYTES_MAX, is_laid_out};
 use super::{Export, is_readable, is_yaml};
-use crate::gather::Gather;
 use crate::git::{Entry, Git};
 use crate::problem::Problem;
 use crate::sys::files::Files;
@@ -30,7 +29,7 @@ impl Export {
         let yaml: Vec<u8> = all().filter(|entry| is_yaml(entry.path)).flat_map(read).collect();
         let yaml = String::from_utf8_lossy(&yaml);
         let wanted = files.iter().filter(|e| is_readable(e.path) || yaml.contains(&name(e)));
-        let wanted = wanted.map(|entry| (entry.path, *entry)).gather();
+        let wanted = wanted.map(|entry| (entry.path, *entry)).collect();
         for (path, content) in git.checked_out(&self.commit.tree, &wanted)? {
             let place = self.root.join(&path);
             let written = match content {
@@ -56,7 +55,7 @@ impl Export {
         let is_below = |entry: &Entry<'_>| Path::new(entry.path).starts_with(folder);
         let below = self.listing.entries().filter(|entry| is_laid_out(entry) && is_below(entry));
         for files in below.collect::<Vec<_>>().chunks(FILES_AT_ONCE) {
-            let wanted = files.iter().map(|entry| (entry.path, *entry)).gather();
+            let wanted = files.iter().map(|entry| (entry.path, *entry)).collect();
             let failing = git.checked_out(&self.commit.tree, &wanted)?.into_iter();
             let failing = failing.filter(|(_, content)| content.is_none());
             self.unfiltered.borrow_mut().extend(failing.map(|(path, _)| path));
