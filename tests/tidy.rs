@@ -7,8 +7,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file over this many lines has the wrong shape.
-const LINES_MAX: usize = 350;
+/// The most lines of product code in a file. Past 350 a file deserves a second look, but a limit that
+/// close makes people put code wherever there is room.
+const LINES_MAX: usize = 500;
 
 /// Who may import whom, from the top down: a module sees only those behind its colon.
 const LAYERS: &[(&str, &[&str])] = &[
@@ -126,7 +127,7 @@ fn every_file_says_what_it_is() {
 fn no_file_is_too_long() {
     let mut problems = Vec::new();
     for (path, text) in sources("src") {
-        let lines = text.lines().count();
+        let lines = product(&text).lines().count();
         if lines > LINES_MAX {
             problems.push(format!("{}: {lines} lines, split it by what it does", path.display()));
         }
