@@ -16,7 +16,7 @@
 //! - [`decide`]: pure deciders: what a service needs, and when it is due.
 //! - [`sys`]: the narrow door to clock, processes, files, network and environment.
 //! - `secrets`: takes out of every text what must not be said.
-//! - `harmless`, `nearest`, `steady`: small tools that know nothing of renew.
+//! - `harmless`, `key_text`, `nearest`, `steady`: small tools that know nothing of renew.
 
 #![cfg_attr(
     test,
@@ -35,6 +35,7 @@ mod fuzz;
 pub mod git;
 mod harmless;
 pub mod health;
+mod key_text;
 mod nearest;
 pub mod problem;
 pub mod reconcile;

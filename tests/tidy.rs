@@ -46,6 +46,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("secrets", &[]),
     ("steady", &[]),
     ("nearest", &[]),
+    ("key_text", &[]),
 ];
 
 /// What only `sys` may name, and the replacement.
@@ -136,7 +137,7 @@ fn no_file_is_too_long() {
 }
 
 /// What knows nothing of renew may be used by everybody.
-const TOOLS: &[&str] = &["harmless", "nearest", "secrets", "steady"];
+const TOOLS: &[&str] = &["harmless", "key_text", "nearest", "secrets", "steady"];
 
 #[test]
 fn imports_point_down() {

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
@@ -90,13 +91,13 @@ impl<'a> Compose<'a> {
     /// its configuration.
     #[must_use]
     pub fn identity(&self) -> String {
-        format!("{} {} {:?}", self.executable(), self.host, self.config_dir)
+        format!("{} {} {}", self.executable(), self.host, self.config_dir.key_text())
     }
 
     /// Which executable it is, of which version.
     #[must_use]
     pub fn executable(&self) -> String {
-        format!("{:?} {:?}", self.program, self.stamp)
+        format!("{} {}", self.program.key_text(), self.stamp.key_text())
     }
 
     /// The version, such as `2.26.1`.

@@ -23,6 +23,7 @@ use serde_json::Value;
 use crate::config::Service;
 use crate::docker::compose::{Compose, Scope};
 use crate::git::{Commit, Git, Listing};
+use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::variables;
@@ -98,9 +99,16 @@ impl<'a> Resolver<'a> {
     /// What the cache must have been made for to be good.
     #[must_use]
     pub fn key(&self, spec: &StackSpec, env: &Env) -> String {
-        let parts = (FORMAT, &self.target.tree, spec, self.compose.identity(), self.git.top());
+        let parts = [
+            FORMAT.to_string(),
+            self.target.tree.key_text(),
+            spec.key_text(),
+            self.compose.identity().key_text(),
+            self.git.top().key_text(),
+        ];
+        let (env_hash, env_names) = (env.sha256().key_text(), self.env_names(spec).key_text());
         let more = if self.git.brings_submodules() { " submodules" } else { "" };
-        sha256(&format!("{parts:?} {:?} {:?}{more}", env.sha256(), self.env_names(spec)))
+        sha256(&format!("({}) {env_hash} {env_names}{more}", parts.join(", ")))
     }
 
     /// Names beside the compose file that may be optional env files: one that appears is read.
@@ -170,7 +178,7 @@ impl<'a> Resolver<'a> {
         let texts = self.env_texts(export, spec, env, &opened);
         Ok(Resolved {
             key,
-            spec: spec.told(),
+            spec: spec.key_text(),
             made_at: now,
             services,
             compose_version,

@@ -19,6 +19,7 @@ use crate::decide::plan::{
     Changes, Desired, DesiredService, DesiredStack, FilesAction, Memory, Orphans, Policy, Renamed,
 };
 use crate::decide::waves::Dependencies;
+use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Host;
 use crate::reconcile::model::{Model, difference, sha256};
@@ -127,7 +128,9 @@ impl Stacks {
             let cached = state.cached(service.name.as_str(), index);
             let holds = |kept: &&Resolved| {
                 let is_told = service.contained.is_none() || kept.reached.is_some();
-                kept.spec == spec.told() && is_told && kept.holds(&resolver.key(&spec, &env), now)
+                kept.spec == spec.key_text()
+                    && is_told
+                    && kept.holds(&resolver.key(&spec, &env), now)
             };
             if let Some(kept) = &cached {
                 resolver.learn(kept);
@@ -150,7 +153,7 @@ impl Stacks {
                         fresh
                     }
                     Err(problem) => {
-                        let last = state.last_resolved(service.name.as_str(), &spec.told());
+                        let last = state.last_resolved(service.name.as_str(), &spec.key_text());
                         let Some(last) = last else { return Err(problem) };
                         fallen_back = Some(problem);
                         last

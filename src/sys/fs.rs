@@ -189,6 +189,18 @@ pub enum Stamp {
 /// Times of files may be as coarse as this (FAT; ext4 with small inodes has one second).
 const COARSEST: TimeDelta = TimeDelta::seconds(2);
 
+impl crate::key_text::KeyText for Stamp {
+    fn key_text(&self) -> String {
+        match self {
+            Stamp::Absent => "Absent".to_owned(),
+            Stamp::Present { size, modified_ns, changed_ns, inode } => format!(
+                "Present {{ size: {size}, modified_ns: {modified_ns}, changed_ns: {changed_ns}, \
+                 inode: {inode} }}"
+            ),
+        }
+    }
+}
+
 impl Stamp {
     /// The stamp of a file, unless it was written so lately that it could be written again and keep it
     /// (what git calls racy: Documentation/technical/racy-git.txt).

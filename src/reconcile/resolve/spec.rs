@@ -1,8 +1,8 @@
 //! What the configuration says of one stack: its compose files and how they are read.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use crate::key_text::KeyText;
 use crate::reconcile::model::sha256;
 use crate::state::Resolved;
 use crate::sys::fs::{Stamp, read_bounded};
@@ -18,13 +18,19 @@ pub struct StackSpec {
     pub project: Option<String>,
 }
 
-impl StackSpec {
-    /// The same in a word, to tell it from others.
-    #[must_use]
-    pub fn told(&self) -> String {
-        format!("{self:?}")
+impl KeyText for StackSpec {
+    fn key_text(&self) -> String {
+        let StackSpec { files, profiles, project } = self;
+        format!(
+            "StackSpec {{ files: {}, profiles: {}, project: {} }}",
+            files.key_text(),
+            profiles.key_text(),
+            project.key_text()
+        )
     }
+}
 
+impl StackSpec {
     /// The folder compose takes for the project directory: that of the first file, relative to the
     /// root of the working tree.
     #[must_use]
@@ -46,8 +52,13 @@ impl StackSpec {
 pub fn inputs(resolved: &Resolved, spec: &StackSpec) -> String {
     let beside: Vec<(&PathBuf, String)> =
         resolved.untracked.iter().map(|(path, _)| (path, content_of(path))).collect();
-    let read: &BTreeMap<String, String> = &resolved.tracked;
-    sha256(&format!("{read:?} {beside:?} {spec:?} {:?}", resolved.env_sha256))
+    let parts = [
+        resolved.tracked.key_text(),
+        beside.key_text(),
+        spec.key_text(),
+        resolved.env_sha256.key_text(),
+    ];
+    sha256(&parts.join(" "))
 }
 
 /// No compose or env file is larger; of what is, size and times are enough to tell it from another.
@@ -57,7 +68,41 @@ const BYTES_MAX: u64 = 1 << 20;
 fn content_of(path: &Path) -> String {
     match (read_bounded(path, BYTES_MAX), Stamp::of(path)) {
         (Ok(content), _) => sha256(&String::from_utf8_lossy(&content)),
-        (Err(_), stamp @ Stamp::Present { size, .. }) if size > BYTES_MAX => format!("{stamp:?}"),
+        (Err(_), stamp @ Stamp::Present { size, .. }) if size > BYTES_MAX => stamp.key_text(),
         (Err(_), _) => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{KeyText, StackSpec, Stamp, inputs};
+
+    #[test]
+    fn the_stored_keys_of_a_stack_are_pinned() {
+        let spec = StackSpec {
+            files: vec!["a.yaml".into(), "b.yaml".into()],
+            profiles: vec!["x".into()],
+            project: Some("shop".into()),
+        };
+        assert_eq!(
+            spec.key_text(),
+            r#"StackSpec { files: ["a.yaml", "b.yaml"], profiles: ["x"], project: Some("shop") }"#
+        );
+        let resolved = json!({
+            "key": "", "made_at": "2026-01-01T00:00:00Z", "model": {}, "services": [],
+            "compose_version": "2.26.1", "sources": {}, "warnings": [], "env_sha256": "e",
+            "tracked": {"a.yaml": "1", "b.yaml": "2"}, "untracked": [["/none/.env", "Absent"]],
+        });
+        assert_eq!(
+            inputs(&serde_json::from_value(resolved).unwrap(), &spec),
+            "2e5307373c6d6b11a946e40f13c9e80ea0c6fb57d8a1caff404ad05e0659fecd"
+        );
+        let stamp = Stamp::Present { size: 1, modified_ns: 2, changed_ns: 3, inode: 4 };
+        assert_eq!(
+            stamp.key_text(),
+            "Present { size: 1, modified_ns: 2, changed_ns: 3, inode: 4 }"
+        );
     }
 }

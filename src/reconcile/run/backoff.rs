@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, makes, ties};
+use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::model::sha256;
@@ -172,8 +173,13 @@ impl Run<'_> {
         let declared = self.kept_up().1.of(&key.0, &key.1);
         let image = declared.and_then(|one| sight.observed.images.get(&one.image));
         let id = image.and_then(|image| image.local_id.as_ref());
-        let parts = declared.map(|one| (&one.definition, &one.files, &one.env, one.replicas));
-        sha256(&format!("{parts:?} {id:?}"))
+        let parts = declared.map(|one| Tried {
+            definition: &one.definition,
+            files: &one.files,
+            env: one.env.as_deref(),
+            replicas: one.replicas,
+        });
+        tried_hash(parts, id.map(String::as_str))
     }
 
     /// What is put off from now on: what failed in this run, and what it did not get to again. All else
@@ -260,10 +266,40 @@ fn meant(image: &str, sight: &Sight) -> String {
     fact.and_then(|fact| fact.meant.clone()).unwrap_or_default()
 }
 
+/// The parts of a compose service that decide whether another try can end differently.
+struct Tried<'a> {
+    definition: &'a str,
+    files: &'a std::collections::BTreeMap<String, String>,
+    env: Option<&'a str>,
+    replicas: u32,
+}
+
+impl KeyText for Tried<'_> {
+    fn key_text(&self) -> String {
+        let Tried { definition, files, env, replicas } = self;
+        format!("({}, {}, {}, {replicas})", definition.key_text(), files.key_text(), env.key_text())
+    }
+}
+
+/// Returns the hash under which a back-off is stored.
+fn tried_hash(tried: Option<Tried<'_>>, image_id: Option<&str>) -> String {
+    sha256(&format!("{} {}", tried.key_text(), image_id.key_text()))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{Failed, overtaken};
+    use super::{Failed, Tried, overtaken, tried_hash};
     use crate::problem::Problem;
+
+    #[test]
+    fn the_stored_hash_of_a_try_is_pinned() {
+        let files = [("a".to_owned(), "1".to_owned())].into();
+        let tried = Tried { definition: "d", files: &files, env: None, replicas: 2 };
+        assert_eq!(
+            tried_hash(Some(tried), Some("i")),
+            "b6a8e9a8f881784d638c2d1358dac3d36da605ad093a29947db987fdf457088a"
+        );
+    }
 
     #[test]
     fn what_a_registry_says_now_counts_more_than_what_failed_before() {
