@@ -10,7 +10,7 @@ use super::{NO_CONFIG, ended, logging, render};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, Job, Message, Outcome, Setup};
 use crate::problem::Problem;
-use crate::reconcile::{self, Order, Report, Shared, Synced};
+use crate::reconcile::{self, Order, ProcessCache, Report, Synced};
 use crate::sys::clock::SystemClock;
 use crate::sys::temp::sweep_shared;
 use crate::sys::zone::{self, ZoneError};
@@ -47,7 +47,7 @@ fn begin(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     sweep_shared();
     // A fault in one run is a line, as everything else is.
     std::panic::set_hook(Box::new(|fault| log::error!("a fault in renew: {fault}")));
-    let (clock, shared) = (SystemClock::default(), Arc::new(Shared::default()));
+    let (clock, shared) = (SystemClock::default(), Arc::new(ProcessCache::default()));
     let inbox = Setup::inbox();
     let told = inbox.0.clone();
     Signals::tell(move |asked| {
@@ -82,7 +82,7 @@ fn load(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 }
 
 /// One run of one service.
-fn work(job: &Job, clock: &SystemClock, shared: &Arc<Shared>) -> Outcome {
+fn work(job: &Job, clock: &SystemClock, shared: &Arc<ProcessCache>) -> Outcome {
     let host = sync::at(clock, &job.config, job.stop.clone());
     let host = host.triggered_by(job.trigger.name()).sharing(shared);
     let services = job.config.service(&job.service).into_iter().collect();

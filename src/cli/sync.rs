@@ -12,7 +12,7 @@ use super::{NO_CONFIG, ended, logging, render};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::{self, Commits, Host, Order, Report, Restart, Synced};
+use crate::reconcile::{self, Clients, Commits, Order, Report, Restart, Synced};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
@@ -73,14 +73,14 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> Passed {
 }
 
 /// The outside, as the configuration says.
-pub fn host<'c>(clock: &'c SystemClock, config: &Config, signals: &Signals) -> Host<'c> {
+pub fn host<'c>(clock: &'c SystemClock, config: &Config, signals: &Signals) -> Clients<'c> {
     at(clock, config, signals.stop.clone())
 }
 
 /// The same, with another way to be asked to stop.
-pub fn at<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Host<'c> {
+pub fn at<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {
     let exec = SystemExec::until(stop.cancel().clone());
-    Host::new(std::sync::Arc::new(exec), clock, stop, place(config))
+    Clients::new(std::sync::Arc::new(exec), clock, stop, place(config))
 }
 
 /// A configuration to work from.
@@ -176,7 +176,7 @@ fn elsewhere(config: &Config, args: &SyncArgs) {
 }
 
 /// A sync; once more from the start when the fetch brought another configuration.
-fn carry_out(host: &Host<'_>, first: Ready, file: &ConfigFile, args: &SyncArgs) -> Passed {
+fn carry_out(host: &Clients<'_>, first: Ready, file: &ConfigFile, args: &SyncArgs) -> Passed {
     let unknown = unknown(&first.config, args);
     if let Some(problem) = &unknown
         && !arrives(host, &first.config, args)
@@ -196,7 +196,7 @@ fn carry_out(host: &Host<'_>, first: Ready, file: &ConfigFile, args: &SyncArgs) 
 }
 
 /// The second try, with a configuration that the first one brought. It began where the first did.
-fn again(host: &Host<'_>, second: Ready, moved: &Commits, args: &SyncArgs) -> Passed {
+fn again(host: &Clients<'_>, second: Ready, moved: &Commits, args: &SyncArgs) -> Passed {
     if let Some(problem) = unknown(&second.config, args) {
         return Err(second.broken.into_iter().chain([problem]).collect());
     }
@@ -212,7 +212,7 @@ fn again(host: &Host<'_>, second: Ready, moved: &Commits, args: &SyncArgs) -> Pa
 }
 
 /// A plan, from the configuration that the sync would work from.
-fn foretell(host: &Host<'_>, first: Ready, args: &SyncArgs) -> Passed {
+fn foretell(host: &Clients<'_>, first: Ready, args: &SyncArgs) -> Passed {
     let ready = incoming(host, first, args);
     match unknown(&ready.config, args) {
         Some(problem) => Err(ready.broken.into_iter().chain([problem]).collect()),
@@ -224,7 +224,7 @@ fn foretell(host: &Host<'_>, first: Ready, args: &SyncArgs) -> Passed {
 }
 
 /// The configuration that the next sync would work from.
-pub fn incoming(host: &Host<'_>, first: Ready, args: &SyncArgs) -> Ready {
+pub fn incoming(host: &Clients<'_>, first: Ready, args: &SyncArgs) -> Ready {
     let incoming = reconcile::incoming_config(host, &first.config).ok().flatten();
     match incoming.map(|text| config::parse(&text, &first.config.path)) {
         None => first,
@@ -245,7 +245,7 @@ pub fn incoming(host: &Host<'_>, first: Ready, args: &SyncArgs) -> Ready {
 }
 
 /// Whether every named service is in the configuration that the fetch is about to bring.
-fn arrives(host: &Host<'_>, config: &Config, args: &SyncArgs) -> bool {
+fn arrives(host: &Clients<'_>, config: &Config, args: &SyncArgs) -> bool {
     let incoming = reconcile::incoming_config(host, config).ok().flatten();
     let loaded = incoming.and_then(|text| config::parse(&text, &config.path).ok());
     loaded.is_some_and(|loaded| unknown(&loaded.config, args).is_none())

@@ -22,11 +22,11 @@ use crate::docker::compose::{Existing, Scope};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::Clients;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::obstacles::{Key, key, restarts, starts_again};
 use crate::reconcile::preflight::turns::{Turn, in_turn};
-use crate::reconcile::preflight::{Precheck, fixes_an_address};
+use crate::reconcile::preflight::{Preflight, fixes_an_address};
 use crate::reconcile::report::WHY;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::{Subject, Verdict, verify};
@@ -41,7 +41,7 @@ pub type Verdicts = BTreeMap<Key, Verdict>;
 /// Carries out the plan of one service.
 pub struct Apply<'a> {
     /// The outside.
-    pub host: &'a Host<'a>,
+    pub host: &'a Clients<'a>,
     /// The service of the configuration.
     pub service: &'a Service,
     /// Its stacks.
@@ -49,7 +49,7 @@ pub struct Apply<'a> {
     /// What they declare.
     pub desired: &'a Desired,
     /// The world before.
-    pub sight: &'a Sight,
+    pub sight: &'a Observation,
     /// Where the applied model and the running child are kept.
     pub state: &'a StateDir,
     /// The repository.
@@ -250,7 +250,7 @@ impl Apply<'_> {
                 }
                 Err(problem) => {
                     let (stacks, actions) = (self.stacks, work.actions);
-                    let check = Precheck::new(self.host, stacks, self.sight, actions, &self.top);
+                    let check = Preflight::new(self.host, stacks, self.sight, actions, &self.top);
                     bad.insert(name, check.explain(action, problem));
                 }
                 Ok(()) => {}

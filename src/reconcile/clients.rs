@@ -32,7 +32,7 @@ use crate::sys::clock::Clock;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::stop::Stop;
 use crate::sys::temp::TempDir;
-use process_cache::Shared;
+use process_cache::ProcessCache;
 
 /// Compose computes a hash in tens of milliseconds.
 const HASH_DEADLINE: Duration = Duration::from_secs(60);
@@ -92,7 +92,7 @@ impl EngineAddress {
 }
 
 /// Everything outside that a pass talks to.
-pub struct Host<'a> {
+pub struct Clients<'a> {
     /// Runs children.
     pub exec: Arc<dyn Exec>,
     /// Tells the time.
@@ -104,7 +104,7 @@ pub struct Host<'a> {
     /// What makes its runs happen: a public name.
     pub trigger: &'static str,
     /// What it shares with others in this process, and since when it is there.
-    shared: Option<(Arc<Shared>, Duration)>,
+    shared: Option<(Arc<ProcessCache>, Duration)>,
     place: DockerPlace,
     engine: OnceCell<Result<Engine, Problem>>,
     info: OnceCell<Option<Info>>,
@@ -117,7 +117,7 @@ pub struct Host<'a> {
     unfit: RefCell<BTreeMap<String, String>>,
 }
 
-impl<'a> Host<'a> {
+impl<'a> Clients<'a> {
     /// A host about which nothing is known yet.
     #[must_use]
     pub fn new(
@@ -125,8 +125,8 @@ impl<'a> Host<'a> {
         clock: &'a dyn Clock,
         stop: Stop,
         place: DockerPlace,
-    ) -> Host<'a> {
-        Host {
+    ) -> Clients<'a> {
+        Clients {
             exec,
             clock,
             cancel: stop.cancel().clone(),
@@ -189,14 +189,14 @@ impl<'a> Host<'a> {
 
     /// The same for runs that something else makes happen.
     #[must_use]
-    pub fn triggered_by(self, trigger: &'static str) -> Host<'a> {
-        Host { trigger, ..self }
+    pub fn triggered_by(self, trigger: &'static str) -> Clients<'a> {
+        Clients { trigger, ..self }
     }
 
     /// The same for runs that share what they learn of remotes and registries.
     #[must_use]
-    pub fn sharing(self, shared: &Arc<Shared>) -> Host<'a> {
-        Host { shared: Some((Arc::clone(shared), self.clock.monotonic())), ..self }
+    pub fn sharing(self, shared: &Arc<ProcessCache>) -> Clients<'a> {
+        Clients { shared: Some((Arc::clone(shared), self.clock.monotonic())), ..self }
     }
 
     /// How a fetch of another run ended since this one began, if one did.

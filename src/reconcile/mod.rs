@@ -21,8 +21,8 @@ mod stack;
 mod takeover;
 mod verify;
 
-pub use clients::process_cache::Shared;
-pub use clients::{DockerPlace, EngineAddress, Host};
+pub use clients::process_cache::ProcessCache;
+pub use clients::{Clients, DockerPlace, EngineAddress};
 pub use images::disk_space::bytes;
 pub use observe::incidents::{Finding, Happened, inquire};
 pub use operator::accept::Accepted;

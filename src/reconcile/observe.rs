@@ -20,7 +20,7 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image, State};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::record::attempt;
@@ -30,7 +30,7 @@ use condition::Stopped;
 use sharing::Joins;
 
 /// What was seen, and the containers behind it.
-pub struct Sight {
+pub struct Observation {
     /// For the planner.
     pub observed: Observed,
     /// As the engine told.
@@ -41,7 +41,7 @@ pub struct Sight {
     pub unproven: BTreeSet<Key>,
 }
 
-impl Sight {
+impl Observation {
     /// Whether a container of a compose service lost a network of its own.
     #[must_use]
     pub fn has_lost_a_network(&self, key: &Key) -> bool {
@@ -93,8 +93,8 @@ pub fn look(
     desired: &Desired,
     in_force: Option<&Desired>,
     record: &Record,
-) -> Result<Sight, Problem> {
-    let host = pass.host;
+) -> Result<Observation, Problem> {
+    let host = pass.clients;
     let mut containers = Vec::new();
     for project in stacks.projects() {
         containers.extend(host.engine()?.containers(&project)?);
@@ -160,7 +160,7 @@ pub fn look(
         services.keys().map(|name| (project.clone(), name.clone()))
     });
     let observed = Observed { containers: facts, images: known, unhealthy, begun: begun.collect() };
-    Ok(Sight { observed, containers, record, unproven })
+    Ok(Observation { observed, containers, record, unproven })
 }
 
 /// The mounts of a container that the data guard looks at.
@@ -174,7 +174,7 @@ fn mounts_of(pass: &Pass<'_>, record: &Record, container: &Container) -> Vec<Mou
 /// The state, with the exit code that only an inspection tells. A container with compose's
 /// temporary name is a half-made replacement: it does not count as there.
 fn state_of(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     container: &Container,
     stopped: &mut Stopped<'_>,
 ) -> Result<ContainerState, Problem> {
@@ -233,7 +233,7 @@ pub fn made_from(
         return Definition::Known;
     }
     let (name, temp) = (&container.compose_service, pass.resolver.temp());
-    match pass.host.compose_hashes(stack, name, joins, temp) {
+    match pass.clients.compose_hashes(stack, name, joins, temp) {
         Ok(hashes) if hashes.iter().any(|hash| hash == label) => Definition::Declared,
         Ok(_) => Definition::Foreign,
         Err(problem) => {
@@ -244,7 +244,7 @@ pub fn made_from(
 }
 
 fn images(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     service: &Service,
     desired: &Desired,
     containers: &[Container],
@@ -314,7 +314,7 @@ fn made_for<'c>(
 /// The other ids under which containers run what `image` means on this platform: those made from
 /// one of its manifests. Nothing is asked while the ids agree.
 fn aliases<'c>(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     image: &Image,
     containers: impl Iterator<Item = &'c Container>,
 ) -> Result<BTreeSet<String>, Problem> {
@@ -333,7 +333,7 @@ fn aliases<'c>(
 /// What the registry says of a moving tag, and which digest it means. An image without any registry
 /// digest was built or loaded here: it is nobody else's to move.
 fn compare(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     service: &Service,
     reference: &Reference,
     image: Option<&Image>,

@@ -16,7 +16,7 @@ use crate::config::{Config, Service};
 use crate::docker::compose::Compose;
 use crate::git::{Commit, Git, Move, Standing};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::handover::exchange::Declared;
 use crate::reconcile::operator::accept::{self, Accepted};
 use crate::reconcile::record::history;
@@ -66,7 +66,7 @@ pub enum Synced {
 /// What all runs of a pass share.
 pub struct Pass<'a> {
     /// The outside.
-    pub host: &'a Host<'a>,
+    pub clients: &'a Clients<'a>,
     /// The state directory.
     pub state: StateDir,
     /// The working tree, and what was fetched beside it.
@@ -95,7 +95,7 @@ pub struct Pass<'a> {
 }
 
 /// Brings the services in step with the repository.
-pub fn sync(host: &Host<'_>, order: &Order<'_>) -> Synced {
+pub fn sync(host: &Clients<'_>, order: &Order<'_>) -> Synced {
     let synced = try_sync(host, order);
     let problems: &[Problem] = match &synced {
         Ok(Synced::Done(report)) => &report.problems,
@@ -107,7 +107,7 @@ pub fn sync(host: &Host<'_>, order: &Order<'_>) -> Synced {
 }
 
 /// Says what [`sync`] would do. Leaves repository, tree, engine and state as they are.
-pub fn plan(host: &Host<'_>, order: &Order<'_>) -> Report {
+pub fn plan(host: &Clients<'_>, order: &Order<'_>) -> Report {
     try_plan(host, order).unwrap_or_else(|problem| stopped(order, foretold(problem)))
 }
 
@@ -120,7 +120,7 @@ fn stopped(order: &Order<'_>, problem: Problem) -> Report {
     Report { services, problems, ..Report::default() }
 }
 
-fn try_sync(host: &Host<'_>, order: &Order<'_>) -> Result<Synced, Problem> {
+fn try_sync(host: &Clients<'_>, order: &Order<'_>) -> Result<Synced, Problem> {
     let config = order.config;
     let state = StateDir::at(&config.state_dir);
     let git = target::open_or_clone(host, config, git_deadline(order))?;
@@ -180,7 +180,7 @@ fn asked_for(order: &Order<'_>, service: &Service) -> bool {
     order.services.iter().any(|one| one.name == service.name)
 }
 
-fn try_plan(host: &Host<'_>, order: &Order<'_>) -> Result<Report, Problem> {
+fn try_plan(host: &Clients<'_>, order: &Order<'_>) -> Result<Report, Problem> {
     foreseeing(host, order, |pass, unreached| {
         host.remember_silence(pass.state.silences());
         let mut report = pass.report(unreached);
@@ -204,7 +204,11 @@ fn try_plan(host: &Host<'_>, order: &Order<'_>) -> Result<Report, Problem> {
 ///
 /// # Errors
 /// When no plan can be made, or the state cannot be written.
-pub fn accept(host: &Host<'_>, order: &Order<'_>, service: &Service) -> Result<Accepted, Problem> {
+pub fn accept(
+    host: &Clients<'_>,
+    order: &Order<'_>,
+    service: &Service,
+) -> Result<Accepted, Problem> {
     let _run = secrets::Scope::open();
     let accepted = foreseeing(host, order, |pass, unreached| {
         for problem in pass.report(unreached).problems {
@@ -220,7 +224,7 @@ pub fn accept(host: &Host<'_>, order: &Order<'_>, service: &Service) -> Result<A
 /// Looks at the services as a sync would, from the commit it would work towards; what keeps a newer
 /// one from being known is told.
 fn foreseeing<T>(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     order: &Order<'_>,
     look: impl FnOnce(&Pass<'_>, Option<Problem>) -> T,
 ) -> Result<T, Problem> {
@@ -243,7 +247,7 @@ fn foreseeing<T>(
 }
 
 fn keeper<'a>(
-    host: &'a Host<'_>,
+    host: &'a Clients<'_>,
     order: &Order<'a>,
     git: &'a Git<'a>,
     child: &'a Path,
@@ -266,7 +270,7 @@ fn git_deadline(order: &Order<'_>) -> Duration {
 
 /// What a pass stands on, wherever it goes.
 struct Ground<'a> {
-    host: &'a Host<'a>,
+    host: &'a Clients<'a>,
     config: &'a Config,
     state: StateDir,
     git: &'a Git<'a>,
@@ -286,7 +290,7 @@ impl<'a> Pass<'a> {
         let skip = config.state_dir.clone();
         let aimed = (&aim.target, aim.listing.clone(), &config.services[..]);
         Pass {
-            host,
+            clients: host,
             state: state.clone(),
             git,
             target: &aim.target,

@@ -17,10 +17,10 @@ use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, ContainerId, NetworkInspected, Platform};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::images::pull::parse;
 use crate::reconcile::model::Model;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 use crate::sys;
@@ -47,10 +47,10 @@ pub use ports::published;
 pub type Doomed = BTreeMap<Key, Problem>;
 
 /// Everything a check may look at.
-pub struct Precheck<'a> {
-    host: &'a Host<'a>,
+pub struct Preflight<'a> {
+    host: &'a Clients<'a>,
     stacks: &'a Stacks,
-    sight: &'a Sight,
+    sight: &'a Observation,
     actions: &'a [Action],
     top: &'a Path,
     /// All running containers of the host, once somebody asked.
@@ -88,18 +88,18 @@ impl Candidate<'_> {
     }
 }
 
-impl<'a> Precheck<'a> {
+impl<'a> Preflight<'a> {
     /// A check of the actions that are about to be carried out; `top` is the root of the working tree.
     #[must_use]
     pub fn new(
-        host: &'a Host<'a>,
+        host: &'a Clients<'a>,
         stacks: &'a Stacks,
-        sight: &'a Sight,
+        sight: &'a Observation,
         actions: &'a [Action],
         top: &'a Path,
-    ) -> Precheck<'a> {
+    ) -> Preflight<'a> {
         let (running, networks) = (OnceCell::new(), OnceCell::new());
-        Precheck { host, stacks, sight, actions, top, running, networks, among: None, given: &[] }
+        Preflight { host, stacks, sight, actions, top, running, networks, among: None, given: &[] }
     }
 
     /// Looks at everything that is to be made.

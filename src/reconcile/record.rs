@@ -13,12 +13,12 @@ use crate::decide::plan::{
     Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, Step,
 };
 use crate::reconcile::apply::Verdicts;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::renamed_projects::remember_renamed;
 use crate::reconcile::preflight::obstacles::{Key, key, starts_again};
 use crate::reconcile::resolve::spec::inputs;
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::Verdict;
 use crate::state::{Attempt, Projects, Record, ServiceRecord};
@@ -34,13 +34,13 @@ pub struct Facts<'a> {
     /// What became of it.
     pub verdicts: &'a Verdicts,
     /// The world after it.
-    pub sight: &'a Sight,
+    pub sight: &'a Observation,
     /// The target commit.
     pub commit: &'a str,
     /// Whether all of the service is at the target now, and nothing of it waits.
     pub arrived: bool,
     /// Files that did not move to it.
-    pub held: &'a Held,
+    pub held: &'a Unmoved,
 }
 
 /// The record after a run. Equal to the old one when nothing happened.
@@ -136,7 +136,7 @@ fn left(old: &Record, now: &Record, facts: &Facts<'_>) -> Projects {
 
 /// A change that is not known to be good is remembered: the next run looks at it again, and does not
 /// make it again. The hash of containers that are known to be made for it tells them from others later.
-fn carry_over_attempt(record: &mut Record, old: &Record, key: &Key, sight: &Sight) {
+fn carry_over_attempt(record: &mut Record, old: &Record, key: &Key, sight: &Observation) {
     let (project, name) = key;
     if let Some(attempt) = old.attempts.get(project).and_then(|services| services.get(name)) {
         let attempts = record.attempts.entry(project.clone()).or_default();
@@ -222,7 +222,7 @@ enum Standing {
 }
 
 /// Where the definition of what runs comes from: that of the strangest of the containers.
-fn definition(sight: &Sight, key: &Key) -> Definition {
+fn definition(sight: &Observation, key: &Key) -> Definition {
     let mine =
         |c: &&crate::decide::plan::ContainerFact| c.project == key.0 && c.compose_service == key.1;
     let all: Vec<Definition> =
@@ -315,7 +315,7 @@ pub fn goal(
     desired: &Desired,
     record: &Record,
     action: &Action,
-    held: &Held,
+    held: &Unmoved,
 ) -> Option<ServiceRecord> {
     let name = &action.compose_service;
     let past = record.projects.get(&action.project).and_then(|p| p.services.get(name));
@@ -333,7 +333,7 @@ pub fn made_from(
     name: &str,
     declared: &DesiredService,
     past: Option<&ServiceRecord>,
-    held: &Held,
+    held: &Unmoved,
 ) -> Option<ServiceRecord> {
     if stack.in_force.contains(name) {
         return past.cloned();

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::decide::plan::{Action, ImagePair};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::clients::Unknown;
 use crate::reconcile::preflight::obstacles::Key;
 use crate::secrets::hide;
@@ -245,7 +245,7 @@ impl ServiceReport {
 impl Report {
     /// Learns how much the pulls of these images would bring and how much room there is. Asked only by a
     /// plan, for people: a registry that does not tell leaves the number out.
-    pub fn measure(&mut self, host: &Host<'_>, images: &BTreeSet<String>) {
+    pub fn measure(&mut self, host: &Clients<'_>, images: &BTreeSet<String>) {
         self.pull_bytes = images.iter().map(|image| host.pull_size(image)).sum();
         self.free_bytes =
             host.info().and_then(|info| crate::sys::fs::free_bytes(Path::new(&info.root_dir)).ok());

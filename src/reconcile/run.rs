@@ -31,9 +31,9 @@ use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, Step, keep_whole, plan, settle, stay_as_one,
 };
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::observe::mounts::directories;
-use crate::reconcile::observe::{Sight, look};
+use crate::reconcile::observe::{Observation, look};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::obstacles::{Key, key};
@@ -41,7 +41,7 @@ use crate::reconcile::preflight::quorum_gate::QuorumGate;
 use crate::reconcile::preflight::unset::{Unset, refuse};
 use crate::reconcile::record::history;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::policy;
 use crate::reconcile::stack::recorded::{InForce, image_in_force};
@@ -79,21 +79,21 @@ fn run_alone(pass: &Pass<'_>, service: &Service) -> ServiceReport {
         true => handover::PARTNER_PATIENCE,
         false => Duration::ZERO,
     };
-    let waits = (pass.host.clock, &pass.host.cancel);
+    let waits = (pass.clients.clock, &pass.clients.cancel);
     let lock = match pass.state.lock_within(name, patience, waits) {
         Ok(lock) => lock,
         Err(busy) if busy.trouble == Trouble::Busy => {
-            let (limit, now) = (service.longest_wait(), pass.host.clock.now());
+            let (limit, now) = (service.longest_wait(), pass.clients.clock.now());
             return ServiceReport::stopped(name, pass.state.skipped(name, busy, limit, now));
         }
         Err(problem) => return ServiceReport::stopped(name, problem),
     };
     pass.state.not_skipped(&lock);
     let running = pass.state.running(name);
-    if ChildRecord::end_leftover(&running, LEFTOVER_PATIENCE, pass.host.clock) {
+    if ChildRecord::end_leftover(&running, LEFTOVER_PATIENCE, pass.clients.clock) {
         log::warn!("{name}: ended a child of a run that was killed");
     }
-    let began = pass.host.clock.now();
+    let began = pass.clients.clock.now();
     let done = Run::begin(pass, service, Some(&lock)).and_then(|run| run.carry_out(&lock));
     let report = done.unwrap_or_else(|problem| ServiceReport::stopped(name, problem));
     let report = report.without_secrets();
@@ -103,7 +103,7 @@ fn run_alone(pass: &Pass<'_>, service: &Service) -> ServiceReport {
     history::write(pass, &lock, &report, began);
     // What was given up is taken before we stop.
     if !pass.lineup.has_called() {
-        pass.host.stop.changed();
+        pass.clients.stop.changed();
     }
     report
 }
@@ -120,7 +120,7 @@ enum Purpose {
 /// A run whose stacks are resolved.
 pub struct Run<'a> {
     pass: &'a Pass<'a>,
-    host: &'a Host<'a>,
+    host: &'a Clients<'a>,
     service: &'a Service,
     lock: Option<&'a ServiceLock>,
     /// What is remembered.
@@ -154,7 +154,7 @@ impl<'a> Run<'a> {
         lock: Option<&'a ServiceLock>,
     ) -> Result<Run<'a>, Problem> {
         // Without an engine nothing below is of use: not even compose is asked.
-        pass.host.engine()?;
+        pass.clients.engine()?;
         let record = pass.state.record(service.name.as_str())?;
         record.keep_secret();
         let record = probation::judge(pass, service, lock, record)?;
@@ -168,20 +168,20 @@ impl<'a> Run<'a> {
         record: Record,
         purpose: Purpose,
     ) -> Result<Run<'a>, Problem> {
-        let stacks = Stacks::resolve(service, &pass.resolver, &pass.state, lock, pass.host)?;
-        let stacks = stacks.with_renamed(&record, pass.host, pass.git.top())?;
+        let stacks = Stacks::resolve(service, &pass.resolver, &pass.state, lock, pass.clients)?;
+        let stacks = stacks.with_renamed(&record, pass.clients, pass.git.top())?;
         let (changes, no_time) = match (stacks.to_come(), &stacks.fallen_back) {
             // Nothing is known that was ever in force.
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(what), _) => (Changes::Deferred(what.to_owned()), None),
-            (None, _) => policy::changes(pass.host, service, &stacks, &record)?,
+            (None, _) => policy::changes(pass.clients, service, &stacks, &record)?,
         };
         let window = match changes {
             Changes::Deferred(ref until) => Some(until.clone()),
             Changes::Allowed | Changes::Observed => None,
         };
-        let gate = QuorumGate::new(pass.host, service, record.local_url_answered.clone());
-        let (host, in_force) = (pass.host, None);
+        let gate = QuorumGate::new(pass.clients, service, record.local_url_answered.clone());
+        let (host, in_force) = (pass.clients, None);
         let mut run = Run {
             pass,
             host,
@@ -244,7 +244,7 @@ impl<'a> Run<'a> {
     ///
     /// # Errors
     /// When the engine does not answer.
-    pub fn look(&mut self) -> Result<Sight, Problem> {
+    pub fn look(&mut self) -> Result<Observation, Problem> {
         let in_force = self.in_force.as_ref().map(|in_force| &in_force.desired);
         let (stacks, desired) = (&self.stacks, &self.desired);
         let sight = look(self.pass, self.service, stacks, desired, in_force, &self.record)?;
@@ -266,7 +266,7 @@ impl<'a> Run<'a> {
     }
 
     /// What is to be done, as far as the gate lets it pass.
-    fn plan(&self, sight: &Sight) -> Result<Vec<Action>, Problem> {
+    fn plan(&self, sight: &Observation) -> Result<Vec<Action>, Problem> {
         let memory = self.stacks.memory(&sight.record);
         let mut actions = plan(&self.desired, &memory, &sight.observed);
         if let Some(in_force) = &self.in_force {
@@ -286,16 +286,16 @@ impl<'a> Run<'a> {
                 (other.step, other.pull) = (Step::Nothing, false);
             }
         }
-        Ok(settle(actions, self.kept_up().1, &sight.observed))
+        Ok(settle(actions, self.effective().1, &sight.observed))
     }
 
     /// What is made and recorded: what git declares, or what is in force while changes wait.
-    fn kept_up(&self) -> (&Stacks, &Desired) {
+    fn effective(&self) -> (&Stacks, &Desired) {
         let declared = (&self.stacks, &self.desired);
         self.in_force.as_ref().map_or(declared, |kept| (&kept.stacks, &kept.desired))
     }
 
-    fn held(&self) -> Result<Held, Problem> {
+    fn held(&self) -> Result<Unmoved, Problem> {
         self.pass.held(self.service.name.as_str(), self.stacks.paths())
     }
 

@@ -21,7 +21,7 @@ use crate::decide::plan::{
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::model::{Model, difference, sha256};
 use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::resolve::Resolver;
@@ -109,7 +109,7 @@ impl Stacks {
         resolver: &Resolver<'_>,
         state: &StateDir,
         lock: Option<&ServiceLock>,
-        host: &Host<'_>,
+        host: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
         let mut list = Vec::new();
         let (env, mut fallen_back) = match Env::read(service.env_file.as_deref(), host) {

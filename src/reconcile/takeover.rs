@@ -23,7 +23,7 @@ use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::published;
 use crate::reconcile::record::made_from;
 use crate::reconcile::source::target::may_deploy;
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord, Unlike};
 use origin::{Origin, Stranger, by_label};
@@ -46,7 +46,7 @@ pub fn meet(
         return Ok(());
     }
     let is_first = record.projects.is_empty();
-    let mut joins = Joins::new(pass.host, desired, BTreeSet::new());
+    let mut joins = Joins::new(pass.clients, desired, BTreeSet::new());
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
         let strangers = strangers(pass, stack, record, &mut joins)?;
         if strangers.is_empty() {
@@ -95,7 +95,7 @@ fn strangers(
     };
     let mut unknown = model.services().map(|(name, _)| name).filter(|name| !is_known(name));
     let Some(first) = unknown.next() else { return Ok(Vec::new()) };
-    let engine = pass.host.engine()?;
+    let engine = pass.clients.engine()?;
     let mut all = engine.containers(project)?;
     let ran = |one: &Container| {
         let ran = [State::Running, State::Restarting, State::Paused, State::Exited];
@@ -144,7 +144,7 @@ struct FirstSight<'s> {
     service: &'s Service,
     stacks: &'s Stacks,
     /// Files that are not as the target has them.
-    held: Held,
+    held: Unmoved,
     /// The stack as git declares it now.
     target: Origin,
     /// As earlier commits did, first of all the one that was checked out.
@@ -251,9 +251,9 @@ impl FirstSight<'_> {
         // What is mounted is as the working tree has it.
         let before = self.others.first().and_then(|one| {
             let declared = one.declared.services.get(&stranger.name)?;
-            made_from(&one.stack, &stranger.name, declared, None, &Held::default())
+            made_from(&one.stack, &stranger.name, declared, None, &Unmoved::default())
         });
-        let none = Held::default();
+        let none = Unmoved::default();
         // What was made in another folder mounts nothing of this working tree.
         let is_here = stranger.is_of(&self.target.stack.folder(self.pass.git.top()));
         let held = if is_target && is_here { &self.held } else { &none };
@@ -261,7 +261,7 @@ impl FirstSight<'_> {
         else {
             return Ok(None);
         };
-        let engine = self.pass.host.engine()?;
+        let engine = self.pass.clients.engine()?;
         let first = &stranger.first;
         let digests = match Reference::parse(&first.image_id.0) {
             Ok(id) => engine.image(&id)?.map(|image| image.repo_digests).unwrap_or_default(),

@@ -8,7 +8,7 @@ use crate::decide::plan::Lifetime;
 use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
 use crate::docker::error_hints::way_out;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 
 /// How often the containers are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -45,7 +45,7 @@ pub struct Subject {
 
 /// What is known while the subjects are watched.
 struct Watch<'a> {
-    host: &'a Host<'a>,
+    host: &'a Clients<'a>,
     elapsed: Duration,
     patience: Duration,
     restarts: BTreeMap<ContainerId, u64>,
@@ -57,7 +57,7 @@ struct Watch<'a> {
 /// # Errors
 /// When the engine does not answer, or we are asked to stop.
 pub fn verify(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     subjects: &[Subject],
     timeout: Duration,
 ) -> Result<BTreeMap<String, Verdict>, Problem> {
@@ -92,7 +92,7 @@ pub fn verify(
 /// # Errors
 /// When the engine does not answer, or we are asked to stop.
 pub fn soak(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     subjects: &[Subject],
     time: Duration,
 ) -> Result<Vec<Verdict>, Problem> {

@@ -10,7 +10,7 @@ use crate::cli::docker_location::place;
 use crate::config::value::Problem;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Diagnostic, Loaded, Place, Service, Subject, tree_top};
-use crate::reconcile::{Host, asked_for, covers};
+use crate::reconcile::{Clients, asked_for, covers};
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
 use crate::sys::stop::Stop;
@@ -34,7 +34,7 @@ pub fn look(loaded: &Loaded, file: &Path) -> Asked {
     }
     let (clock, stop) = (SystemClock::default(), Stop::default());
     let exec = SystemExec::until(stop.cancel().clone());
-    let host = Host::new(Arc::new(exec), &clock, stop, place(config));
+    let host = Clients::new(Arc::new(exec), &clock, stop, place(config));
     let mut needed: Vec<BTreeSet<Ask>> = Vec::new();
     for (index, service) in config.services.iter().enumerate() {
         let found = match contained(service) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::docker::engine::{Container, Engine, EngineError, State};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 
 /// How long containers that are being made or removed are waited for.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -36,7 +36,7 @@ fn real_name(name: &str) -> Option<&str> {
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
-pub fn sweep(host: &Host<'_>, project: &str) -> Result<(), Problem> {
+pub fn sweep(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
     let start = host.clock.monotonic();
     loop {
         let containers = host.engine()?.containers(project)?;

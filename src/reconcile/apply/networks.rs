@@ -8,7 +8,7 @@ use crate::decide::plan::{Action, Desired, DesiredStack, Kind, changed_topology}
 use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected, State};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::state::Record;
 
@@ -22,7 +22,7 @@ const PROJECT: &str = "com.docker.compose.project";
 /// # Errors
 /// When the engine does not answer.
 pub fn forget(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     desired: &Desired,
     containers: &[Container],
     record: &mut Record,

@@ -9,7 +9,7 @@ use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::verify::Verdict;
@@ -80,7 +80,7 @@ pub fn follows(action: &Action) -> bool {
 pub fn in_need(
     actions: &[&Action],
     depends_on: &BTreeMap<String, Dependencies>,
-    sight: &Sight,
+    sight: &Observation,
 ) -> Doomed {
     let running = |container: &&Container| container.state == State::Running;
     let runs = |action: &Action| sight.of(&key(action)).any(|one| running(&one));

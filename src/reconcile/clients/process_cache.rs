@@ -20,7 +20,7 @@ const REST_MAX: Duration = Duration::from_secs(3600);
 /// How the last fetch of this process ended, what registries said, and until when none is asked that
 /// wants rest.
 #[derive(Debug, Default)]
-pub struct Shared {
+pub struct ProcessCache {
     last: Mutex<Option<Last>>,
     rests: Mutex<BTreeMap<String, Rest>>,
     answers: Mutex<Vec<Answer>>,
@@ -49,7 +49,7 @@ struct Last {
     outcome: Result<(), Problem>,
 }
 
-impl Shared {
+impl ProcessCache {
     /// A fetch of this configuration's remote has ended, at this monotonic time.
     pub fn ended(&self, config: &Config, ended: Duration, outcome: Result<(), Problem>) {
         let last = Last { what: what(config), ended, outcome };
@@ -130,7 +130,7 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    use super::Shared;
+    use super::ProcessCache;
     use crate::config::{self, Config};
     use crate::docker::digest::Digest;
     use crate::problem::Problem;
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn only_a_fetch_of_the_same_that_ended_after_a_run_began_is_shared() {
         let s = Duration::from_secs;
-        let (shared, main, other) = (Shared::default(), of("main"), of("other"));
+        let (shared, main, other) = (ProcessCache::default(), of("main"), of("other"));
         assert_eq!(shared.since(&main, s(0)), None);
         shared.ended(&main, s(10), Ok(()));
         assert_eq!(shared.since(&main, s(9)), Some(Ok(())));
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn an_answer_holds_for_its_time_and_for_the_image_that_was_here() {
         let s = Duration::from_secs;
-        let shared = Shared::default();
+        let shared = ProcessCache::default();
         let digest = Digest::parse(&format!("sha256:{}", "a".repeat(64))).unwrap();
         let ask = |here, now| shared.answer("r/web:1", here, s(now), s(600));
         assert_eq!(ask(Some("i1"), 0), None);
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn a_registry_rests_as_long_as_it_wanted_and_no_longer_than_an_hour() {
         let s = Duration::from_secs;
-        let shared = Shared::default();
+        let shared = ProcessCache::default();
         assert_eq!(shared.resting(s(0)), []);
         shared.rest("r", s(10), s(300));
         assert_eq!(shared.resting(s(309)), [("r".to_owned(), s(300))]);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Host;
+use super::Clients;
 use crate::decide::scheduler::Trigger;
 use crate::docker::credentials::{Credentials, Keychain, RegistryAuth};
 use crate::docker::digest::Digest;
@@ -39,7 +39,7 @@ impl From<RegistryError> for Unknown {
 /// So many images of one repository are looked at for layers that need not come again.
 const NEIGHBOURS_MAX: usize = 4;
 
-impl Host<'_> {
+impl Clients<'_> {
     /// The digest behind a tag, asked for once a pass, and among runs that share what they learn once
     /// `every` so often, unless somebody asked for the run. `here` is the id of the image that has the
     /// tag on this host.

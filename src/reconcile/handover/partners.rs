@@ -30,7 +30,7 @@ impl Pass<'_> {
         (outlook, target): (Outlook, &[Stack]),
         unable: impl FnOnce(&[ContainerId]) -> Result<Doomed, Problem>,
     ) -> Result<Exchange, Problem> {
-        let host = self.host.engine()?;
+        let host = self.clients.engine()?;
         let containers = host.all_compose_containers()?;
         let owned: Vec<Owned<'_>> =
             containers.iter().filter_map(|one| Some((self.owner(own, one)?, one))).collect();
@@ -120,7 +120,7 @@ impl Pass<'_> {
     /// # Errors
     /// When the engine does not answer.
     pub fn of_others(&self, own: &str) -> Result<Vec<ContainerId>, Problem> {
-        let mut all = self.host.engine()?.all_compose_containers()?;
+        let mut all = self.clients.engine()?.all_compose_containers()?;
         all.retain(|one| self.owner(own, one).is_some_and(|owner| owner != own));
         Ok(all.into_iter().map(|one| one.id).collect())
     }
@@ -150,7 +150,7 @@ impl Pass<'_> {
         if let Some(known) = self.declared.borrow().get(name) {
             return Rc::clone(known);
         }
-        let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.host);
+        let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
         let stacks = stacks.ok().filter(|stacks| stacks.fallen_back.is_none());
         let stacks = Rc::new(stacks.map(|stacks| stacks.list).ok_or_else(|| self.text_of(other)));
         self.declared.borrow_mut().insert(name.to_owned(), Rc::clone(&stacks));

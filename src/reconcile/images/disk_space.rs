@@ -7,7 +7,7 @@ use std::path::Path;
 use super::pull::Failed;
 use crate::decide::plan::Action;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 
 /// No image is as large. With so much to spare the registry is not asked for the size: on docker.io
 /// every question counts as a pull.
@@ -17,7 +17,7 @@ const PULL_BYTES_MAX: u64 = 64 << 30;
 ///
 /// # Errors
 /// `disk_low`, when less than `floor_bytes` would be left.
-pub fn room_for(host: &Host<'_>, image: &str, floor_bytes: u64) -> Result<(), Problem> {
+pub fn room_for(host: &Clients<'_>, image: &str, floor_bytes: u64) -> Result<(), Problem> {
     if floor_bytes == 0 {
         return Ok(());
     }
@@ -53,7 +53,7 @@ fn too_little(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> String {
 /// A pull that found docker's disk full, with what only this host knows: where that disk is, and how
 /// much the image wants of it. No number that changes from run to run, so that what fails like the
 /// last time is said in the same words. Any other problem stays as it is.
-pub fn name_the_disk(host: &Host<'_>, image: &str, problem: Problem) -> Problem {
+pub fn name_the_disk(host: &Clients<'_>, image: &str, problem: Problem) -> Problem {
     if problem.reason != "disk_full" {
         return problem;
     }
@@ -72,7 +72,7 @@ pub fn name_the_disk(host: &Host<'_>, image: &str, problem: Problem) -> Problem 
 /// a person all sizes are asked for anyway, which tell for what processors the images are.
 #[must_use]
 pub fn lacking(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     actions: &[Action],
     floor_bytes: u64,
     for_a_person: bool,

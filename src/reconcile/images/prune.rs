@@ -10,8 +10,8 @@ use crate::decide::plan::Action;
 use crate::docker::engine::{Engine, EngineError, Image, ImageId};
 use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
-use crate::reconcile::Host;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::Clients;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
 use crate::state::{Images, Record};
 
@@ -22,13 +22,19 @@ impl Here {
     /// Looks. Where images are not to be removed, or the engine does not say, nothing that is pulled
     /// will count as ours.
     #[must_use]
-    pub fn look(host: &Host<'_>, service: &Service) -> Here {
+    pub fn look(host: &Clients<'_>, service: &Service) -> Here {
         let asked = service.prune_images.then(|| host.engine().ok()?.image_ids().ok());
         Here(asked.flatten())
     }
 
     /// Notes what pulls have brought. `actions` are those they were made for.
-    pub fn note(&self, images: &mut Images, actions: &[Action], failed: &Failed, after: &Sight) {
+    pub fn note(
+        &self,
+        images: &mut Images,
+        actions: &[Action],
+        failed: &Failed,
+        after: &Observation,
+    ) {
         let Some(before) = &self.0 else { return };
         let pulled = actions.iter().filter(|action| action.pull);
         for name in pulled.filter_map(|action| action.image.declared.as_ref()) {
@@ -47,7 +53,7 @@ pub fn supersede(
     service: &Service,
     before: &Record,
     record: &mut Record,
-    sight: &Sight,
+    sight: &Observation,
 ) {
     let n_kept = service.keep_releases.saturating_sub(1);
     let news = record.images.supersede(&before.projects, &record.projects, n_kept);
@@ -59,7 +65,7 @@ pub fn supersede(
 
 /// Removes what is no longer needed, and forgets it. That something cannot be removed is no failure:
 /// it is tried again after the next change.
-pub fn prune(pass: &Pass<'_>, service: &Service, record: &mut Record, sight: &Sight) {
+pub fn prune(pass: &Pass<'_>, service: &Service, record: &mut Record, sight: &Observation) {
     let declared = sight.observed.images.values().filter_map(|fact| fact.local_id.as_deref());
     let superseded = superseded(record, declared);
     if superseded.is_empty() || !service.prune_images {
@@ -107,7 +113,7 @@ impl Needed {
             );
             names.extend(record.image_pairs().filter_map(|(name, _)| listed(name)));
         }
-        Ok(Needed { in_use: pass.host.engine()?.images_in_use()?, ids, names })
+        Ok(Needed { in_use: pass.clients.engine()?.images_in_use()?, ids, names })
     }
 
     /// Whether an image may go: nobody needs it, and it has no name but those it was pulled under.
@@ -127,7 +133,7 @@ fn remove_all(
     superseded: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, Problem> {
     let needed = Needed::look(pass, service)?;
-    let engine = pass.host.engine()?;
+    let engine = pass.clients.engine()?;
     let mut gone = BTreeSet::new();
     for id in superseded {
         let (Some(pulled_as), Ok(reference)) = (images.pulled.get(&id), Reference::parse(&id))

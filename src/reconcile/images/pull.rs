@@ -8,7 +8,7 @@ use crate::decide::plan::Action;
 use crate::docker::engine::PullProgress;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 
 /// The images that could not be had, and why.
 pub type Failed = BTreeMap<String, Problem>;
@@ -23,7 +23,7 @@ pub struct Limits {
 }
 
 /// Pulls every image that the actions want, but for those that have `failed` already.
-pub fn pull(host: &Host<'_>, actions: &[Action], mut failed: Failed, limits: Limits) -> Failed {
+pub fn pull(host: &Clients<'_>, actions: &[Action], mut failed: Failed, limits: Limits) -> Failed {
     let wanted: BTreeSet<&String> = actions
         .iter()
         .filter(|action| action.pull)
@@ -51,7 +51,7 @@ pub fn parse(reference: &str) -> Result<Reference, Problem> {
     })
 }
 
-fn pull_one(host: &Host<'_>, reference: &str, stall: Duration) -> Result<(), Problem> {
+fn pull_one(host: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), Problem> {
     let parsed = parse(reference)?;
     log::info!("pulling {reference}");
     let Some(image) = parsed.named() else {

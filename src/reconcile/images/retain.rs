@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Action, Step, makes};
 use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
 use crate::docker::reference::Reference;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::obstacles::key;
 use crate::state::Record;
@@ -21,7 +21,7 @@ pub type Holders = BTreeMap<String, String>;
 pub fn outgoing<'a>(
     record: &Record,
     changes: impl Iterator<Item = &'a Action>,
-    sight: &Sight,
+    sight: &Observation,
 ) -> Holders {
     let mut holders = Holders::new();
     for action in changes.filter(|action| makes(action) || action.step == Step::Remove) {
@@ -69,17 +69,18 @@ fn make(engine: &Engine, id: &str, name: &str) -> Result<bool, EngineError> {
 
 /// Lets go of what nobody may go back to any more, and of what is in use again. What cannot be removed
 /// now is tried again after the next run.
-pub fn let_go(pass: &Pass<'_>, record: &mut Record, sight: &Sight) {
+pub fn let_go(pass: &Pass<'_>, record: &mut Record, sight: &Observation) {
     if record.images.held.is_empty() {
         return;
     }
     let used = sight.containers.iter().map(|container| container.image_id.as_str()).collect();
     for (id, name) in superfluous(record, &used) {
-        let removed =
-            pass.host.engine().and_then(|engine| match engine.remove(&ContainerId(name.clone())) {
+        let removed = pass.clients.engine().and_then(|engine| {
+            match engine.remove(&ContainerId(name.clone())) {
                 Err(EngineError::Refused { status: 404, .. }) => Ok(()),
                 removed => Ok(removed?),
-            });
+            }
+        });
         match removed {
             Ok(()) => drop(record.images.held.remove(&id)),
             Err(problem) => log::debug!("cannot remove {name}: {problem}"),

@@ -10,7 +10,7 @@ use super::incidents::was_stopped;
 use crate::decide::plan::{ContainerState, Desired, DesiredService, Heal};
 use crate::docker::engine::{Container, Engine, EventKind, HealthStatus, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::preflight::obstacles::Key;
 
 /// Who was restarted so often by its restart policy is in a loop.
@@ -22,7 +22,7 @@ const LATELY: TimeDelta = TimeDelta::minutes(5);
 
 /// What is known of containers that a person stopped.
 pub struct Stopped<'a> {
-    host: &'a Host<'a>,
+    host: &'a Clients<'a>,
     desired: &'a Desired,
     known: &'a BTreeMap<String, DateTime<Utc>>,
     /// Those seen now, by id, and when each ended. To be remembered: the engine forgets its events
@@ -34,7 +34,7 @@ impl<'a> Stopped<'a> {
     /// Nobody was looked at yet; `known` is what the record says.
     #[must_use]
     pub fn new(
-        host: &'a Host<'a>,
+        host: &'a Clients<'a>,
         desired: &'a Desired,
         known: &'a BTreeMap<String, DateTime<Utc>>,
     ) -> Self {
@@ -76,7 +76,7 @@ impl<'a> Stopped<'a> {
 /// # Errors
 /// When the engine does not answer.
 pub fn failing(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     desired: &Desired,
     containers: &[Container],
     unproven: &BTreeSet<Key>,
@@ -104,7 +104,7 @@ pub fn failing(
 /// # Errors
 /// When the engine does not answer.
 pub fn looping<'c>(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     containers: &'c [Container],
 ) -> Result<Vec<&'c Container>, Problem> {
     let fresh = |one: &&Container| match one.state {

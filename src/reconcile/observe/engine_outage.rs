@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::docker::engine::Engine;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::sys::http::Line;
 
 /// How long after the start of an engine containers may fail for want of each other: it heeds no order.
@@ -23,7 +23,7 @@ impl Witness {
     ///
     /// # Errors
     /// When it cannot be reached.
-    pub fn call(host: &Host<'_>) -> Result<Witness, Problem> {
+    pub fn call(host: &Clients<'_>) -> Result<Witness, Problem> {
         let line = host.engine()?.hold_the_line();
         Ok(Witness { line: line.inspect_err(|error| log::debug!("{error}")).ok() })
     }
@@ -33,7 +33,7 @@ impl Witness {
     /// (moby `cmd/dockerd/daemon.go`): hence the new call, and hence it comes first. Where systemd holds
     /// the socket, the next engine answers it.
     #[must_use]
-    pub fn gone(&self, host: &Host<'_>) -> Option<Problem> {
+    pub fn gone(&self, host: &Clients<'_>) -> Option<Problem> {
         match host.call_engine() {
             Err(problem) if problem.trouble == Trouble::Interrupted => None,
             Err(problem) => Some(problem),

@@ -7,7 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::docker::engine::{Container, HealthStatus, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::state::{Record, ServiceRecord};
 
 /// How long after the end of a container the engine may tell that it was stopped.
@@ -52,7 +52,7 @@ pub enum Happened {
 ///
 /// # Errors
 /// When the engine does not answer.
-pub fn inquire(host: &Host<'_>, record: &Record) -> Result<Vec<Finding>, Problem> {
+pub fn inquire(host: &Clients<'_>, record: &Record) -> Result<Vec<Finding>, Problem> {
     let mut findings = Vec::new();
     for (project, past) in &record.projects {
         let containers = host.engine()?.containers(project)?;
@@ -80,7 +80,7 @@ fn is_expected(known: &ServiceRecord) -> bool {
     known.replicas > 0 && known.containers != BTreeSet::new()
 }
 
-fn judge(host: &Host<'_>, name: &str, seen: &Inspected) -> Result<Option<Finding>, Problem> {
+fn judge(host: &Clients<'_>, name: &str, seen: &Inspected) -> Result<Option<Finding>, Problem> {
     let found = |what, at| Some(Finding { compose_service: name.to_owned(), what, at });
     let exited = |runs| Happened::Exited {
         code: seen.exit_code,
@@ -118,7 +118,7 @@ fn is_done(seen: &Inspected) -> bool {
 ///
 /// # Errors
 /// When the engine does not answer.
-pub fn was_stopped(host: &Host<'_>, seen: &Inspected) -> Result<bool, Problem> {
+pub fn was_stopped(host: &Clients<'_>, seen: &Inspected) -> Result<bool, Problem> {
     let (Some(started), Some(finished)) = (seen.started_at, seen.finished_at) else {
         return Ok(false);
     };

@@ -12,7 +12,7 @@ use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, Mounts, Sour
 use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::pass::Pass;
@@ -146,7 +146,7 @@ fn holds_no_data(path: &Path, top: &Path, files: &BTreeMap<String, String>) -> b
 /// # Errors
 /// When the engine does not answer.
 pub fn ask_for_volumes(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     desired: &Desired,
     containers: &[ContainerFact],
     images: &mut BTreeMap<String, ImageFact>,

@@ -9,7 +9,7 @@ use super::made_from;
 use crate::decide::plan::{Definition, Join};
 use crate::docker::engine::{Container, Network, State};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::model::{Model, referred};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::stack::Stacks;
@@ -49,7 +49,7 @@ fn missing(asked_for: &BTreeSet<String>, state: &State, is_in: &[Network]) -> Ve
 /// # Errors
 /// When the engine does not answer. It is only asked where the list of containers shows a loss.
 fn lost(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     definition: &Value,
     apart: &BTreeSet<String>,
     container: &Container,
@@ -78,7 +78,7 @@ pub fn of_container(
 ) -> Result<Vec<String>, Problem> {
     let known = record.service(&container.project, &container.compose_service);
     if let (Definition::Known, Some(known)) = (definition, known) {
-        return lost(pass.host, &known.definition, &known.apart, container);
+        return lost(pass.clients, &known.definition, &known.apart, container);
     }
     let of_project = stacks.list.iter().filter(|stack| stack.project() == container.project);
     let mut declared = of_project.filter_map(|stack| {
@@ -88,7 +88,7 @@ pub fn of_container(
     let Some(declared) = declared.next().filter(|_| definition != Definition::Foreign) else {
         return Ok(Vec::new());
     };
-    let lost = lost(pass.host, &declared, &BTreeSet::new(), container)?;
+    let lost = lost(pass.clients, &declared, &BTreeSet::new(), container)?;
     // Of one that is seen for the first time nobody knows whether it was ever to be in there.
     let is_declared = lost.is_empty()
         || definition == Definition::Declared

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::Sight;
+use super::Observation;
 use crate::decide::plan::{Desired, Renamed};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::apply::leftovers::is_temporary;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, Resolved};
@@ -82,7 +82,7 @@ impl Stacks {
     pub fn with_renamed(
         mut self,
         record: &Record,
-        host: &Host<'_>,
+        host: &Clients<'_>,
         top: &Path,
     ) -> Result<Stacks, Problem> {
         for renamed in renamed(&self.list, record) {
@@ -138,7 +138,7 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
 
 /// Takes down what is in force under the old names for as long as the new ones are not, and forgets what has
 /// moved.
-pub fn remember_renamed(record: &mut Record, old: &Record, desired: &Desired, sight: &Sight) {
+pub fn remember_renamed(record: &mut Record, old: &Record, desired: &Desired, sight: &Observation) {
     for renamed in &desired.renamed {
         let Renamed { from, to, services } = renamed;
         let stays = |name: &String| sight.of(&(from.clone(), name.clone())).next().is_some();

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Desired, DesiredService, Join, Joined, Parent, Shared};
 use crate::docker::engine::{Container, ContainerId, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 
 /// Asks about each container once.
 pub struct Joins<'a> {
-    host: &'a Host<'a>,
+    host: &'a Clients<'a>,
     desired: &'a Desired,
     /// Ids of containers that are there and will not be: an earlier service of the plan replaces them.
     replaced: BTreeSet<String>,
@@ -19,7 +19,11 @@ pub struct Joins<'a> {
 
 impl<'a> Joins<'a> {
     /// Nothing was asked yet.
-    pub fn new(host: &'a Host<'a>, desired: &'a Desired, replaced: BTreeSet<String>) -> Joins<'a> {
+    pub fn new(
+        host: &'a Clients<'a>,
+        desired: &'a Desired,
+        replaced: BTreeSet<String>,
+    ) -> Joins<'a> {
         Joins { host, desired, replaced, known: BTreeMap::new() }
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::config::Service;
 use crate::decide::plan::{Action, Danger, Desired, Kind, Reason, dangers, wanted, withholds};
 use crate::problem::Problem;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::run::Run;
 use crate::reconcile::stack::Stacks;
@@ -80,7 +80,12 @@ pub fn accept(pass: &Pass<'_>, service: &Service) -> Result<Accepted, Problem> {
 /// Whether a plan refuses a change. Then no files move, be it that what stands still is started as
 /// it was.
 #[must_use]
-pub fn refuses(actions: &[Action], stacks: &Stacks, desired: &Desired, sight: &Sight) -> bool {
+pub fn refuses(
+    actions: &[Action],
+    stacks: &Stacks,
+    desired: &Desired,
+    sight: &Observation,
+) -> bool {
     let memory = stacks.memory(&sight.record);
     actions.iter().any(|action| action.reason == Reason::Refused)
         || withholds(actions, desired, &memory, &sight.observed)
@@ -93,7 +98,7 @@ pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
-    sight: &Sight,
+    sight: &Observation,
 ) -> BTreeSet<String> {
     if record.accepted.is_empty() || stacks.fallen_back.is_some() {
         return record.accepted.clone();

@@ -78,7 +78,7 @@ fn leave(pass: &Pass<'_>, name: &str) -> Result<(), Problem> {
     }
     tell(pass, name, &record)?;
     for holder in record.images.held.values() {
-        match pass.host.engine()?.remove(&ContainerId(holder.clone())) {
+        match pass.clients.engine()?.remove(&ContainerId(holder.clone())) {
             Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}
             Err(error) => return Err(error.into()),
         }
@@ -111,7 +111,7 @@ fn tell(pass: &Pass<'_>, name: &str, record: &Record) -> Result<(), Problem> {
     })?;
     for (project, past) in &record.projects {
         let others = declared.get(project);
-        let all = pass.host.engine()?.containers(project)?;
+        let all = pass.clients.engine()?.containers(project)?;
         let runs = |one: &&Container| {
             let ours = past.services.contains_key(&one.compose_service);
             let theirs = others.is_some_and(|others| others.contains(&one.compose_service));

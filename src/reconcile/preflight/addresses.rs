@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::networks::pools;
 use super::obstacles::key;
-use super::{Candidate, Claim, Precheck, plain, who};
+use super::{Candidate, Claim, Preflight, plain, who};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, Network};
 use crate::problem::Problem;
@@ -54,7 +54,7 @@ impl fmt::Display for Address {
     }
 }
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// What the engine said when it did not start a container, with who is in the way if that can be seen:
     /// after a reboot the first to come up may have taken what is another's.
     #[must_use]

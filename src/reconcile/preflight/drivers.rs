@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Candidate, Precheck, plain};
+use super::{Candidate, Preflight, plain};
 use crate::docker::engine::Info;
 use crate::problem::Problem;
 use crate::sys;
@@ -14,7 +14,7 @@ use crate::sys;
 /// `daemon/nvidia_linux.go`).
 const NVIDIA_HOOK: &str = "nvidia-container-runtime-hook";
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// The first of these that the engine does not have.
     pub(super) fn driver(&self, candidate: &Candidate<'_>) -> Option<Problem> {
         let (name, declared) = (candidate.name(), candidate.declared);

@@ -2,11 +2,11 @@
 //! same data.
 
 use super::data::{writes, written_by};
-use super::{Candidate, Precheck};
+use super::{Candidate, Preflight};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// A container of another project that nobody here declares, with the name of this compose service and all
     /// the data that it would write. Only asked of one that is made for the first time.
     pub(super) fn twin(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {

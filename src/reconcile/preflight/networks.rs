@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{Candidate, Precheck, plain};
+use super::{Candidate, Preflight, plain};
 use crate::decide::plan::{Action, Step, makes};
 use crate::docker::engine::{NetworkInspected, Pool};
 use crate::problem::Problem;
@@ -16,7 +16,7 @@ const NAME: &str = "com.docker.compose.network";
 /// Beside it, of which project.
 const PROJECT: &str = "com.docker.compose.project";
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// The first network that cannot be had.
     pub(super) fn network(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
         // A node of a swarm learns of a network of the swarm when it is first used there.

@@ -11,7 +11,7 @@ use crate::decide::plan::{
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::reconcile::apply::order::follows;
 use crate::reconcile::images::pull::Failed;
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
 
 pub use crate::decide::plan::{Key, key, makes};
@@ -40,7 +40,7 @@ pub struct Obstacles<'a> {
     /// Changes with a variable that nothing sets.
     pub unset: Option<&'a Unset>,
     /// Files that did not move.
-    pub held: &'a Held,
+    pub held: &'a Unmoved,
     /// What the stacks declare.
     pub desired: &'a Desired,
     /// What is recorded.
@@ -201,7 +201,7 @@ fn as_a_whole(
 pub fn before_pull(
     planned: &[Action],
     depends_on: &BTreeMap<String, Dependencies>,
-    held: &Held,
+    held: &Unmoved,
     desired: &Desired,
 ) -> Vec<Action> {
     let mounts_held = |action: &Action| {

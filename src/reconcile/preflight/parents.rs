@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::obstacles::{Key, key};
-use super::{Candidate, Doomed, Precheck, plain};
+use super::{Candidate, Doomed, Preflight, plain};
 use crate::decide::plan::{Parent, Shared, Step, is_name_of};
 use crate::docker::engine::{ContainerId, State};
 use crate::problem::Problem;
@@ -31,7 +31,7 @@ enum Lack {
     Consent,
 }
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// The first container that is needed and will not be there; `doomed` are those that are not made.
     pub(super) fn parent(
         &self,

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Candidate, Precheck, plain};
+use super::{Candidate, Preflight, plain};
 use crate::problem::Problem;
 use crate::reconcile::model::{inside, referred};
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// The first device or path that is not there.
     pub(super) fn path(&self, candidate: &Candidate<'_>) -> Option<Problem> {
         let name = candidate.name();

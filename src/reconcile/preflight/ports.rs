@@ -3,14 +3,14 @@
 
 use serde_json::Value;
 
-use super::{Candidate, Claim, Precheck, who};
+use super::{Candidate, Claim, Preflight, who};
 use crate::decide::plan::Step;
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::sys;
 use crate::sys::ports::{Holder, Port, Protocol};
 
-impl Precheck<'_> {
+impl Preflight<'_> {
     /// The first port that cannot be had.
     pub(super) fn port(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
         let n_made = self.n_made(candidate);

@@ -2,7 +2,7 @@
 //! the configuration. Made by hand it would be in their way.
 
 use super::obstacles::key;
-use super::{Candidate, Precheck};
+use super::{Candidate, Preflight};
 use crate::decide::plan::makes;
 use crate::docker::engine::ContainerId;
 use crate::problem::Problem;
@@ -17,18 +17,18 @@ pub(super) struct Maker {
     pub comes: bool,
 }
 
-impl<'a> Precheck<'a> {
+impl<'a> Preflight<'a> {
     /// The same check with knowledge of the other services of a pass; `name` is the one whose actions these
     /// are.
     #[must_use]
-    pub fn among(self, pass: &'a Pass<'a>, name: &'a str) -> Precheck<'a> {
-        Precheck { among: Some((pass, name)), ..self }
+    pub fn among(self, pass: &'a Pass<'a>, name: &'a str) -> Preflight<'a> {
+        Preflight { among: Some((pass, name)), ..self }
     }
 
     /// The same check where these containers of other services give way.
     #[must_use]
-    pub fn given(self, given: &'a [ContainerId]) -> Precheck<'a> {
-        Precheck { given, ..self }
+    pub fn given(self, given: &'a [ContainerId]) -> Preflight<'a> {
+        Preflight { given, ..self }
     }
 
     /// Who makes a network, volume or container with this name of the engine's.

@@ -12,8 +12,8 @@ use crate::decide::plan::{Action, Join, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{History, Identity, Prober, Question, Target};
 use crate::problem::Problem;
-use crate::reconcile::Host;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::Clients;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
 use crate::sys::dns::BoundedNames;
@@ -35,7 +35,7 @@ pub enum OwnUrl {
 
 /// The gate of one run.
 pub struct QuorumGate<'a> {
-    host: &'a Host<'a>,
+    host: &'a Clients<'a>,
     service: &'a Service,
     answered: RefCell<Option<String>>,
     judgement: RefCell<Option<Judgement>>,
@@ -46,7 +46,7 @@ pub struct QuorumGate<'a> {
 impl<'a> QuorumGate<'a> {
     /// A gate that was not asked. `answered` is the own address that is known to have answered.
     #[must_use]
-    pub fn new(host: &'a Host<'a>, service: &'a Service, answered: Option<String>) -> Self {
+    pub fn new(host: &'a Clients<'a>, service: &'a Service, answered: Option<String>) -> Self {
         let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
         let (own_url_silent, said) = (Cell::new(false), Cell::new(Gate::Unasked));
         QuorumGate { host, service, answered, judgement, own_url_silent, said }
@@ -79,7 +79,7 @@ impl<'a> QuorumGate<'a> {
     ///
     /// # Errors
     /// When we are asked to stop, the engine does not answer, or TLS cannot be set up.
-    pub fn pass(&self, actions: &mut [Action], sight: &Sight) -> Result<(), Problem> {
+    pub fn pass(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
         if self.service.health.peers_required == 0 {
             return Ok(());
         }
@@ -125,7 +125,7 @@ impl<'a> QuorumGate<'a> {
     }
 
     /// The containers that would be stopped, and whether each does its work.
-    fn stopping(&self, actions: &[Action], sight: &Sight) -> Result<Vec<Stopping>, Problem> {
+    fn stopping(&self, actions: &[Action], sight: &Observation) -> Result<Vec<Stopping>, Problem> {
         let touched = |container: &&Container| {
             actions.iter().any(|action| is_of(container, action) && touches(action, container))
         };
@@ -258,7 +258,7 @@ impl<'a> QuorumGate<'a> {
 
 /// Whether an action would stop a container that runs, and is not cut off already.
 #[must_use]
-pub fn stops(action: &Action, sight: &Sight) -> bool {
+pub fn stops(action: &Action, sight: &Observation) -> bool {
     let mut running = sight.containers.iter().filter(|c| is_of(c, action) && runs(c));
     running.any(|c| touches(action, c) && !is_cut_off(c, sight))
 }
@@ -278,7 +278,7 @@ fn touches(action: &Action, container: &Container) -> bool {
 }
 
 /// Whether it lost the network that it shares, or all of its own: it runs and reaches nobody.
-fn is_cut_off(container: &Container, sight: &Sight) -> bool {
+fn is_cut_off(container: &Container, sight: &Observation) -> bool {
     let lost = |join: &Join| join.shared == Shared::Network && join.state != Joined::Holds;
     let mut same = sight.observed.containers.iter().filter(|fact| fact.id == container.id.0);
     let alone = || !container.networks.iter().any(|network| network.is_connected);

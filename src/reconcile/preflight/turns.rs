@@ -12,7 +12,7 @@ use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, declared};
 
 /// One compose service takes what another one gives up in the same plan.
@@ -45,7 +45,12 @@ impl Turn {
 /// Everything that changes hands. What keeps a taker from being made now is no reason to give up what it is to
 /// have: of those only the `target` knows what they want.
 #[must_use]
-pub fn turns(stacks: &[Stack], target: &[Stack], sight: &Sight, actions: &[Action]) -> Vec<Turn> {
+pub fn turns(
+    stacks: &[Stack],
+    target: &[Stack],
+    sight: &Observation,
+    actions: &[Action],
+) -> Vec<Turn> {
     let mut turns = Vec::new();
     for action in actions {
         let taker = key(action);
@@ -78,7 +83,11 @@ pub fn turns(stacks: &[Stack], target: &[Stack], sight: &Sight, actions: &[Actio
 
 /// What a compose service is to write, did not write before, and another one still does, with that one. It may
 /// have no container now and yet have shared it before.
-pub fn new_data(taker: &Key, (its, wanted): (&Stack, &Value), sight: &Sight) -> Vec<(Key, Claim)> {
+pub fn new_data(
+    taker: &Key,
+    (its, wanted): (&Stack, &Value),
+    sight: &Observation,
+) -> Vec<(Key, Claim)> {
     let past = sight.record.service(&taker.0, &taker.1);
     let wrote = past.map(|past| writes(Model::new(&past.definition), &past.definition["service"]));
     let wrote = wrote.unwrap_or_default();
@@ -103,7 +112,7 @@ fn still_written(
     taker: &Key,
     (its, wanted): (&Stack, &Value),
     target: &[Stack],
-    sight: &Sight,
+    sight: &Observation,
     actions: &[Action],
 ) -> Vec<Turn> {
     let mut turns = Vec::new();

@@ -8,9 +8,9 @@ use super::goal;
 use crate::decide::plan::{Action, Desired, Step};
 use crate::docker::engine::Container;
 use crate::reconcile::apply::leftovers;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
 use crate::state::{Attempt, Record, ServiceRecord};
 
@@ -72,8 +72,8 @@ pub fn begin(
     todo: &[Action],
     stacks: &Stacks,
     desired: &Desired,
-    sight: &Sight,
-    held: &Held,
+    sight: &Observation,
+    held: &Unmoved,
 ) -> Record {
     let mut begun = record.clone();
     for action in todo.iter().filter(|action| makes(action)) {

@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::engine::{Event, EventKind};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::report::{Outcome, ServiceReport, Story};
@@ -32,7 +32,7 @@ pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began:
         Ok(history) => history,
         Err(problem) => return log::debug!("{problem}"),
     };
-    let (mut history, now) = (before.clone(), pass.host.clock.now());
+    let (mut history, now) = (before.clone(), pass.clients.clock.now());
     let judged = judged(result);
     let standing = Standing {
         result: at_rest(result).name().to_owned(),
@@ -66,7 +66,7 @@ pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began:
 }
 
 /// Writes down what is wrong with a pass as a whole.
-pub fn write_troubles(host: &Host<'_>, config: &Config, problems: &[Problem]) {
+pub fn write_troubles(host: &Clients<'_>, config: &Config, problems: &[Problem]) {
     let state = StateDir::at(&config.state_dir);
     if !state.root().exists() || state.check().is_err() {
         return;
@@ -147,7 +147,7 @@ fn entry(
     let story = &report.story;
     let about = pass.git.about(&story.commit).inspect_err(|problem| log::debug!("{problem}")).ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
-    let world = World::look(pass.host, &story.tried, began, standing.since);
+    let world = World::look(pass.clients, &story.tried, began, standing.since);
     let record = pass.state.record(&report.name).unwrap_or_default();
     let (by_commit, causes) = causes(story, moved(pass, story));
     let done = |action: &Action| Done {
@@ -174,7 +174,7 @@ fn entry(
         from: Some(story.from.clone()).filter(|from| !from.is_empty()),
         author,
         subject,
-        trigger: pass.host.trigger.to_owned(),
+        trigger: pass.clients.trigger.to_owned(),
         result: result.name().to_owned(),
         gate: standing.gate.clone(),
         error: standing.error.clone(),
@@ -208,7 +208,12 @@ struct World {
 }
 
 impl World {
-    fn look(host: &Host<'_>, tried: &[Action], began: DateTime<Utc>, now: DateTime<Utc>) -> World {
+    fn look(
+        host: &Clients<'_>,
+        tried: &[Action],
+        began: DateTime<Utc>,
+        now: DateTime<Utc>,
+    ) -> World {
         let mut world = World::default();
         let mut projects: Vec<&str> = tried.iter().map(|action| action.project.as_str()).collect();
         projects.sort_unstable();
@@ -223,7 +228,7 @@ impl World {
 
     fn learn(
         &mut self,
-        host: &Host<'_>,
+        host: &Clients<'_>,
         project: &str,
         tried: &[Action],
         began: DateTime<Utc>,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::docker::dotenv::assignments;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::model::sha256_of;
 use crate::reconcile::stack::secrets::of_env_file;
 use crate::secrets;
@@ -68,7 +68,7 @@ impl Env {
     /// # Errors
     /// When it is missing, cannot be read, does not come to rest, or says what only renew may say;
     /// when we are asked to stop. The message never quotes it.
-    pub fn read(path: Option<&Path>, host: &Host<'_>) -> Result<Env, Problem> {
+    pub fn read(path: Option<&Path>, host: &Clients<'_>) -> Result<Env, Problem> {
         let Some(path) = path else { return Ok(Env::None) };
         let content = at_rest(path, || look(path), host.clock, &host.cancel)?;
         let text = String::from_utf8_lossy(&content);

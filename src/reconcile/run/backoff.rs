@@ -9,7 +9,7 @@ use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::model::sha256;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::{Key, key, starts_again};
 use crate::reconcile::preflight::turns::{Turn, turns, unready};
@@ -39,7 +39,11 @@ const UNANSWERED: &[&str] = &["pull_network", "pull_stalled", "pull_failed"];
 impl Run<'_> {
     /// Images that are wanted and not pulled yet, and why; then those of them which their registry refuses
     /// for another reason by now. Who undoes does not wait.
-    pub(super) fn images_delayed(&self, wanted: &[Action], sight: &Sight) -> (Failed, Failed) {
+    pub(super) fn images_delayed(
+        &self,
+        wanted: &[Action],
+        sight: &Observation,
+    ) -> (Failed, Failed) {
         let (known, now) = (&self.record.delays, self.host.clock.now());
         let delayed = |action: &Action| {
             let image = action.image.declared.clone().filter(|_| action.pull)?;
@@ -61,7 +65,7 @@ impl Run<'_> {
         &self,
         actions: &[Action],
         stuck: &BTreeSet<Key>,
-        sight: &Sight,
+        sight: &Observation,
     ) -> Doomed {
         if self.purpose == Purpose::Undo || self.record.delays.is_empty() {
             return Doomed::new();
@@ -125,12 +129,12 @@ impl Run<'_> {
     }
 
     /// What changes hands where these are carried out.
-    pub(super) fn turns(&self, sight: &Sight, actions: &[Action]) -> Vec<Turn> {
+    pub(super) fn turns(&self, sight: &Observation, actions: &[Action]) -> Vec<Turn> {
         let target: &[Stack] = match self.purpose {
             Purpose::Follow => &self.stacks.list,
             Purpose::Undo => &[],
         };
-        turns(&self.kept_up().0.list, target, sight, actions)
+        turns(&self.effective().0.list, target, sight, actions)
     }
 
     /// Who keeps what another one is to have that is not made in this run. Nothing else waits for them.
@@ -169,8 +173,8 @@ impl Run<'_> {
 
     /// What would run of a compose service, in one word: all that makes a difference to whether it gets
     /// good.
-    fn would_run(&self, key: &Key, sight: &Sight) -> String {
-        let declared = self.kept_up().1.of(&key.0, &key.1);
+    fn would_run(&self, key: &Key, sight: &Observation) -> String {
+        let declared = self.effective().1.of(&key.0, &key.1);
         let image = declared.and_then(|one| sight.observed.images.get(&one.image));
         let id = image.and_then(|image| image.local_id.as_ref());
         let parts = declared.map(|one| Tried {
@@ -255,13 +259,13 @@ fn is_its_own(problem: &Problem) -> bool {
 }
 
 /// Whether an action is one that is put off once it has failed: not one that only follows another.
-fn is_tried(action: &Action, sight: &Sight) -> bool {
+fn is_tried(action: &Action, sight: &Observation) -> bool {
     let follows = action.reason == Reason::Dependent && !sight.has_lost_a_network(&key(action));
     (makes(action) || starts_again(action)) && !follows
 }
 
 /// What the registry has under this name, if that is known.
-fn meant(image: &str, sight: &Sight) -> String {
+fn meant(image: &str, sight: &Observation) -> String {
     let fact = sight.observed.images.get(image);
     fact.and_then(|fact| fact.meant.clone()).unwrap_or_default()
 }

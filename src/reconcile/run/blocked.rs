@@ -8,9 +8,9 @@ use crate::decide::plan::{Action, Step, blocked};
 use crate::docker::engine::ContainerId;
 use crate::problem::Problem;
 use crate::reconcile::apply::order::in_need;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::obstacles::{Key, Obstacles, key, possible};
-use crate::reconcile::preflight::{Doomed, Precheck};
+use crate::reconcile::preflight::{Doomed, Preflight};
 
 impl Run<'_> {
     /// Of what is planned and was not tried yet: who cannot be made, with what keeps it from that.
@@ -19,7 +19,7 @@ impl Run<'_> {
         planned: &[Action],
         tried: &[Action],
         obstacles: &Obstacles<'_>,
-        sight: &Sight,
+        sight: &Observation,
     ) -> Doomed {
         let able = possible(planned, obstacles, tried, &sight.observed, |_| true);
         let able: BTreeSet<Key> = able.iter().chain(tried).map(key).collect();
@@ -58,19 +58,23 @@ pub(super) fn tell(actions: &mut [Action], doomed: &Doomed) {
 
 impl Run<'_> {
     /// What cannot be made now, of what is to be made.
-    pub(super) fn doomed(&self, sight: &Sight, actions: &[Action]) -> Result<Doomed, Problem> {
+    pub(super) fn doomed(
+        &self,
+        sight: &Observation,
+        actions: &[Action],
+    ) -> Result<Doomed, Problem> {
         self.doomed_with(sight, actions, &[])
     }
 
     /// The same where containers of other services give way.
     pub(super) fn doomed_with(
         &self,
-        sight: &Sight,
+        sight: &Observation,
         actions: &[Action],
         given: &[ContainerId],
     ) -> Result<Doomed, Problem> {
-        let (stacks, top) = (self.kept_up().0, self.pass.git.top());
-        let check = Precheck::new(self.host, stacks, sight, actions, top);
+        let (stacks, top) = (self.effective().0, self.pass.git.top());
+        let check = Preflight::new(self.host, stacks, sight, actions, top);
         let mut doomed =
             check.among(self.pass, self.service.name.as_str()).given(given).doomed()?;
         if self.purpose == Purpose::Follow {

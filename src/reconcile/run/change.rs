@@ -13,7 +13,7 @@ use crate::reconcile::images::retain::{Holders, hold, outgoing};
 use crate::reconcile::preflight::obstacles::{Key, key, makes, starts_again};
 use crate::reconcile::record::attempt::begin;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::ServiceLock;
 
 impl Run<'_> {
@@ -26,12 +26,12 @@ impl Run<'_> {
         &mut self,
         lock: &ServiceLock,
         mut todo: Vec<Action>,
-        held: &Held,
+        held: &Unmoved,
         deeds: &mut Deeds,
         report: &mut ServiceReport,
     ) -> Result<(), Problem> {
         let sight = &deeds.sight;
-        let (stacks, desired) = self.kept_up();
+        let (stacks, desired) = self.effective();
         let mut begun = begin(&self.record, &todo, stacks, desired, sight, held);
         let holders = match self.purpose {
             Purpose::Follow => {
@@ -59,7 +59,7 @@ impl Run<'_> {
         }
         // Secrets may have come with the files that moved.
         let top = self.pass.git.top();
-        self.kept_up().0.keep_secret(top, top);
+        self.effective().0.keep_secret(top, top);
         if !self.host.stop.may_change() {
             return Err(Problem::interrupted());
         }
@@ -93,7 +93,7 @@ impl Run<'_> {
         &mut self,
         lock: &ServiceLock,
         todo: &mut Vec<Action>,
-        held: &Held,
+        held: &Unmoved,
         deeds: &mut Deeds,
         report: &mut ServiceReport,
     ) -> Result<Vec<Key>, Problem> {
@@ -137,7 +137,7 @@ impl Run<'_> {
     }
 
     fn apply<'r>(&'r self, deeds: &'r Deeds) -> Apply<'r> {
-        let (stacks, desired) = self.kept_up();
+        let (stacks, desired) = self.effective();
         Apply {
             host: self.host,
             service: self.service,

@@ -9,7 +9,7 @@ use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, Waits};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::images::prune::supersede;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{Witness, is_silence};
 use crate::reconcile::operator::accept::{refuses, still_accepted};
 use crate::reconcile::preflight::Doomed;
@@ -18,7 +18,7 @@ use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::record::{Facts, remember};
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::policy::{self, Moving};
 use crate::reconcile::verify::Verdict;
 use crate::state::ServiceLock;
@@ -32,7 +32,7 @@ struct Ground {
     /// Why the files did not move.
     unmoved: Option<Problem>,
     /// Files that are not as the target has them.
-    held: Held,
+    held: Unmoved,
 }
 
 impl Run<'_> {
@@ -178,7 +178,7 @@ impl Run<'_> {
         let waits = self.in_force.as_ref().map_or(&none, |kept| &kept.waits);
         let moving = policy::moving(&self.desired, waits);
         let moves = report.error.is_none() && !refused && moving != Moving::Nothing;
-        let held = if moves { Held::default() } else { self.held()? };
+        let held = if moves { Unmoved::default() } else { self.held()? };
         let obstacles = self.obstacles(deeds, &held, unset.as_ref());
         let objection = match deeds.possible(&report.actions, &obstacles, |_| true) {
             todo if self.asks_first(&todo, &deeds.sight) => scripts.before(&self.stacks, &todo)?,
@@ -220,7 +220,7 @@ impl Run<'_> {
     }
 
     /// Whether a script has a say: where something that runs would stop to follow git.
-    fn asks_first(&self, todo: &[Action], sight: &Sight) -> bool {
+    fn asks_first(&self, todo: &[Action], sight: &Observation) -> bool {
         let follows = |action: &&Action| !self.restores(&key(action));
         self.purpose == Purpose::Follow
             && todo.iter().filter(follows).any(|action| stops(action, sight))
@@ -270,12 +270,12 @@ impl Run<'_> {
     pub(super) fn obstacles<'o>(
         &'o self,
         deeds: &'o Deeds,
-        held: &'o Held,
+        held: &'o Unmoved,
         unset: Option<&'o Unset>,
     ) -> Obstacles<'o> {
         let Deeds { failed, doomed, delayed, .. } = deeds;
         let record = &deeds.sight.record;
-        let (desired, depends_on) = (self.kept_up().1, self.stacks.depends_on());
+        let (desired, depends_on) = (self.effective().1, self.stacks.depends_on());
         let restored = self.in_force.as_ref().map(|kept| &kept.waits);
         Obstacles { failed, doomed, delayed, unset, held, desired, record, depends_on, restored }
     }
@@ -284,11 +284,11 @@ impl Run<'_> {
     fn write_down(
         &self,
         lock: &ServiceLock,
-        held: &Held,
+        held: &Unmoved,
         deeds: &Deeds,
         report: &mut ServiceReport,
     ) {
-        let (stacks, desired) = self.kept_up();
+        let (stacks, desired) = self.effective();
         let stays = |action: &Action| {
             matches!(action.reason, Reason::Refused | Reason::Deferred | Reason::Held)
         };

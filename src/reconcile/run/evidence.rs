@@ -6,7 +6,7 @@ use crate::decide::plan::{Action, ContainerState, Reason, Step, Wait};
 use crate::docker::engine::{Container, LastWords, State};
 use crate::harmless::{one_line, uncoloured};
 use crate::problem::Problem;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::looping;
 use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::verify::Verdict;
@@ -55,7 +55,12 @@ impl Run<'_> {
     }
 
     /// What the containers of these compose services said last, but for those that are `known`.
-    pub(super) fn hear(&self, wanted: &[Key], sight: &Sight, known: &[Evidence]) -> Vec<Evidence> {
+    pub(super) fn hear(
+        &self,
+        wanted: &[Key],
+        sight: &Observation,
+        known: &[Evidence],
+    ) -> Vec<Evidence> {
         let is_known = |key: &Key| {
             known.iter().any(|one| (&one.project, &one.compose_service) == (&key.0, &key.1))
         };

@@ -8,7 +8,7 @@ use crate::config::value::choice::OnFailure;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, Lifetime, Wait, is_change, makes};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::preflight::turns::bound_to;
@@ -251,7 +251,13 @@ impl Run<'_> {
         let declared = self.desired.of(&key.0, &key.1)?;
         let attempt = self.record.attempts.get(&key.0).and_then(|all| all.get(&key.1));
         let made = || {
-            goal(&self.stacks, &self.desired, &deeds.sight.record, tried?, &super::Held::default())
+            goal(
+                &self.stacks,
+                &self.desired,
+                &deeds.sight.record,
+                tried?,
+                &super::Unmoved::default(),
+            )
         };
         let goal = made().or_else(|| attempt.map(|one| one.goal.clone()))?;
         let image = deeds.sight.observed.images.get(&declared.image);
@@ -266,7 +272,7 @@ impl Run<'_> {
     }
 
     /// Whether the cause that keeps something from being made can be seen beforehand.
-    fn is_seen(&self, action: &Action, sight: &Sight) -> bool {
+    fn is_seen(&self, action: &Action, sight: &Observation) -> bool {
         self.doomed(sight, std::slice::from_ref(action)).is_ok_and(|doomed| !doomed.is_empty())
     }
 

@@ -8,7 +8,7 @@ use super::{Purpose, Run};
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::makes;
 
@@ -58,7 +58,7 @@ impl Run<'_> {
     /// When the engine does not answer.
     pub(super) fn doomed_beside_others(
         &self,
-        sight: &Sight,
+        sight: &Observation,
         actions: &[Action],
     ) -> Result<Doomed, Problem> {
         let own = self.service.name.as_str();
@@ -72,13 +72,13 @@ impl Run<'_> {
     }
 
     /// What changes hands with others, if these actions are carried out.
-    fn exchange(&self, actions: &[Action], sight: &Sight) -> Result<Exchange, Problem> {
+    fn exchange(&self, actions: &[Action], sight: &Observation) -> Result<Exchange, Problem> {
         let own = self.service.name.as_str();
         let changes = actions.iter().any(|action| makes(action) || action.step == Step::Remove);
         if !changes || self.purpose == Purpose::Undo || !self.pass.has_others(own) {
             return Ok(Exchange::default());
         }
-        let outlook = Outlook { actions: actions.to_vec(), made: self.kept_up().0.list.clone() };
+        let outlook = Outlook { actions: actions.to_vec(), made: self.effective().0.list.clone() };
         self.pass.exchange(own, (outlook, &self.stacks.list), |given| {
             self.doomed_with(sight, actions, given)
         })
@@ -86,7 +86,7 @@ impl Run<'_> {
 
     /// That another run is at a service, and goes on for longer than we wait.
     fn other_run_of(&self, other: &str) -> Option<Problem> {
-        let waits = (self.pass.host.clock, &self.pass.host.cancel);
+        let waits = (self.pass.clients.clock, &self.pass.clients.cancel);
         let busy = self.pass.state.lock_within(other, TAKER_PATIENCE, waits).err();
         busy.filter(|busy| busy.trouble == Trouble::Busy)
     }

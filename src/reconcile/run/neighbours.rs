@@ -46,7 +46,7 @@ impl Company<'_> {
     pub fn is_missed_by(&self, sick: &Key) -> Result<bool, Problem> {
         let needed = self.below(sick);
         for (project, past) in &self.record.projects {
-            let containers = self.pass.host.engine()?.containers(project)?;
+            let containers = self.pass.clients.engine()?.containers(project)?;
             let is_gone = |name: &String| {
                 let known = past.services.get(name);
                 known.is_some_and(|known| !known.completed && !known.containers.is_empty())
@@ -72,7 +72,7 @@ impl Company<'_> {
     pub fn stopped_by_hand(&self, seen: &Inspected) -> Result<bool, Problem> {
         let known = self.record.stopped.get(&seen.id.0);
         let is_known = known.is_some() && known == seen.finished_at.as_ref();
-        Ok(is_known || was_stopped(self.pass.host, seen)?)
+        Ok(is_known || was_stopped(self.pass.clients, seen)?)
     }
 
     fn bond(&self, sick: &Key, other: &Key, needed: &BTreeSet<Key>) -> Bond {
@@ -104,7 +104,7 @@ impl Company<'_> {
         if bond == Bond::Client {
             return Ok(false);
         }
-        let Some(seen) = self.pass.host.engine()?.inspect(&one.id)? else { return Ok(false) };
+        let Some(seen) = self.pass.clients.engine()?.inspect(&one.id)? else { return Ok(false) };
         let has_ended = matches!(seen.state, State::Exited | State::Dead);
         let by_hand = has_ended && self.stopped_by_hand(&seen)?;
         Ok(is_missed(&seen, one.is_young(), by_hand, bond, self.changed))

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Run;
 use crate::decide::plan::Registry;
 use crate::docker::engine::State;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::report::{Seen, Story};
 
 impl Run<'_> {
     /// What is so beside what is planned, and changes nothing.
-    pub(super) fn seen(&self, sight: &Sight) -> Seen {
+    pub(super) fn seen(&self, sight: &Observation) -> Seen {
         let unknown = sight
             .observed
             .images
@@ -48,7 +48,7 @@ impl Run<'_> {
         for (project, past) in &self.record.projects {
             for (name, known) in &past.services {
                 let key = (project.clone(), name.clone());
-                let declared = self.kept_up().1.of(project, name);
+                let declared = self.effective().1.of(project, name);
                 if declared.is_some_and(|declared| declared.replicas > known.replicas) {
                     grown.insert(key.clone());
                 }

@@ -16,7 +16,7 @@ use crate::state::Pause;
 /// When it cannot be told whether it is.
 pub fn paused(pass: &Pass<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
     let name = service.name.as_str();
-    let Some(pause) = pass.state.paused(name, pass.host.clock.now())? else { return Ok(None) };
+    let Some(pause) = pass.state.paused(name, pass.clients.clock.now())? else { return Ok(None) };
     let words = in_words(&pause);
     let mut report = ServiceReport::new(name);
     report.result = Some(Outcome::Paused);
@@ -43,7 +43,7 @@ pub fn paused(pass: &Pass<'_>, service: &Service) -> Result<Option<ServiceReport
 /// Removes a pause that is over. Where that cannot be, it is ignored all the same.
 pub fn sweep(pass: &Pass<'_>, service: &Service) {
     let name = service.name.as_str();
-    match pass.state.sweep_pause(name, pass.host.clock) {
+    match pass.state.sweep_pause(name, pass.clients.clock) {
         Ok(true) => log::info!("{name}: its pause is over"),
         Ok(false) => {}
         Err(problem) => log::debug!("{problem}"),

@@ -7,8 +7,8 @@ use crate::problem::Problem;
 use crate::reconcile::apply::networks::changes;
 use crate::reconcile::images::prune::{Here, prune};
 use crate::reconcile::images::pull::{Limits, pull};
-use crate::reconcile::observe::Sight;
-use crate::reconcile::preflight::Precheck;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::Preflight;
 use crate::reconcile::preflight::obstacles::{before_pull, key, replanned, starts_again};
 use crate::reconcile::preflight::turns::new_data;
 use crate::reconcile::report::ServiceReport;
@@ -38,14 +38,14 @@ impl Run<'_> {
         let held = self.held()?;
         let record = &deeds.sight.record;
         let mut early =
-            before_pull(&report.actions, &self.stacks.depends_on(), &held, self.kept_up().1);
+            before_pull(&report.actions, &self.stacks.depends_on(), &held, self.effective().1);
         // A network that is to be made anew is made with everything on it, after the pull.
         early.retain(|a| starts_again(a) || !changes(&self.desired, record, &a.project));
         early.retain(|action| !refused(action));
         // What somebody else still has changes hands once all is here.
         early.retain(|action| {
             let taker = key(action);
-            let declared = declared(&self.kept_up().0.list, &taker);
+            let declared = declared(&self.effective().0.list, &taker);
             let takes = |one| !new_data(&taker, one, &deeds.sight).is_empty();
             starts_again(action) || !declared.is_some_and(takes)
         });
@@ -109,9 +109,9 @@ impl Run<'_> {
     ///
     /// # Errors
     /// When it does, or the engine does not answer.
-    fn let_pass(&self, sight: &Sight, actions: &[Action]) -> Result<(), Problem> {
+    fn let_pass(&self, sight: &Observation, actions: &[Action]) -> Result<(), Problem> {
         let (name, top) = (self.service.name.as_str(), self.pass.git.top());
-        let check = Precheck::new(self.host, self.kept_up().0, sight, actions, top);
+        let check = Preflight::new(self.host, self.effective().0, sight, actions, top);
         let Some(other) = check.among(self.pass, name).comes_after()? else { return Ok(()) };
         self.pass.lineup.put_off(name);
         log::debug!("{name} comes after {other}, which makes what it needs");

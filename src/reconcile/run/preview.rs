@@ -8,13 +8,13 @@ use crate::decide::plan::{Action, Step, Waits};
 use crate::problem::Problem;
 use crate::reconcile::handover::exchange::Outlook;
 use crate::reconcile::images::disk_space::lacking;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::operator::accept::refuses;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::obstacles::key;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::policy::{self, Moving};
 use crate::reconcile::stack::secrets::of_service;
@@ -87,7 +87,7 @@ impl Run<'_> {
         report.error = report.error.or_else(unset_first).or_else(lost);
         let moving = self.would_move(&report, &sight);
         let held = match moving {
-            Moving::AllBut(_) => Held::default(),
+            Moving::AllBut(_) => Unmoved::default(),
             Moving::Nothing => self.held()?,
         };
         report.error = report.error.or_else(|| delayed.values().next().cloned());
@@ -119,7 +119,7 @@ impl Run<'_> {
     }
 
     /// The files that a sync would move: none when something of the service is wrong or refused.
-    fn would_move(&self, report: &ServiceReport, sight: &Sight) -> Moving {
+    fn would_move(&self, report: &ServiceReport, sight: &Observation) -> Moving {
         let none = Waits::default();
         let waits = self.in_force.as_ref().map_or(&none, |kept| &kept.waits);
         let refused = refuses(&report.actions, &self.stacks, &self.desired, sight);

@@ -30,7 +30,7 @@ pub(super) fn judge(
     lock: Option<&ServiceLock>,
     record: Record,
 ) -> Result<Record, Problem> {
-    let now = pass.host.clock.now();
+    let now = pass.clients.clock.now();
     let Some(probation) = record.probation.clone().filter(|one| now < one.until) else {
         return Ok(record);
     };
@@ -43,7 +43,7 @@ pub(super) fn judge(
     let company = Company { pass, service, record: &record, changed };
     let mut bad = Vec::new();
     for (project, names) in &probation.services {
-        let containers = pass.host.engine()?.containers(project)?;
+        let containers = pass.clients.engine()?.containers(project)?;
         for name in names {
             let mine = containers.iter().filter(|c| c.compose_service == *name);
             for container in mine.filter(|c| !leftovers::is_temporary(&c.name)) {
@@ -51,7 +51,7 @@ pub(super) fn judge(
                 if !known.is_some_and(|known| known.containers.contains(&container.id.0)) {
                     continue;
                 }
-                let seen = pass.host.engine()?.inspect(&container.id)?;
+                let seen = pass.clients.engine()?.inspect(&container.id)?;
                 let older = probation.ran_before.contains(&container.id.0);
                 let Some(seen) = seen else { continue };
                 let key = (project.clone(), name.clone());
@@ -126,13 +126,13 @@ fn fault(
 /// started by a new engine, which starts all at once, whoever needs whom.
 fn is_its_own(company: &Company<'_>, seen: &Inspected) -> Result<bool, Problem> {
     let Company { pass, changed, .. } = *company;
-    let now = pass.host.clock.now();
+    let now = pass.clients.clock.now();
     let has_ended = seen.state == State::Exited;
     if has_ended && company.stopped_by_hand(seen)? {
         return Ok(false);
     }
     // Not the engine of the pass: one that is about to end would still answer there.
-    let engine = pass.host.call_engine()?;
+    let engine = pass.clients.call_engine()?;
     let started = seen.started_at.unwrap_or(now) - SETTLING;
     let since = if has_ended { seen.finished_at } else { None };
     was_there_since(&engine, since.unwrap_or(changed.max(started)), now)

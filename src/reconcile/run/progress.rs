@@ -6,7 +6,7 @@ use crate::decide::plan::Action;
 use crate::docker::engine::{ContainerId, State};
 use crate::reconcile::apply::Verdicts;
 use crate::reconcile::images::pull::Failed;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::turns::Turn;
@@ -15,7 +15,7 @@ use crate::state::history::Evidence;
 /// What a run did so far.
 pub struct Deeds {
     /// The world as it was looked at last.
-    pub sight: Sight,
+    pub sight: Observation,
     /// Images that could not be had.
     pub failed: Failed,
     /// Those of them that were not even asked for, since they could not be had before.
@@ -43,7 +43,7 @@ pub struct Deeds {
 impl Deeds {
     /// Nothing so far, in a world that looks like this.
     #[must_use]
-    pub fn none(sight: Sight) -> Deeds {
+    pub fn none(sight: Observation) -> Deeds {
         let running = sight.containers.iter().filter(|one| one.state == State::Running);
         Deeds {
             ran_before: running.map(|one| one.id.clone()).collect(),

@@ -125,7 +125,7 @@ impl<'a> Scripts<'a> {
             ("RENEW_PREVIOUS_COMMIT", self.previous.as_str().into()),
             ("RENEW_ACTIONS", list.into()),
         ];
-        env.extend(self.pass.host.docker_env());
+        env.extend(self.pass.clients.docker_env());
         env
     }
 
@@ -145,7 +145,7 @@ impl<'a> Scripts<'a> {
         job.output = Output::Together;
         job.record = Some(self.pass.state.running(self.service.name.as_str()));
         job = env.into_iter().fold(job, |job, (name, value)| job.env(name, value));
-        let (how, said) = match self.pass.host.exec.run(&job) {
+        let (how, said) = match self.pass.clients.exec.run(&job) {
             Ok(done) if done.ok() => {
                 log::debug!("{key} said: {}", done.complaint());
                 return Ok(());

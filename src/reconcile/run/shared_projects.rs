@@ -73,7 +73,7 @@ impl Siblings {
         let services =
             before.filter_map(|keeper| pass.services().iter().find(|s| s.name.as_str() == keeper));
         let declares = |other: &&Service| {
-            let stacks = Stacks::resolve(other, &pass.resolver, &pass.state, None, pass.host);
+            let stacks = Stacks::resolve(other, &pass.resolver, &pass.state, None, pass.clients);
             stacks.is_ok_and(|stacks| declared(&stacks).any(|one| one == *key))
         };
         services.into_iter().find(declares).map(|other| other.name.to_string())
@@ -127,7 +127,8 @@ impl Siblings {
         let here = [env::hostname()];
         let lock = lock.filter(|_| !other.runs_on(&here));
         let lock = lock.and_then(|_| pass.state.lock(name).ok());
-        let stacks = Stacks::resolve(other, &pass.resolver, &pass.state, lock.as_ref(), pass.host);
+        let stacks =
+            Stacks::resolve(other, &pass.resolver, &pass.state, lock.as_ref(), pass.clients);
         let found = match stacks {
             Ok(mut stacks) => {
                 let record = pass.state.record(name).unwrap_or_default();

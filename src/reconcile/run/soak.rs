@@ -53,7 +53,8 @@ impl Run<'_> {
         let mut first_seen = None;
         for container in looping(self.host, &deeds.sight.containers)? {
             let key = (container.project.clone(), container.compose_service.clone());
-            if deeds.verdicts.contains_key(&key) || self.kept_up().1.of(&key.0, &key.1).is_none() {
+            if deeds.verdicts.contains_key(&key) || self.effective().1.of(&key.0, &key.1).is_none()
+            {
                 continue;
             }
             let is_new = |other: &Key| deeds.sight.of(other).any(Container::is_young);
@@ -84,7 +85,7 @@ impl Run<'_> {
     }
 
     fn lasting(&self, key: &Key, deeds: &Deeds) -> Subject {
-        let declared = self.kept_up().1.of(&key.0, &key.1);
+        let declared = self.effective().1.of(&key.0, &key.1);
         Subject {
             name: key.1.clone(),
             lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),

@@ -8,7 +8,7 @@ use crate::decide::plan::{Action, Reason, Step, makes};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::images::pull::Failed;
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::exposure::not_accepted;
 use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::report::ServiceReport;
@@ -23,7 +23,7 @@ impl Run<'_> {
     /// When the engine does not answer.
     pub(super) fn keep_up_unmade(
         &mut self,
-        sight: &mut Sight,
+        sight: &mut Observation,
         (failed, tried): (&Failed, &[Action]),
         report: &mut ServiceReport,
     ) -> Result<(), Problem> {

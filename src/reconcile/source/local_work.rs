@@ -72,7 +72,7 @@ impl Pass<'_> {
         let Some(git::PutAside { reference, work }) = put else { return };
         let mounted_by = stacks.map(|stacks| mounting(stacks, &work.edited, git));
         let what = said(&work, mounted_by.as_deref()).unwrap_or_default();
-        let now = self.host.clock.now();
+        let now = self.clients.clock.now();
         let one = PutAside {
             reference,
             at: now,

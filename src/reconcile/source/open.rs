@@ -7,7 +7,7 @@ use super::validate::brings_no_state;
 use crate::config::Config;
 use crate::git::{Access, Git, Source, redact};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 
 /// Opens the working tree, with the credentials of the configuration for its remote. Where these are
 /// missing or open to others, the remote cannot be asked, and that is all.
@@ -15,7 +15,7 @@ use crate::reconcile::Host;
 /// # Errors
 /// When there is no working tree.
 pub fn open<'a>(
-    host: &'a Host<'_>,
+    host: &'a Clients<'_>,
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
@@ -38,7 +38,7 @@ pub fn open<'a>(
 /// # Errors
 /// As [`open`], or when it cannot be cloned.
 pub fn open_or_clone<'a>(
-    host: &'a Host<'_>,
+    host: &'a Clients<'_>,
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
@@ -64,7 +64,7 @@ pub fn open_or_clone<'a>(
 /// # Errors
 /// As [`open`].
 pub fn open_for_plan<'a>(
-    host: &'a Host<'_>,
+    host: &'a Clients<'_>,
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {

@@ -12,7 +12,7 @@ use super::validate::{Listed, REFUSING, sound};
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{Commit, Git, Move, News, Standing, Trust, UNMERGED};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::state::StateDir;
 use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
@@ -60,7 +60,7 @@ impl Aim {
 /// When it cannot be told where the tree stands, another branch is checked out, we are asked to
 /// stop; or as [`aim`].
 pub fn arrive(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     config: &Config,
     state: &StateDir,
     keeper: &Keeper<'_>,
@@ -244,7 +244,7 @@ pub fn may_deploy(
 ///
 /// # Errors
 /// When the repository cannot be read. An unreachable remote is no error: nothing would change.
-pub fn incoming_config(host: &Host<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
+pub fn incoming_config(host: &Clients<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
     let git = open(host, config, Duration::from_secs(120))?;
     let Some(path) = config_path(config, &git) else { return Ok(None) };
     let Ok(looked) = git.look(&config.repo.remote, &config.repo.branch) else { return Ok(None) };

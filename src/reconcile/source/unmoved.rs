@@ -6,9 +6,9 @@ use std::path::Path;
 
 /// The paths that did not move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Held(pub BTreeSet<String>);
+pub struct Unmoved(pub BTreeSet<String>);
 
-impl Held {
+impl Unmoved {
     /// Whether a mounted file or folder has other content in the tree than the target declares.
     #[must_use]
     pub fn touches(&self, mounted: &str) -> bool {
@@ -43,11 +43,11 @@ impl Held {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::Held;
+    use super::Unmoved;
 
     #[test]
     fn a_folder_is_touched_by_what_is_below_it() {
-        let held = Held(["site/a.conf".to_owned(), "db.conf".to_owned()].into());
+        let held = Unmoved(["site/a.conf".to_owned(), "db.conf".to_owned()].into());
         for (path, touched) in
             [("site", true), ("site/a.conf", true), ("sit", false), ("db.conf", true), ("x", false)]
         {
@@ -60,11 +60,11 @@ mod tests {
         let files = |list: &[(&str, &str)]| -> BTreeMap<String, String> {
             list.iter().map(|(path, oid)| ((*path).to_owned(), (*oid).to_owned())).collect()
         };
-        let held = Held(["a".to_owned(), "new".to_owned()].into());
+        let held = Unmoved(["a".to_owned(), "new".to_owned()].into());
         let declared = files(&[("a", "2"), ("b", "2"), ("new", "2")]);
         let past = files(&[("a", "1"), ("b", "1")]);
         assert_eq!(held.in_force(&declared, Some(&past)), files(&[("a", "1"), ("b", "2")]));
         assert_eq!(held.in_force(&declared, None), files(&[("b", "2")]));
-        assert_eq!(Held::default().in_force(&declared, None), declared);
+        assert_eq!(Unmoved::default().in_force(&declared, None), declared);
     }
 }

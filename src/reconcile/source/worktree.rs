@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::path_owners::meets;
 use super::target;
-use super::unmoved::Held;
+use super::unmoved::Unmoved;
 use crate::config::Service;
 use crate::git::{Git, Move, Moves, PutAside, UNMERGED};
 use crate::problem::Problem;
@@ -51,15 +51,15 @@ impl Pass<'_> {
     ///
     /// # Errors
     /// When git fails.
-    pub fn held(&self, service: &str, paths: BTreeSet<String>) -> Result<Held, Problem> {
+    pub fn held(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
         self.ownership.borrow_mut().add(service, paths);
         let ownership = self.ownership.borrow();
         let uses =
             |change: &Move| ownership.uses(service, &change.path).then(|| change.path.clone());
         match self.differences() {
             // Nothing moves in the middle of somebody's merge, whatever it is.
-            Err(problem) if problem.reason == UNMERGED => Ok(Held(ownership.of(service))),
-            changes => Ok(Held(changes?.iter().filter_map(uses).collect())),
+            Err(problem) if problem.reason == UNMERGED => Ok(Unmoved(ownership.of(service))),
+            changes => Ok(Unmoved(changes?.iter().filter_map(uses).collect())),
         }
     }
 
@@ -88,7 +88,7 @@ impl Pass<'_> {
         let Some(keeper) = &self.keeper else { return Ok(()) };
         let lock = keeper.lock()?;
         // Files and containers change together.
-        if !self.host.stop.may_change() {
+        if !self.clients.stop.may_change() {
             return Err(Problem::interrupted());
         }
         if !moving.is_empty() {
@@ -173,7 +173,7 @@ impl Pass<'_> {
 
     /// A name for local work that has to give way: the time.
     fn save_as(&self) -> String {
-        self.host.clock.now().format("%Y%m%dT%H%M%S%.3fZ").to_string().replace('.', "-")
+        self.clients.clock.now().format("%Y%m%dT%H%M%S%.3fZ").to_string().replace('.', "-")
     }
 
     fn move_tree(

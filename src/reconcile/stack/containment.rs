@@ -17,7 +17,7 @@ use crate::decide::plan::Desired;
 use crate::docker::compose::Scope;
 use crate::docker::engine::ContainerId;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::asks;
 use crate::reconcile::preflight::obstacles::Key;
@@ -59,7 +59,7 @@ impl Contained {
         service: &Service,
         top: &Path,
         closed: [&Path; 2],
-        host: &Host<'_>,
+        host: &Clients<'_>,
     ) -> Option<Contained> {
         let allow = service.contained.clone()?;
         let engine = host.docker_host().trim_start_matches("unix://");
@@ -98,7 +98,7 @@ impl Contained {
         &mut self,
         stacks: &[Stack],
         record: &Record,
-        host: &Host<'_>,
+        host: &Clients<'_>,
     ) -> Result<(), Problem> {
         let is_known = |stack: &&Stack| {
             let folder = stack.folder(&self.top);
@@ -221,7 +221,7 @@ impl Contained {
 /// # Errors
 /// When there is no compose, or it cannot resolve them.
 pub fn asked_for(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     config: &Config,
     service: &Service,
 ) -> Result<BTreeMap<String, BTreeSet<Ask>>, Problem> {

@@ -14,7 +14,7 @@ use crate::decide::plan::{
 };
 use crate::decide::window::{self, Opening, Window};
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::state::Record;
 use crate::sys::zone;
 
@@ -52,7 +52,7 @@ pub fn of(service: &Service, compose_service: &str, changes: &Changes) -> Policy
 /// # Errors
 /// When the engine does not answer.
 pub fn changes(
-    host: &Host<'_>,
+    host: &Clients<'_>,
     service: &Service,
     stacks: &Stacks,
     record: &Record,
@@ -83,7 +83,7 @@ fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Proble
     (changes, None)
 }
 
-fn is_first(host: &Host<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
+fn is_first(host: &Clients<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
     if !record.projects.is_empty() {
         return Ok(false);
     }

@@ -37,7 +37,7 @@ impl Makers {
     }
 
     fn learn(&self, pass: &Pass<'_>, other: &Service) -> BTreeSet<String> {
-        let stacks = Stacks::resolve(other, &pass.resolver, &pass.state, None, pass.host);
+        let stacks = Stacks::resolve(other, &pass.resolver, &pass.state, None, pass.clients);
         let all = |stack: &Stack| -> Vec<String> {
             made_by(stack).into_iter().chain(containers_of(stack.model())).collect()
         };

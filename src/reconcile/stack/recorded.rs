@@ -12,9 +12,9 @@ use crate::decide::plan::{
 };
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Host;
+use crate::reconcile::Clients;
 use crate::reconcile::model::{NOT_DEFINITION, sha256};
-use crate::reconcile::observe::Sight;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::obstacles::Key;
 use crate::state::{Record, ServiceRecord};
 
@@ -40,7 +40,7 @@ impl InForce {
         actions: Vec<Action>,
         declared: &Desired,
         memory: &Memory,
-        sight: &Sight,
+        sight: &Observation,
     ) -> Vec<Action> {
         let mut remembered = self.stacks.memory(&sight.record);
         let mut desired = resting(&self.desired, &self.waits);
@@ -140,7 +140,7 @@ impl Stacks {
 ///
 /// # Errors
 /// When the engine does not answer.
-pub fn image_in_force(host: &Host<'_>, past: &ServiceRecord) -> Result<String, Problem> {
+pub fn image_in_force(host: &Clients<'_>, past: &ServiceRecord) -> Result<String, Problem> {
     let engine = host.engine()?;
     let id_of = |text: &str| -> Result<Option<String>, Problem> {
         let Ok(reference) = Reference::parse(text) else { return Ok(None) };

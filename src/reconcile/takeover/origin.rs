@@ -101,7 +101,7 @@ impl Origin {
                 *image = one.first.image_ref.replace('$', "$$").into();
             }
         }
-        let hashes = pass.host.hashes_of(&stack, model, pass.resolver.temp())?;
+        let hashes = pass.clients.hashes_of(&stack, model, pass.resolver.temp())?;
         Ok(Origin { commit: commit.to_owned(), stack, declared, hashes })
     }
 
@@ -116,12 +116,12 @@ impl Origin {
         commit: &Commit,
         strangers: &[Stranger],
     ) -> Result<Origin, Problem> {
-        let compose = pass.host.compose()?;
+        let compose = pass.clients.compose()?;
         let (temp, skip) = (pass.resolver.temp().to_path_buf(), pass.config.state_dir.clone());
         let aimed = (commit, None, pass.services());
         let resolver = Resolver::new(pass.git, pass.keeper, aimed, &compose, temp, skip);
         resolver.learn(&stack.resolved);
-        let resolved = resolver.resolve(&stack.spec, env, pass.host.clock.now())?;
+        let resolved = resolver.resolve(&stack.spec, env, pass.clients.clock.now())?;
         let stack = Stack { spec: stack.spec.clone(), resolved, in_force: BTreeSet::new() };
         let (list, renamed) = (vec![stack.clone()], Vec::new());
         let (fallen_back, contained) = (None, None);
@@ -161,7 +161,7 @@ pub fn by_label(pass: &Pass<'_>, stack: &Stack, stranger: &Stranger) -> Option<V
         variables: BTreeMap::new(),
     };
     let resolve = || {
-        let compose = pass.host.compose()?;
+        let compose = pass.clients.compose()?;
         let (text, _) = compose.config(&scope, DEADLINE)?;
         let mut model: Value = serde_json::from_slice(&text).unwrap_or_default();
         variables::learn(&compose, &scope, &mut model, pass.resolver.temp(), DEADLINE)?;

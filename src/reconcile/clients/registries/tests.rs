@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
-use crate::reconcile::clients::process_cache::Shared;
-use crate::reconcile::clients::{DockerPlace, EngineAddress, Host};
+use crate::reconcile::clients::process_cache::ProcessCache;
+use crate::reconcile::clients::{Clients, DockerPlace, EngineAddress};
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
 use crate::sys::http::fake::{self, Asked, answer};
@@ -16,7 +16,7 @@ use crate::sys::stop::Stop;
 
 /// A host with its engine's socket and docker's configuration in a folder. `about` is what the engine says
 /// of itself.
-fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Host<'c> {
+fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Clients<'c> {
     let socket = dir.join("docker.sock");
     let about = about.to_string();
     fake::unix(&socket, move |asked: &Asked, out: &mut dyn Write| match asked.line.as_str() {
@@ -32,7 +32,7 @@ fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Hos
         auth_config: None,
         helper_env: Vec::new(),
     };
-    Host::new(Arc::new(exec), clock, stop, place)
+    Clients::new(Arc::new(exec), clock, stop, place)
 }
 
 fn name(text: &str) -> Named {
@@ -48,7 +48,7 @@ fn mirrors_are_asked_while_the_hub_wants_rest() {
     let (dir, clock) = (tempfile::tempdir().unwrap(), SystemClock::default());
     let mirrors = [format!("http://127.0.0.1:{mirror}/")];
     let about = serde_json::json!({ "RegistryConfig": { "Mirrors": mirrors } });
-    let shared = Arc::new(Shared::default());
+    let shared = Arc::new(ProcessCache::default());
     let host = host(&clock, dir.path(), about).sharing(&shared);
     shared.rest("docker.io", host.clock.monotonic(), Duration::from_secs(300));
     let found = host.registry_digest(&name("nginx"), None, Duration::ZERO);

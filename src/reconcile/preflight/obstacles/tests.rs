@@ -12,7 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::unset::Unset;
-use crate::reconcile::source::unmoved::Held;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::{ProjectRecord, Record, ServiceRecord};
 
 fn action(name: &str, step: Step) -> Action {
@@ -65,8 +65,8 @@ fn desired(names: &[&str]) -> Desired {
     Desired { stacks: vec![stack], ..Desired::default() }
 }
 
-fn held(names: &[&str]) -> Held {
-    Held(names.iter().map(|name| (*name).to_owned()).collect())
+fn held(names: &[&str]) -> Unmoved {
+    Unmoved(names.iter().map(|name| (*name).to_owned()).collect())
 }
 
 fn names(actions: &[Action]) -> String {
@@ -184,7 +184,7 @@ fn what_needs_no_pull_does_not_wait_for_one() {
         [("a".to_owned(), on("d")), ("b".to_owned(), on("d")), ("c".to_owned(), on("x"))].into();
     let depends_on = BTreeMap::from([("p".to_owned(), depends_on)]);
     let desired = desired(&["a", "b", "c", "d"]);
-    let early = |held: &Held| names(&before_pull(&planned, &depends_on, held, &desired));
+    let early = |held: &Unmoved| names(&before_pull(&planned, &depends_on, held, &desired));
     assert_eq!(early(&held(&[])), "a c");
     assert_eq!(early(&held(&["a", "c"])), "a");
 }
