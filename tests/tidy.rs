@@ -4,50 +4,17 @@
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
+#[path = "tidy/graph.rs"]
+mod graph;
+#[path = "tidy/imports.rs"]
+mod imports;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The most lines of product code in a file. Past 350 a file deserves a second look, but a limit that
 /// close makes people put code wherever there is room.
 const LINES_MAX: usize = 500;
-
-/// Who may import whom, from the top down: a module sees only those behind its colon.
-const LAYERS: &[(&str, &[&str])] = &[
-    (
-        "cli",
-        &[
-            "daemon",
-            "control",
-            "status",
-            "reconcile",
-            "docker",
-            "git",
-            "health",
-            "state",
-            "config",
-            "decide",
-            "problem",
-            "sys",
-        ],
-    ),
-    ("daemon", &["control", "status", "reconcile", "state", "config", "decide", "problem", "sys"]),
-    ("control", &["status", "state", "problem", "sys"]),
-    ("status", &["state", "config", "problem", "sys"]),
-    ("reconcile", &["docker", "git", "health", "state", "config", "decide", "problem", "sys"]),
-    ("docker", &["decide", "problem", "sys"]),
-    ("git", &["problem", "sys"]),
-    ("health", &["decide", "problem", "sys"]),
-    ("state", &["decide", "problem", "sys"]),
-    ("config", &["decide", "problem", "sys"]),
-    ("problem", &[]),
-    ("decide", &[]),
-    ("sys", &[]),
-    ("harmless", &[]),
-    ("secrets", &[]),
-    ("steady", &[]),
-    ("nearest", &[]),
-    ("key_text", &[]),
-];
 
 /// What only `sys` may name, and the replacement.
 const ONLY_IN_SYS: &[(&str, &str)] = &[
@@ -131,34 +98,6 @@ fn no_file_is_too_long() {
         let lines = product(&text).lines().count();
         if lines > LINES_MAX {
             problems.push(format!("{}: {lines} lines, split it by what it does", path.display()));
-        }
-    }
-    complain(&problems);
-}
-
-/// What knows nothing of renew may be used by everybody.
-const TOOLS: &[&str] = &["harmless", "key_text", "nearest", "secrets", "steady"];
-
-#[test]
-fn imports_point_down() {
-    let mut problems = Vec::new();
-    for (path, text) in sources("src") {
-        let module = module_of(&path);
-        let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == module) else {
-            assert!(["lib", "main"].contains(&module.as_str()), "{module} has no layer: add it");
-            continue;
-        };
-        for (number, line) in product(&text).lines().enumerate() {
-            for (other, _) in LAYERS {
-                let named = line.contains(&format!("crate::{other}")) && !TOOLS.contains(other);
-                if named && *other != module && !allowed.contains(other) {
-                    problems.push(format!(
-                        "{}:{}: {module} must not see {other}",
-                        path.display(),
-                        number + 1
-                    ));
-                }
-            }
         }
     }
     complain(&problems);

@@ -1,0 +1,185 @@
+//! Imports run one way: down the layers, down the rooms of `reconcile`, and never in a circle.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::graph::{Graph, Import};
+use crate::{complain, sources};
+
+/// The layers from the top down, each with the layers that it may import.
+const LAYERS: &[(&str, &[&str])] = &[
+    (
+        "cli",
+        &[
+            "daemon",
+            "control",
+            "status",
+            "reconcile",
+            "docker",
+            "git",
+            "health",
+            "state",
+            "config",
+            "decide",
+            "problem",
+            "sys",
+        ],
+    ),
+    ("daemon", &["control", "status", "reconcile", "state", "config", "decide", "problem", "sys"]),
+    ("control", &["status", "state", "problem", "sys"]),
+    ("status", &["state", "config", "problem", "sys"]),
+    ("reconcile", &["docker", "git", "health", "state", "config", "decide", "problem", "sys"]),
+    ("docker", &["decide", "problem", "sys"]),
+    ("git", &["problem", "sys"]),
+    ("health", &["decide", "problem", "sys"]),
+    ("state", &["decide", "problem", "sys"]),
+    ("config", &["decide", "problem", "sys"]),
+    ("problem", &[]),
+    ("decide", &[]),
+    ("sys", &[]),
+    ("harmless", &[]),
+    ("secrets", &[]),
+    ("steady", &[]),
+    ("nearest", &[]),
+    ("key_text", &[]),
+];
+
+/// Modules that know nothing of renew. Every layer may import them.
+const TOOLS: &[&str] = &["harmless", "key_text", "nearest", "secrets", "steady"];
+
+/// The rooms of `reconcile` from the top down. A room imports only from later rows.
+const ROOMS: &[&[&str]] = &[
+    &["operator"],
+    &["pass"],
+    &["run"],
+    &["handover", "takeover", "preflight"],
+    &["apply", "images", "record"],
+    &["observe"],
+    &["context"],
+    &["stack"],
+    &["resolve"],
+    &["source"],
+    &["model"],
+    &["verify", "report"],
+    &["clients"],
+];
+
+#[test]
+fn imports_point_down() {
+    let texts = modules();
+    for name in texts.keys().filter(|name| !["", "main"].contains(&name.as_str())) {
+        assert!(LAYERS.iter().any(|row| row.0 == layer(name)), "{name} has no layer: add it");
+    }
+    let graph = Graph::new(&texts);
+    assert!(graph.imports().len() > texts.len(), "the rule would pass on nothing");
+    complain(&violations(&graph));
+}
+
+#[test]
+fn no_files_import_each_other_in_a_circle() {
+    complain(&Vec::from_iter(Graph::new(&modules()).circles()));
+}
+
+#[test]
+fn an_import_from_stack_to_run_is_found_however_it_is_written() {
+    for code in [
+        "use crate::reconcile::run::Run;",
+        "use super::super::run::Run as Other;",
+        "use crate::{reconcile::{run::{self, Run}, stack::Stack,}};",
+        "use crate::reconcile::run; fn f() { run::Run::new(); }",
+        "use crate::reconcile::Run;",
+        "use super::Exported;",
+        "fn f<'a>() { g('\"', r#\"\"\"#, \"//\\\"\"); crate::reconcile::run::Run::new(); }",
+        "#[cfg(test)] mod tests; use crate::reconcile::run::Run;",
+    ] {
+        let texts = example("pub use super::run::Run as Exported;", code);
+        let expected = ["reconcile/stack/policy must not import Run from reconcile/run"];
+        assert_eq!(violations(&Graph::new(&texts)), expected, "{code}");
+    }
+}
+
+#[test]
+fn only_product_code_counts_and_the_facade_is_for_other_layers() {
+    for (code, count) in [
+        ("// crate::reconcile::run::Run", 0),
+        ("const A: &str = \"crate::reconcile::run::Run\";", 0),
+        ("#[cfg(test)] mod tests { use crate::reconcile::run::Run; }", 0),
+        ("use super::Stack;", 0),
+        ("use crate::reconcile::Stack;", 1),
+        ("use crate::{cli::Args};", 1),
+    ] {
+        assert_eq!(violations(&Graph::new(&example("", code))).len(), count, "{code}");
+    }
+}
+
+#[test]
+fn a_circle_needs_real_use_in_both_directions() {
+    for (parent, child, count) in [
+        ("fn f() { policy::g(); }", "use super::Stack;", 1),
+        ("pub use policy::g; fn f() { g(); }", "use super::Stack;", 1),
+        ("use policy::g;", "use super::Stack; impl Drop for Stack {}", 1),
+        ("use policy::g;", "use super::Stack; impl<'a> Stack<'a> {}", 0),
+        ("pub use policy::g;", "use super::Stack;", 0),
+        ("", "use super::Stack;", 0),
+    ] {
+        assert_eq!(Graph::new(&example(parent, child)).circles().len(), count, "{parent} {child}");
+    }
+}
+
+fn violations(graph: &Graph<'_>) -> Vec<String> {
+    let mut problems = Vec::new();
+    for Import { from, to, item, through } in graph.imports() {
+        if !may_import(&from, &to) {
+            problems.push(format!("{from} must not import {item} from {to}"));
+        } else if room(&from).is_some() && through == "reconcile" {
+            problems.push(format!("{from} must import {item} from {to}, not from the facade"));
+        }
+    }
+    problems
+}
+
+fn may_import(from: &str, to: &str) -> bool {
+    if let (Some(from), Some(to)) = (room(from), room(to)) {
+        return from == to || row(from) < row(to);
+    }
+    let (from, to) = (layer(from), layer(to));
+    from == to
+        || TOOLS.contains(&to)
+        || LAYERS.iter().any(|(name, allowed)| *name == from && allowed.contains(&to))
+}
+
+fn layer(module: &str) -> &str {
+    module.split('/').next().unwrap_or(module)
+}
+
+fn room(module: &str) -> Option<&str> {
+    module.strip_prefix("reconcile/")?.split('/').next()
+}
+
+fn row(room: &str) -> usize {
+    let found = ROOMS.iter().position(|row| row.contains(&room));
+    found.unwrap_or_else(|| panic!("reconcile/{room} has no row: add it"))
+}
+
+/// The texts below `src` by module path.
+fn modules() -> BTreeMap<String, String> {
+    let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut texts = BTreeMap::new();
+    for (path, text) in sources("src") {
+        let file = path.strip_prefix(&src).expect("in src").to_string_lossy();
+        let name = file.trim_end_matches(".rs").trim_end_matches("/mod");
+        texts.insert(if name == "lib" { "" } else { name }.to_owned(), text);
+    }
+    texts
+}
+
+/// A small crate with the given code in `stack.rs` and `stack/policy.rs`.
+fn example(stack: &str, policy: &str) -> BTreeMap<String, String> {
+    let texts = [
+        ("", "mod cli; mod reconcile;"),
+        ("reconcile", "mod run; mod stack; pub use run::Run; pub use stack::Stack;"),
+        ("reconcile/stack", &format!("mod policy; {stack}")),
+        ("reconcile/stack/policy", policy),
+    ];
+    texts.map(|(name, text)| (name.to_owned(), text.to_owned())).into()
+}
