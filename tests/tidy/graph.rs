@@ -72,15 +72,16 @@ impl<'a> Graph<'a> {
             let file = self.files.get(&at)?;
             let is_last = index + 1 == path.len();
             let bound = file.names.get(segment).filter(|target| target.len() > 1);
+            let is_from_child = bound.is_some_and(|target| file.children.contains(&target[0]));
             match (segment, bound) {
                 ("crate", _) => at.clear(),
                 ("self", _) => {}
                 ("super", _) => at.truncate(at.rfind('/').unwrap_or(0)),
                 // `use plan::plan` gives a function the name of its module.
-                _ if file.children.contains(&segment) && !(is_last && bound.is_some()) => {
+                _ if file.children.contains(&segment) && !(is_last && is_from_child) => {
                     at = child(&at, segment);
                 }
-                (_, Some(target)) if target[0] != segment || file.children.contains(&segment) => {
+                (_, Some(target)) if target[0] != segment || is_from_child => {
                     let found = self.resolve(&at, target)?;
                     if !found.item.is_empty() {
                         let through = if index == 0 { found.through } else { at };
