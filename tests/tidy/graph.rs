@@ -1,5 +1,5 @@
 //! The import graph of a crate, read from its text. Follows `crate::`, `super::`, child paths and
-//! re-exports to the defining file; does not see method calls or test code.
+//! re-exports to the defining file; does not see method calls, inline modules or test code.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -146,6 +146,7 @@ impl<'a> File<'a> {
             rest = match rest {
                 [] => return file,
                 ["#", "[", "cfg", "(", "test", ")", "]", tail @ ..] => skip_item(tail),
+                ["mod", _, "{", ..] => skip_item(rest),
                 ["mod", name, ";", tail @ ..] => {
                     file.children.push(name);
                     tail
