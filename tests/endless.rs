@@ -14,7 +14,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use renew::config;
 use renew::daemon::{self, Job, Message, Outcome, Setup, Work};
-use renew::problem::Problem;
+use renew::problem::{Cause, Problem};
 use renew::reconcile::Report;
 use renew::sys::clock::Clock;
 
@@ -70,7 +70,8 @@ fn a_hundred_thousand_ticks_leave_nothing_behind() {
         if count == WARM || count == TICKS {
             looks.lock().unwrap().push(anonymous_kib());
         }
-        let trouble = Problem::engine("exited", format!("web exited, {}", count / 1_000), "look");
+        let trouble =
+            Problem::engine(Cause::Exited, format!("web exited, {}", count / 1_000), "look");
         let problems = if job.service == "b" { vec![trouble] } else { Vec::new() };
         Outcome::Done(Report { problems, ..Report::default() })
     });

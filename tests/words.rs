@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use renew::problem::Cause;
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -121,40 +123,11 @@ fn every_key_of_what_commands_tell_is_explained() {
     }
 }
 
-/// The keys of the problems that a source names where it makes them.
-fn problem_keys(text: &str) -> Vec<String> {
-    let product = text.split("#[cfg(test)]\nmod ").next().unwrap_or(text);
-    let mut keys = Vec::new();
-    for maker in ["Problem::setup(", "Problem::engine(", "Problem::new(", "bad("] {
-        for made in product.split(maker).skip(1) {
-            let made = made.trim_start();
-            let after_kind = || made.strip_prefix("Trouble::")?.split_once(',').map(|(_, r)| r);
-            let text = after_kind().unwrap_or(made).trim_start();
-            let key = text.strip_prefix('"').and_then(|text| text.split('"').next());
-            let is_key = |key: &&str| key.chars().all(|c| c.is_ascii_lowercase() || c == '_');
-            keys.extend(key.filter(is_key).map(str::to_owned));
-        }
-    }
-    keys
-}
-
 #[test]
 fn every_reason_of_an_error_is_listed() {
     let page = read("docs/reconcile.md");
     let (_, list) = page.split_once("### Reasons of errors").expect("the heading");
-    let mut keys = BTreeSet::new();
-    let mut open = vec![root().join("src")];
-    while let Some(dir) = open.pop() {
-        for path in fs::read_dir(&dir).expect("a folder").flatten().map(|entry| entry.path()) {
-            if path.is_dir() {
-                open.push(path);
-            } else {
-                keys.extend(problem_keys(&fs::read_to_string(&path).expect("a source")));
-            }
-        }
-    }
-    assert!(keys.len() >= 30, "only {keys:?} were found");
-    for key in keys {
+    for key in Cause::ALL {
         assert!(list.contains(&format!("`{key}`")), "docs/reconcile.md does not list {key}");
     }
 }

@@ -8,7 +8,7 @@ use super::sync::{EXIT_SETUP, host, incoming, load, order};
 use super::{NO_CONFIG, ended, render};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, Accepted, Report, Restart};
 use crate::sys::clock::SystemClock;
 
@@ -18,7 +18,7 @@ pub fn run(file: Option<&ConfigFile>, service: &str, signals: &Signals) -> u8 {
         Some(file) => accept(file, service, signals),
         None => {
             let (message, resolution) = NO_CONFIG;
-            Err(vec![Problem::setup("config", message, resolution)])
+            Err(vec![Problem::setup(Cause::Config, message, resolution)])
         }
     };
     let (written, code) = match accepted {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::sync::{EXIT_SETUP, problems_of};
 use super::{NO_CONFIG, ended, render};
 use crate::config::{self, Config, ConfigFile, Service};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Report;
 use crate::state::StateDir;
 
@@ -27,7 +27,7 @@ pub struct Stored {
 pub fn load(file: Option<&ConfigFile>) -> Result<Stored, Vec<Problem>> {
     let Some(file) = file else {
         let (message, resolution) = NO_CONFIG;
-        return Err(vec![Problem::setup("config", message, resolution)]);
+        return Err(vec![Problem::setup(Cause::Config, message, resolution)]);
     };
     match config::load_or_last_good(file) {
         config::Outcome::Good(loaded) => Ok(Stored { config: loaded.config, broken: Vec::new() }),

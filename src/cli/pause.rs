@@ -9,7 +9,7 @@ use super::args::Whose;
 use super::load::{self, Stored};
 use super::untrusted_text::one_line;
 use crate::config::ConfigFile;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pause_in_words;
 use crate::state::{Pause, StateDir};
 use crate::sys::clock::{Clock, SystemClock};
@@ -108,7 +108,7 @@ fn state(stored: &Stored) -> Result<StateDir, Problem> {
     let (config, state) = (&stored.config, StateDir::at(&stored.config.state_dir));
     if !state.root().exists() && !config.repo.dir.exists() {
         return Err(Problem::setup(
-            "repo_missing",
+            Cause::RepoMissing,
             format!("{} does not exist", config.repo.dir.display()),
             "correct repo.dir, or let `renew sync` clone it first",
         ));

@@ -92,8 +92,8 @@ const BUSY: &str = "busy";
 fn troubles(report: &Report, before: &AllSaid, now: DateTime<Utc>) -> AllSaid {
     let mut found: BTreeMap<String, Said> = BTreeMap::new();
     for problem in report.problems.iter().filter(|one| one.trouble != Trouble::Interrupted) {
-        let said = said(&problem.reason, &problem.message, None, now);
-        found.insert(format!("~{}", problem.reason), said);
+        let said = said(problem.cause.key(), &problem.message, None, now);
+        found.insert(format!("~{}", problem.cause), said);
     }
     for service in &report.services {
         found.extend(trouble(service, now).map(|said| (service.name.clone(), said)));
@@ -114,7 +114,7 @@ fn trouble(service: &ServiceReport, now: DateTime<Utc>) -> Option<Said> {
         (service.result == Some(Outcome::RolledBack)).then(|| service.story.commit.clone());
     if let Some(problem) = &service.error {
         let busy = problem.trouble == Trouble::Busy;
-        let reason = if busy { BUSY } else { &problem.reason };
+        let reason = if busy { BUSY } else { problem.cause.key() };
         return Some(said(reason, &problem.message, undone, now));
     }
     let left = |action: &&Action| {
@@ -170,7 +170,7 @@ mod tests {
     use chrono::{DateTime, TimeDelta, Utc};
 
     use super::{Reader, Worth, judge};
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
     use crate::reconcile::{Outcome, Report, ServiceReport};
     use crate::state::reported::AllSaid;
 
@@ -187,12 +187,13 @@ mod tests {
 
     #[test]
     fn trouble_is_told_when_it_begins_changes_and_ends() {
-        let bad = |what: &str| Some(Problem::engine("exited", what, "look"));
+        let bad = |what: &str| Some(Problem::engine(Cause::Exited, what, "look"));
         let waits = |what: &str| {
             let message = format!("not tried again: it failed at 12:05 UTC: {what}");
-            Some(Problem::engine("quarantined", message, "push another"))
+            Some(Problem::engine(Cause::Quarantined, message, "push another"))
         };
-        let busy = || Some(Problem::new(crate::problem::Trouble::Busy, "busy", "busy", "wait"));
+        let busy =
+            || Some(Problem::new(crate::problem::Trouble::Busy, Cause::Busy, "busy", "wait"));
         let mut said = AllSaid::new();
         for (minute, report, reader, speaks) in [
             (0, of(Outcome::Ok, None, "a"), Reader::IsTold, false),
@@ -220,7 +221,7 @@ mod tests {
 
     #[test]
     fn what_a_person_saw_the_end_of_is_over_without_a_word() {
-        let bad = of(Outcome::Failed, Some(Problem::engine("exited", "web", "look")), "a");
+        let bad = of(Outcome::Failed, Some(Problem::engine(Cause::Exited, "web", "look")), "a");
         let (_, said) = judge(&bad, &AllSaid::new(), Reader::IsTold, at(0));
         let well = of(Outcome::Ok, None, "a");
         let (worth, _) = judge(&well, &said, Reader::IsTold, at(3));

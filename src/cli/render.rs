@@ -293,11 +293,11 @@ fn one_problem(err: &mut impl Write, who: &str, problem: &Problem) -> io::Result
 #[cfg(test)]
 mod tests {
     use super::{plan, problems};
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
     use crate::reconcile::{Report, ServiceReport};
 
     fn stopped(names: &[&str]) -> Report {
-        let problem = Problem::setup("git_failed", "fatal: \u{1b}[31ma\n\n\tb\n", "mend it");
+        let problem = Problem::setup(Cause::GitFailed, "fatal: \u{1b}[31ma\n\n\tb\n", "mend it");
         let service = |name: &&str| ServiceReport::stopped(name, problem.clone());
         Report { services: names.iter().map(service).collect(), ..Report::default() }
     }

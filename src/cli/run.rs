@@ -9,7 +9,7 @@ use super::sync::{self, EXIT_SETUP};
 use super::{NO_CONFIG, ended, logging, render};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, Job, Message, Outcome, Setup};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, Order, ProcessCache, Report, Synced};
 use crate::sys::clock::SystemClock;
 use crate::sys::temp::sweep_shared;
@@ -28,12 +28,12 @@ pub fn run(file: Option<&ConfigFile>) -> u8 {
 
 fn no_config() -> Vec<Problem> {
     let (message, resolution) = NO_CONFIG;
-    vec![Problem::setup("config", message, resolution)]
+    vec![Problem::setup(Cause::Config, message, resolution)]
 }
 
 fn begin(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     let bad_zone = |bad: ZoneError| {
-        vec![Problem::setup("time_zone", bad.to_string(), "correct TZ or /etc/localtime")]
+        vec![Problem::setup(Cause::TimeZone, bad.to_string(), "correct TZ or /etc/localtime")]
     };
     zone::check().map_err(bad_zone)?;
     let ready = sync::load(file, &SyncArgs::default())?;

@@ -11,7 +11,7 @@ use super::signals::Signals;
 use super::{NO_CONFIG, ended, logging, render};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded, Service};
 use crate::decide::plan::Step;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::{self, Clients, Commits, Order, Report, Restart, Synced};
 use crate::state::StateDir;
 use crate::sys;
@@ -34,7 +34,7 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
         Some(file) => pass(file, args, signals),
         None => {
             let (message, resolution) = NO_CONFIG;
-            Err(vec![Problem::setup("config", message, resolution)])
+            Err(vec![Problem::setup(Cause::Config, message, resolution)])
         }
     };
     let (answer, of_report) = match passed {
@@ -143,7 +143,7 @@ pub fn keep_last_good(config: &Config, path: &Path, text: &str) {
 /// What is wrong with a configuration file, as problems.
 pub fn problems_of(errors: &[Diagnostic]) -> Vec<Problem> {
     let problem = |error: &Diagnostic| {
-        Problem::setup("config", error.headline(), error.hint.clone().unwrap_or_default())
+        Problem::setup(Cause::Config, error.headline(), error.hint.clone().unwrap_or_default())
     };
     errors.iter().map(problem).collect()
 }

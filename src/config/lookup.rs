@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::{Config, Service, tree_top};
 use crate::nearest::nearest;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::env;
 
 /// More names are not listed.
@@ -63,12 +63,12 @@ impl Config {
             None if names.len() <= NAMES_MAX => format!("it has {}", names.join(", ")),
             None => "`renew validate` lists them".to_owned(),
         };
-        Some(Problem::setup("config", message, resolution))
+        Some(Problem::setup(Cause::Config, message, resolution))
     }
 }
 
 /// Why nothing is done to a service that the configuration has.
 fn not_for_this_host(name: &str) -> Problem {
     let message = format!("{name} is not for this host ({})", env::hostname());
-    Problem::setup("config", message, "see its `hosts` in renew.json")
+    Problem::setup(Cause::Config, message, "see its `hosts` in renew.json")
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::value::path::normal;
 use crate::config::{Config, HttpUrl};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::real;
 use crate::sys::trust::{self, Owners};
 
@@ -22,7 +22,7 @@ pub fn of(config: &Config) -> Vec<(&'static str, Problem)> {
     {
         let message = "the remote is reached without encryption: whoever is on the way decides what runs here";
         let way_out = "use an https or ssh address, or set repo.allowed_signers";
-        risks.push(("repo.url", Problem::setup("remote_unprotected", message, way_out)));
+        risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, way_out)));
     }
     let env_files: BTreeSet<&PathBuf> =
         config.here().filter_map(|service| service.env_file.as_ref()).collect();
@@ -47,7 +47,7 @@ fn open_env_file(path: &Path) -> Option<Problem> {
         Ok(()) => return None,
     };
     let message = format!("the env file {shown} {why}: its values can choose images and mounts");
-    Some(Problem::setup("env_file_open", message, way_out))
+    Some(Problem::setup(Cause::EnvFileOpen, message, way_out))
 }
 
 /// The directories whose content renew obeys: git's, and its own state.

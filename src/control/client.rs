@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::status::Live;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, Method, Request, Response};
@@ -31,7 +31,7 @@ pub fn live(path: &Path) -> Result<Option<Live>, Problem> {
         Request::new(Method::Get, "http://renew/status", PATIENCE).body_bytes_max(ANSWER_BYTES_MAX);
     let silent = |why: String| {
         let message = format!("the daemon at {} does not answer: {why}", path.display());
-        Problem::setup("daemon_silent", message, "see its log; restart it if it stays so")
+        Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if it stays so")
     };
     let Response { head, body } = match Client::unix(path, &Cancel::default()).send(&request) {
         Ok(answer) => answer,

@@ -77,9 +77,6 @@ pub enum Refused {
     Unavailable,
 }
 
-/// The reason of [`serve`] when another daemon listens.
-pub const ALREADY_RUNNING: &str = "already_running";
-
 /// Answers commands. Called from several threads at once.
 pub type Desk = dyn Fn(Command, Caller) -> Reply + Send + Sync;
 

@@ -11,7 +11,7 @@ use rustix::net::sockopt::socket_peercred;
 
 use super::socket::Socket;
 use super::{Caller, Desk, http, wire};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stoppable_wait::{Ending, Woken};
 
@@ -29,7 +29,7 @@ const STACK_BYTES: usize = 256 * 1024;
 pub fn accept(socket: &Socket, desk: &Arc<Desk>, ending: &Ending) -> Result<(), Problem> {
     let fail = |cause: io::Error| {
         let message = format!("the control socket takes no connections: {cause}");
-        Problem::setup("control_socket", message, "it is tried again by itself")
+        Problem::setup(Cause::ControlSocket, message, "it is tried again by itself")
     };
     let busy = Arc::new(AtomicUsize::new(0));
     loop {
@@ -101,7 +101,7 @@ fn converse(mut stream: UnixStream, desk: &Desk) {
 }
 
 fn turn_away(mut stream: UnixStream) {
-    let problem = Problem::setup("busy", "too many callers at once", "ask again");
+    let problem = Problem::setup(Cause::Busy, "too many callers at once", "ask again");
     let answer = wire::refusal(503, &problem, SystemClock::default().now());
     let _ = stream.set_nonblocking(false).and_then(|()| send(&mut stream, &answer));
 }

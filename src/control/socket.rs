@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
 use crate::sys::trust;
@@ -80,7 +80,7 @@ fn check_folder(dir: &Path) -> Result<(), Problem> {
     trust::check_before_making(dir).map_err(|distrust| {
         let message = format!("{} {}", dir.display(), distrust.why);
         let mend = distrust.mend.unwrap_or_else(|| "name another control.socket".to_owned());
-        Problem::setup("control_socket", message, mend)
+        Problem::setup(Cause::ControlSocket, message, mend)
     })
 }
 
@@ -92,7 +92,7 @@ fn clear(path: &Path) -> Result<(), Problem> {
         Ok(_) => {
             let message = format!("{} is there, and is not a socket", path.display());
             let resolution = "move it away, or name another control.socket";
-            return Err(Problem::setup("control_socket", message, resolution));
+            return Err(Problem::setup(Cause::ControlSocket, message, resolution));
         }
         Err(cause) => return Err(unusable(format!("cannot look at {}: {cause}", path.display()))),
     }
@@ -119,14 +119,18 @@ fn call(path: &Path) -> io::Result<()> {
 
 fn taken(path: &Path, why: &str) -> Problem {
     Problem::setup(
-        super::ALREADY_RUNNING,
+        Cause::AlreadyRunning,
         format!("another renew listens on {} ({why})", path.display()),
         "stop that one first, or name another control.socket and state_dir",
     )
 }
 
 fn unusable(message: String) -> Problem {
-    Problem::setup("control_socket", message, "name another control.socket, or make room for it")
+    Problem::setup(
+        Cause::ControlSocket,
+        message,
+        "name another control.socket, or make room for it",
+    )
 }
 
 #[cfg(test)]
@@ -144,18 +148,18 @@ mod tests {
         let first = Socket::listen(&path).unwrap();
         let mode = fs::metadata(&path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode, 0o660);
-        assert_eq!(Socket::listen(&path).unwrap_err().reason, "already_running");
+        assert_eq!(Socket::listen(&path).unwrap_err().cause.key(), "already_running");
         drop(first);
         assert!(!path.exists());
 
         // One without a lock, such as another program's.
         let stranger = UnixListener::bind(&path).unwrap();
-        assert_eq!(Socket::listen(&path).unwrap_err().reason, "already_running");
+        assert_eq!(Socket::listen(&path).unwrap_err().cause.key(), "already_running");
         // One that takes no call until its queue is full.
         rustix::net::listen(&stranger, 0).unwrap();
         let callers: Vec<_> = std::iter::from_fn(|| super::call(&path).ok()).take(64).collect();
         assert!(callers.len() < 64);
-        assert_eq!(Socket::listen(&path).unwrap_err().reason, "already_running");
+        assert_eq!(Socket::listen(&path).unwrap_err().cause.key(), "already_running");
         drop(stranger);
         assert!(path.exists(), "stale");
         let second = Socket::listen(&path).unwrap();
@@ -175,6 +179,6 @@ mod tests {
         assert!(problem.message.contains("is not a socket"), "{problem}");
         assert_eq!(fs::read(&path).unwrap(), b"precious");
         let below = path.join("renew.sock");
-        assert_eq!(Socket::listen(&below).unwrap_err().reason, "control_socket");
+        assert_eq!(Socket::listen(&below).unwrap_err().cause.key(), "control_socket");
     }
 }

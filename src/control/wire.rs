@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::http::Request;
 use super::{Command, Refused, Reply};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::history::Complaint;
 
 /// An answer as it is sent.
@@ -57,12 +57,12 @@ pub fn command(request: &Request, now: DateTime<Utc>) -> Result<Command, Answer>
         ["services", name, "sync"] if !name.is_empty() => ("POST", Command::Sync((*name).into())),
         _ => {
             let message = format!("there is nothing at {}", request.path);
-            return Err(refusal(404, &Problem::setup("not_found", message, ROUTES), now));
+            return Err(refusal(404, &Problem::setup(Cause::NotFound, message, ROUTES), now));
         }
     };
     if request.method != method {
         let message = format!("{} is not for {}", request.path, request.method);
-        let problem = Problem::setup("method", message, format!("use {method}"));
+        let problem = Problem::setup(Cause::Method, message, format!("use {method}"));
         return Err(Answer { allow: Some(method), ..refusal(405, &problem, now) });
     }
     Ok(command)
@@ -70,7 +70,7 @@ pub fn command(request: &Request, now: DateTime<Utc>) -> Result<Command, Answer>
 
 /// The answer to a request that is none.
 pub fn bad(status: u16, why: &str, now: DateTime<Utc>) -> Answer {
-    refusal(status, &Problem::setup("bad_request", why, ROUTES), now)
+    refusal(status, &Problem::setup(Cause::BadRequest, why, ROUTES), now)
 }
 
 /// A refusal for one reason that arose `now`.
@@ -116,7 +116,7 @@ mod tests {
     use super::{Answer, answer, command};
     use crate::control::http::Request;
     use crate::control::{Command, Refused, Reply};
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
 
     fn asked(method: &str, path: &str) -> Result<Command, Answer> {
         let request = Request { method: method.to_owned(), path: path.to_owned() };
@@ -154,7 +154,8 @@ mod tests {
     fn replies_are_answers() {
         let since = DateTime::UNIX_EPOCH;
         let why = Some("the main thread hangs".to_owned());
-        let problem = Problem::setup("unknown_service", "there is no \"x\"", "say app");
+        let problem =
+            Problem::setup(Cause::from_key("unknown_service"), "there is no \"x\"", "say app");
         for (reply, status, body) in [
             (
                 Reply::Health { since, why: None },

@@ -74,7 +74,7 @@ mod tests {
     use chrono::{DateTime, TimeDelta};
 
     use super::{Repeats, Say};
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
 
     #[test]
     fn the_same_again_is_said_less_and_less_often() {
@@ -82,9 +82,10 @@ mod tests {
         let at = |run: u64| {
             DateTime::UNIX_EPOCH + TimeDelta::minutes(3 * i64::try_from(run).unwrap_or_default())
         };
-        let down = Problem::engine("exited", "web exited", "look");
-        let waits = Problem::engine("quarantined", "not tried again: web exited", "push another");
-        let other = Problem::engine("exited", "db exited", "look");
+        let down = Problem::engine(Cause::Exited, "web exited", "look");
+        let waits =
+            Problem::engine(Cause::Quarantined, "not tried again: web exited", "push another");
+        let other = Problem::engine(Cause::Exited, "db exited", "look");
         let mut said = Vec::new();
         for run in 1..=100 {
             let trouble = if run == 1 { &down } else { &waits };

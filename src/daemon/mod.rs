@@ -25,7 +25,7 @@ use crate::config::{Config, Loaded};
 use crate::control;
 use crate::decide::scheduler::{Action, Event, First, Now, Scheduler, Trigger};
 use crate::decide::supervisor::Pauses;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Restart;
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
@@ -164,7 +164,7 @@ fn listen(
     let serve = move |ending: &_, ready: &dyn Fn()| control::serve(&path, &desk, ending, ready);
     match supervisor.start("control", Box::new(serve)) {
         Ok(()) => Ok(()),
-        Err(problem) if problem.reason == control::ALREADY_RUNNING => Err(problem),
+        Err(problem) if problem.cause == Cause::AlreadyRunning => Err(problem),
         Err(problem) => {
             log::warn!("{problem}; going on without, it is tried again");
             Ok(())
@@ -207,7 +207,7 @@ impl Daemon<'_> {
         self.configure(first);
         if self.pool.size() == 0 {
             let message = "the system has no thread for a worker";
-            return Err(Problem::setup("threads", message, "see the limits of renew's unit"));
+            return Err(Problem::setup(Cause::Threads, message, "see the limits of renew's unit"));
         }
         log::info!(
             "renew {} runs: {}, at most {} at once",
@@ -287,7 +287,7 @@ impl Daemon<'_> {
             Outcome::Panicked(words) => {
                 let message = format!("{service}: a fault in renew ended its run: {words}");
                 let resolution = "it is tried again at its next time; please report it";
-                let problem = Problem::engine("panic", message, resolution);
+                let problem = Problem::engine(Cause::Panic, message, resolution);
                 self.say(&service, Some(&problem));
                 ("panicked", Some(problem))
             }

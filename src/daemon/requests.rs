@@ -12,7 +12,7 @@ use super::{Daemon, Message};
 use crate::config::Config;
 use crate::control::{Caller, Command, Desk, Refused, Reply};
 use crate::decide::scheduler::Event;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 use crate::state::history::Complaint;
 use crate::status::Seen;
@@ -58,7 +58,7 @@ pub fn open(board: Arc<Board>, clock: Arc<dyn Clock>, inbox: SyncSender<Message>
             let answer = sent.ok().and_then(|()| answer.recv_timeout(PATIENCE).ok());
             answer.unwrap_or_else(|| {
                 let message = "the main thread does not answer";
-                unavailable("busy", message, "ask GET /health")
+                unavailable(Cause::Busy, message, "ask GET /health")
             })
         }
     })
@@ -74,7 +74,7 @@ fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<Complaint> {
     overdue.min_by_key(|complaint| complaint.since)
 }
 
-fn unavailable(reason: &'static str, message: &str, resolution: &str) -> Reply {
+fn unavailable(reason: Cause, message: &str, resolution: &str) -> Reply {
     Reply::Refused(Refused::Unavailable, vec![Problem::setup(reason, message, resolution)])
 }
 
@@ -84,7 +84,7 @@ impl Daemon<'_> {
         let Request { command, caller, reply } = request;
         let answer = match command {
             _ if self.stopping.is_some() => {
-                unavailable("stopping", "renew is stopping", "ask the next one")
+                unavailable(Cause::Stopping, "renew is stopping", "ask the next one")
             }
             Command::Sync(service) => self.wanted(service, caller),
             Command::Reload => {
@@ -94,7 +94,9 @@ impl Daemon<'_> {
                     Err(problems) => Reply::Refused(Refused::Invalid, problems),
                 }
             }
-            Command::Health | Command::Status => unavailable("busy", "read it from the board", ""),
+            Command::Health | Command::Status => {
+                unavailable(Cause::Busy, "read it from the board", "")
+            }
         };
         // Who has the answer finds what it says on the board.
         self.show();

@@ -113,12 +113,13 @@ mod tests {
     use chrono::DateTime;
 
     use super::Books;
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
 
     #[test]
     fn what_goes_on_being_wrong_is_so_since_it_began() {
         let mut books = Books::begin(DateTime::UNIX_EPOCH);
-        let [gone, full] = ["gone", "full"].map(|reason| Problem::engine(reason, reason, "wait"));
+        let [gone, full] =
+            ["gone", "full"].map(|reason| Problem::engine(Cause::from_key(reason), reason, "wait"));
         for (second, bad, since) in [
             (10, Some(&gone), Some(10)),
             (20, Some(&gone), Some(10)),

@@ -11,7 +11,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::supervisor::Components;
 use crate::config::Config;
 use crate::decide::scheduler::Trigger;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::history::Complaint;
 use crate::status::{Live, LiveComponent};
 use crate::sys::clock::Clock;
@@ -148,7 +148,7 @@ impl Board {
         let problem = || {
             let message = format!("no sign of life: {names}");
             let mend = "see what it waits for with `cat /proc/PID/task/*/stack`, or restart renew";
-            Problem::engine("worker_stuck", message, mend)
+            Problem::engine(Cause::WorkerStuck, message, mend)
         };
         let since = if bad { self.oldest(jobs) } else { live.since };
         LiveComponent {

@@ -11,7 +11,7 @@ use chrono::{DateTime, Utc};
 
 use super::pool::words;
 use crate::decide::supervisor::{Pauses, Supervision};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::history::Complaint;
 use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
@@ -69,7 +69,7 @@ impl Supervisor {
     pub fn start(&mut self, name: &'static str, serve: Box<Component>) -> Result<(), Problem> {
         let fail = |cause: io::Error| {
             let message = format!("cannot start {name}: {cause}");
-            Problem::setup("threads", message, "see the limits of renew's unit")
+            Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
         };
         let supervision = Supervision::begin(self.pauses, self.clock.monotonic());
         let at = {
@@ -153,7 +153,7 @@ fn attend(
                 return;
             }
             Ok(Err(problem)) => problem,
-            Err(panic) => Problem::setup("panic", words(panic.as_ref()), "please report it"),
+            Err(panic) => Problem::setup(Cause::Panic, words(panic.as_ref()), "please report it"),
         };
         let now = all.clock.monotonic();
         let turn = |supervision: &mut Supervision| supervision.crashed(now);
@@ -186,7 +186,7 @@ mod tests {
 
     use super::Supervisor;
     use crate::decide::supervisor::Pauses;
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
     use crate::sys::clock::{Clock, SystemClock};
     use crate::sys::stoppable_wait::Ending;
 
@@ -206,7 +206,7 @@ mod tests {
         let first = supervisor.start(
             "fragile",
             Box::new(move |ending, ready| match seen.fetch_add(1, Ordering::SeqCst) {
-                0 => Err(Problem::setup("full", "no room", "make room")),
+                0 => Err(Problem::setup(Cause::from_key("full"), "no room", "make room")),
                 1..=3 => std::panic::panic_any("no luck"),
                 _ => {
                     ready();
@@ -214,7 +214,7 @@ mod tests {
                 }
             }),
         );
-        assert_eq!(first.unwrap_err().reason, "full");
+        assert_eq!(first.unwrap_err().cause.key(), "full");
         let clock = SystemClock::default();
         while tries.load(Ordering::SeqCst) < 5 {
             assert!(clock.monotonic() < Duration::from_secs(60));

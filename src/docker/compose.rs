@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::key_text::KeyText;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::fs::Stamp;
@@ -79,7 +79,7 @@ impl<'a> Compose<'a> {
             trust::check(path, Owners::Root).map_err(|distrust| {
                 let message = format!("{} {}", path.display(), distrust.why);
                 let resolution = format!("{}, or set docker.config_dir", distrust.way_out());
-                Problem::setup("docker_config_open", message, resolution)
+                Problem::setup(Cause::DockerConfigOpen, message, resolution)
             })?;
         }
         let stamp = Stamp::of(&program);
@@ -119,7 +119,7 @@ impl<'a> Compose<'a> {
             }
             None => format!("{program} is not docker compose: it cannot tell its version"),
         };
-        Err(Problem::engine("compose_too_old", message, INSTALL))
+        Err(Problem::engine(Cause::ComposeTooOld, message, INSTALL))
     }
 
     /// `config --format json`: the resolved model, secrets included, and compose's warnings.
@@ -194,15 +194,15 @@ impl<'a> Compose<'a> {
             ExecError::Cancelled => Problem::interrupted(),
             ExecError::NotFound(_) => {
                 let message = format!("{program} cannot be run: it, or its interpreter, is gone");
-                Problem::engine("compose_missing", message, INSTALL)
+                Problem::engine(Cause::ComposeMissing, message, INSTALL)
             }
             ExecError::Deadline(..) => Problem::engine(
-                "compose_timeout",
+                Cause::ComposeTimeout,
                 format!("compose: {error}"),
                 "look at the engine, or raise timeouts.up",
             ),
             ExecError::Io(..) | ExecError::TooMuchOutput(_) => Problem::engine(
-                "compose_failed",
+                Cause::ComposeFailed,
                 format!("{program}: {error}"),
                 format!("see what `{program} version` says"),
             ),
@@ -263,7 +263,7 @@ fn not_usable(found: Option<&PathBuf>, config_dir: &Path) -> Problem {
     if let Some(path) = found {
         let path = path.display();
         return Problem::engine(
-            "compose_missing",
+            Cause::ComposeMissing,
             format!("the docker compose plugin {path} is not executable"),
             format!("`chmod +x {path}`, or install it anew"),
         );
@@ -272,7 +272,7 @@ fn not_usable(found: Option<&PathBuf>, config_dir: &Path) -> Problem {
         format!("; {} is no plugin, and version 1 cannot be used", path.display())
     });
     Problem::engine(
-        "compose_missing",
+        Cause::ComposeMissing,
         format!(
             "there is no docker compose plugin: no `docker-compose` in {}, {}{old}",
             config_dir.join("cli-plugins").display(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::trust::{self, Owners};
 
 /// No docker configuration comes near this.
@@ -72,7 +72,7 @@ pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context
     let path = config_dir.join("contexts/meta").join(folder).join("meta.json");
     let bad = |why: String| {
         Problem::engine(
-            "docker_context",
+            Cause::DockerContext,
             format!("the docker context {name}, which {by} names, cannot be used: {why}"),
             "choose one of `docker context ls`, or name the engine's socket in docker.host",
         )
@@ -148,7 +148,7 @@ mod tests {
             match (current(dir.path(), said.clone()), expected) {
                 (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{config} {said:?}"),
                 (Err(problem), Err(words)) => {
-                    assert_eq!(problem.reason, "docker_context");
+                    assert_eq!(problem.cause.key(), "docker_context");
                     assert!(problem.message.contains(words), "{problem}");
                 }
                 (found, _) => panic!("{config} {said:?}: {found:?}"),

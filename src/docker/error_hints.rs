@@ -1,42 +1,44 @@
 //! What stands behind the words of compose and the engine, which have no codes for it: a key of ours and
 //! what a person can do. What is not known is passed on as it is. The only place that reads such words.
 
+use crate::problem::Cause;
+
 /// What the words of a complaint show to be the cause, in the order in which they are looked for: parts of
 /// the words that all have to be there, the key, and the way out. As engines 20.10 to 28 (moby, libnetwork)
 /// and compose 2.26 to 2.40 say it.
-const CAUSES: &[(&[&str], &str, &str)] = &[
-    (&["bind: address already in use"], "port_taken", PORT),
-    (&["bind host port", "address already in use"], "port_taken", PORT),
-    (&["port is already allocated"], "port_taken", PORT),
+const CAUSES: &[(&[&str], Cause, &str)] = &[
+    (&["bind: address already in use"], Cause::PortTaken, PORT),
+    (&["bind host port", "address already in use"], Cause::PortTaken, PORT),
+    (&["port is already allocated"], Cause::PortTaken, PORT),
     // Without a port it is the address of a container in its network.
-    (&["Address already in use"], "address_taken", ADDRESS),
-    (&["no available IPv", "addresses on this network"], "address_taken", FULL),
-    (&["does not belong to any of this network's subnets"], "address_outside", OUTSIDE),
-    (&["no configured subnet or ip-range contain the IP address"], "address_outside", OUTSIDE),
-    (&["user specified IP address is supported only when"], "address_outside", OUTSIDE),
-    (&["Pool overlaps with other one"], "subnet_taken", SUBNET),
-    (&["networks have overlapping IPv"], "subnet_taken", SUBNET),
-    (&["non-overlapping IPv", "address pool"], "subnet_taken", POOLS),
-    (&["all predefined address pools have been fully subnetted"], "subnet_taken", POOLS),
-    (&["network", "was found but has incorrect label"], "network_foreign", FOREIGN),
-    (&["nknown runtime specified"], "runtime_missing", RUNTIME),
-    (&["nknown or invalid runtime name"], "runtime_missing", RUNTIME),
-    (&["could not select device driver"], "device_missing", DRIVER),
-    (&["unresolvable CDI devices"], "device_missing", DRIVER),
-    (&["CDI device injection failed"], "device_missing", DRIVER),
-    (&["is already in use by container"], "name_taken", NAME),
-    (&["error gathering device information"], "device_missing", DEVICE),
-    (&["bind source path does not exist"], "mount_missing", MOUNT),
-    (&["cannot join network of a non running container"], "container_missing", PARENT),
-    (&["is restarting, wait until the container is running"], "container_missing", PARENT),
-    (&["join IPC of container"], "container_missing", PARENT),
-    (&["Cannot link to a non running container"], "container_missing", PARENT),
+    (&["Address already in use"], Cause::AddressTaken, ADDRESS),
+    (&["no available IPv", "addresses on this network"], Cause::AddressTaken, FULL),
+    (&["does not belong to any of this network's subnets"], Cause::AddressOutside, OUTSIDE),
+    (&["no configured subnet or ip-range contain the IP address"], Cause::AddressOutside, OUTSIDE),
+    (&["user specified IP address is supported only when"], Cause::AddressOutside, OUTSIDE),
+    (&["Pool overlaps with other one"], Cause::SubnetTaken, SUBNET),
+    (&["networks have overlapping IPv"], Cause::SubnetTaken, SUBNET),
+    (&["non-overlapping IPv", "address pool"], Cause::SubnetTaken, POOLS),
+    (&["all predefined address pools have been fully subnetted"], Cause::SubnetTaken, POOLS),
+    (&["network", "was found but has incorrect label"], Cause::NetworkForeign, FOREIGN),
+    (&["nknown runtime specified"], Cause::RuntimeMissing, RUNTIME),
+    (&["nknown or invalid runtime name"], Cause::RuntimeMissing, RUNTIME),
+    (&["could not select device driver"], Cause::DeviceMissing, DRIVER),
+    (&["unresolvable CDI devices"], Cause::DeviceMissing, DRIVER),
+    (&["CDI device injection failed"], Cause::DeviceMissing, DRIVER),
+    (&["is already in use by container"], Cause::NameTaken, NAME),
+    (&["error gathering device information"], Cause::DeviceMissing, DEVICE),
+    (&["bind source path does not exist"], Cause::MountMissing, MOUNT),
+    (&["cannot join network of a non running container"], Cause::ContainerMissing, PARENT),
+    (&["is restarting, wait until the container is running"], Cause::ContainerMissing, PARENT),
+    (&["join IPC of container"], Cause::ContainerMissing, PARENT),
+    (&["Cannot link to a non running container"], Cause::ContainerMissing, PARENT),
     // Compose had it a moment before.
-    (&["No such container"], "vanished", VANISHED),
-    (&["removal of container", "already in progress"], "vanished", VANISHED),
-    (&["is marked for removal"], "vanished", VANISHED),
-    (&["exec format error"], "image_platform", PLATFORM),
-    (&["no space left on device"], "disk_full", DISK),
+    (&["No such container"], Cause::Vanished, VANISHED),
+    (&["removal of container", "already in progress"], Cause::Vanished, VANISHED),
+    (&["is marked for removal"], Cause::Vanished, VANISHED),
+    (&["exec format error"], Cause::ImagePlatform, PLATFORM),
+    (&["no space left on device"], Cause::DiskFull, DISK),
 ];
 
 const PORT: &str = "see who has the port with `ss -lntup`, or publish another one";
@@ -64,20 +66,20 @@ const DISK: &str = "docker's disk is full: free space there, see `docker system 
 
 /// The key and the way out of a complaint, if it is a known one.
 #[must_use]
-pub fn way_out(words: &str) -> Option<(&'static str, String)> {
+pub fn way_out(words: &str) -> Option<(Cause, String)> {
     let says = |parts: &[&str]| parts.iter().all(|part| words.contains(part));
     if let Some(name) = missing(words, "network ") {
         let way =
             format!("start what makes {name}; where nothing does, `docker network create {name}`");
-        return Some(("network_missing", way));
+        return Some((Cause::NetworkMissing, way));
     }
     if let Some(name) = missing(words, "external volume ") {
         let way =
             format!("start what makes {name}; where nothing does, `docker volume create {name}`");
-        return Some(("volume_missing", way));
+        return Some((Cause::VolumeMissing, way));
     }
     let known = CAUSES.iter().find(|(parts, ..)| says(parts));
-    known.map(|(_, reason, way)| (*reason, (*way).to_owned()))
+    known.map(|(_, reason, way)| (reason.clone(), (*way).to_owned()))
 }
 
 /// The name in `network NAME not found`, `network NAME declared as external, but could not be found`

@@ -3,7 +3,7 @@
 use super::credentials::CredentialsError;
 use super::engine::{EngineError, PullError, PullFailure};
 use super::error_hints::way_out;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 impl From<EngineError> for Problem {
     fn from(error: EngineError) -> Problem {
@@ -11,14 +11,14 @@ impl From<EngineError> for Problem {
             return Problem::interrupted();
         }
         let reason = match &error {
-            EngineError::BadHost(_) => "docker_host",
-            EngineError::NotRunning(_) => "engine_not_running",
-            EngineError::Denied(_) => "engine_denied",
-            EngineError::TooOld { .. } => "engine_too_old",
+            EngineError::BadHost(_) => Cause::DockerHost,
+            EngineError::NotRunning(_) => Cause::EngineNotRunning,
+            EngineError::Denied(_) => Cause::EngineDenied,
+            EngineError::TooOld { .. } => Cause::EngineTooOld,
             EngineError::Refused { message, .. } => {
-                way_out(message).map_or("engine_refused", |(reason, _)| reason)
+                way_out(message).map_or(Cause::EngineRefused, |(reason, _)| reason)
             }
-            _ => "engine",
+            _ => Cause::Engine,
         };
         Problem::engine(reason, error.to_string(), error.way_out())
     }
@@ -34,32 +34,33 @@ impl From<PullError> for Problem {
         }
         let (reason, resolution) = match &error.failure {
             PullFailure::NotFound(_) => {
-                ("image_not_found", "correct `image:` in git, or push the image")
+                (Cause::ImageNotFound, "correct `image:` in git, or push the image")
             }
             PullFailure::OtherPlatform(_) => {
-                ("image_platform", "push the image for this host's processor too")
+                (Cause::ImagePlatform, "push the image for this host's processor too")
             }
             PullFailure::Denied(_) => (
-                "pull_denied",
+                Cause::PullDenied,
                 "check the name, or log in with `docker login` as the user that renew runs as",
             ),
             PullFailure::RateLimited(_) => (
-                "pull_rate_limited",
+                Cause::PullRateLimited,
                 "it passes, and renew tries again by itself; or log in for more",
             ),
-            PullFailure::Network(_) => {
-                ("pull_network", "check the network and the registry; renew tries again by itself")
-            }
+            PullFailure::Network(_) => (
+                Cause::PullNetwork,
+                "check the network and the registry; renew tries again by itself",
+            ),
             PullFailure::NoSpace(_) => (
-                "disk_full",
+                Cause::DiskFull,
                 "free space under docker's root directory: see `docker system df` and \
                  `docker image prune`",
             ),
             PullFailure::Stalled(_) => {
-                ("pull_stalled", "check the network and the registry, or raise timeouts.pull")
+                (Cause::PullStalled, "check the network and the registry, or raise timeouts.pull")
             }
             PullFailure::Other(_) | PullFailure::Engine(_) | PullFailure::Cancelled => {
-                ("pull_failed", "try `docker pull` by hand")
+                (Cause::PullFailed, "try `docker pull` by hand")
             }
         };
         Problem::engine(reason, error.to_string(), resolution)
@@ -68,6 +69,6 @@ impl From<PullError> for Problem {
 
 impl From<CredentialsError> for Problem {
     fn from(error: CredentialsError) -> Problem {
-        Problem::engine("credentials", error.to_string(), "check docker's config.json")
+        Problem::engine(Cause::Credentials, error.to_string(), "check docker's config.json")
     }
 }

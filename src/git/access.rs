@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::Git;
 use super::permissions::{self, Guard};
 use super::remote_url::{Way, is_loopback, way_of};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::secrets::{self, Secrets};
 use crate::sys::files::Files;
 
@@ -130,7 +130,7 @@ fn ssh_path(path: &Path) -> Result<String, Problem> {
             Ok(text.replace('%', "%%"))
         }
         _ => Err(Problem::setup(
-            "git_credentials",
+            Cause::GitCredentials,
             format!("ssh cannot be told the path {}", path.display()),
             "use a path without quotes, backslashes and dollar signs",
         )),
@@ -147,7 +147,7 @@ fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
     let shown = path.display();
     let content = files.read(path, TOKEN_BYTES_MAX).map_err(|cause| {
         Problem::setup(
-            "git_credentials",
+            Cause::GitCredentials,
             format!("cannot read repo.token_file {shown}: {cause}"),
             "check the file and its folder",
         )
@@ -155,7 +155,7 @@ fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
     let token = content.trim_ascii();
     if token.is_empty() || !token.iter().all(u8::is_ascii_graphic) {
         return Err(Problem::setup(
-            "git_credentials",
+            Cause::GitCredentials,
             format!("repo.token_file {shown} does not hold a token"),
             "put the token into it, alone on one line",
         ));
@@ -170,7 +170,7 @@ fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
 fn token_settings(url: &str, token: &Path) -> Result<Vec<String>, Problem> {
     let refused = |why: String| {
         let way_out = "use an https address, or remove repo.token_file";
-        Err(Problem::setup("git_credentials", why, way_out))
+        Err(Problem::setup(Cause::GitCredentials, why, way_out))
     };
     let Way::Http { protocol, host } = way_of(url) else {
         return refused(format!(

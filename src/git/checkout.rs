@@ -10,7 +10,7 @@ use super::filtered::Storage;
 use super::objects::{SUBMODULE, enter};
 use super::stash::PutAside;
 use super::{Commit, Git, Move, Standing};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// Where a move goes from and to, and what it carries.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Git<'_> {
         let (mut free, mut stuck) = (moving.to_vec(), Vec::new());
         if let Err(problem) = self.check_out(&free, moves.target) {
             let may_be_filter =
-                problem.reason == "git_timeout" || problem.message.contains("smudge filter");
+                problem.cause == Cause::GitTimeout || problem.message.contains("smudge filter");
             if may_be_filter {
                 stuck = self.stuck(moves.target, &free, Storage::Asked)?;
             }

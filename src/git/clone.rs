@@ -10,7 +10,7 @@ use super::remote_url::check_url;
 use super::settings::check_way_to_tree;
 use super::unreachable::no_such_branch;
 use super::{Access, Git, Listing, Move, Moves, access, owner_of};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::exec::Exec;
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
@@ -111,7 +111,7 @@ impl<'a> Git<'a> {
     ) -> Result<(), Problem> {
         if fs::canonicalize(dir).is_ok_and(|real| super::find(&real).is_some()) {
             return Err(Problem::setup(
-                "repo_dir",
+                Cause::RepoDir,
                 format!("{} is in a repository already", dir.display()),
                 "remove repo.url, or correct repo.dir",
             ));
@@ -164,9 +164,9 @@ impl<'a> Git<'a> {
             return Err(no_such_branch(&super::redact(source.url), source.branch));
         }
         let problem = self.unreachable(&super::redact(source.url), source.branch, &done);
-        let resolution = match (&*problem.reason, &self.means.hint) {
-            ("git_fetch", _) => "check repo.url, the network and the git server".to_owned(),
-            ("git_auth", None) => format!(
+        let resolution = match (&problem.cause, &self.means.hint) {
+            (Cause::GitFetch, _) => "check repo.url, the network and the git server".to_owned(),
+            (Cause::GitAuth, None) => format!(
                 "let `git ls-remote {}` work without a question as the user that renew runs as, or \
                  set repo.ssh_key_file or repo.token_file",
                 super::redact(source.url)
@@ -197,7 +197,7 @@ fn put(files: Files, from: &Path, to: &Path) -> io::Result<()> {
 
 fn cannot_make(dir: &Path, cause: &io::Error) -> Problem {
     Problem::setup(
-        "repo_dir",
+        Cause::RepoDir,
         format!("cannot make a clone in {}: {cause}", dir.display()),
         "check that folder and the disk, or correct repo.dir",
     )

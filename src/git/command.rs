@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use super::{Git, redact};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Exit, Job};
 
@@ -77,9 +77,6 @@ const READING: &[&str] =
 /// the remote is reached by ssh.
 const SSH: &str = "f() { ssh=$(git config --get core.sshCommand || echo ssh); \
                    eval \"$ssh -o BatchMode=yes -o ConnectTimeout=20 \\\"\\$@\\\"\"; }; f";
-
-/// The reason of a problem that a lock of git stands for.
-pub(super) const LOCKED: &str = "git_locked";
 
 /// How a host is told to reach the outside (curl(1)); git gets them as we got them.
 const PROXIES: &[&str] =
@@ -200,7 +197,7 @@ impl Git<'_> {
             Exit::Signal(signal) => format!("signal {signal}"),
         };
         Problem::setup(
-            "git_failed",
+            Cause::GitFailed,
             format!("git {verb} in {top} failed ({how}): {complaint}"),
             format!("try `git -C {top} {verb}` by hand"),
         )
@@ -211,7 +208,7 @@ impl Git<'_> {
         let top = self.top.display();
         let failed = |resolution: String| {
             Some(Problem::setup(
-                "git_failed",
+                Cause::GitFailed,
                 format!("git {verb} in {top} failed: {complaint}"),
                 resolution,
             ))
@@ -220,7 +217,7 @@ impl Git<'_> {
             // `fetch --no-write-fetch-head` is the youngest option we use.
             let first = complaint.lines().next().unwrap_or_default();
             return Some(Problem::setup(
-                "git_too_old",
+                Cause::GitTooOld,
                 format!("the installed git is too old: git {verb} says {first}"),
                 "install git 2.29 or newer (`git --version` tells which one is there)",
             ));
@@ -232,7 +229,7 @@ impl Git<'_> {
         }
         if complaint.contains(".lock': File exists") {
             return Some(Problem::setup(
-                "git_locked",
+                Cause::GitLocked,
                 format!("git {verb} in {top} failed: {complaint}"),
                 "another git works here, or one was killed: if none runs, remove that lock file",
             ));
@@ -276,19 +273,23 @@ fn trouble<S: AsRef<OsStr>>(error: &ExecError, args: &[S]) -> Problem {
     let what = format!("git {}: {error}", verb(args));
     match error {
         ExecError::Cancelled => Problem::interrupted(),
-        ExecError::NotFound(_) => {
-            Problem::setup("git_missing", "git is not installed", "install it (`apt install git`)")
-        }
+        ExecError::NotFound(_) => Problem::setup(
+            Cause::GitMissing,
+            "git is not installed",
+            "install it (`apt install git`)",
+        ),
         ExecError::Deadline(..) => Problem::setup(
-            "git_timeout",
+            Cause::GitTimeout,
             what,
             "check the network and the git server, or raise timeouts.git",
         ),
-        ExecError::Io(..) => {
-            Problem::setup("git_failed", what, "check memory, disk and process limits of the host")
-        }
+        ExecError::Io(..) => Problem::setup(
+            Cause::GitFailed,
+            what,
+            "check memory, disk and process limits of the host",
+        ),
         ExecError::TooMuchOutput(_) => Problem::setup(
-            "git_tree_too_large",
+            Cause::GitTreeTooLarge,
             what,
             "keep in the repository what the stacks need, and no large files",
         ),

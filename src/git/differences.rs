@@ -8,10 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use super::objects::SUBMODULE;
 use super::worktree_hash::OnDisk;
 use super::{Blob, Commit, Git};
-use crate::problem::Problem;
-
-/// The key of the problem that somebody is in the middle of a merge.
-pub const UNMERGED: &str = "unmerged";
+use crate::problem::{Cause, Problem};
 
 /// One path in which the working tree differs from the target.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -154,7 +151,7 @@ impl Git<'_> {
     fn unmerged(&self, name: &OsStr) -> Problem {
         let top = self.top.display();
         Problem::setup(
-            UNMERGED,
+            Cause::Unmerged,
             format!("{} has a merge conflict in {top}", name.to_string_lossy()),
             format!("finish that merge, or give it up: `git -C {top} merge --abort`"),
         )

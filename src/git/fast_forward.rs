@@ -1,7 +1,7 @@
 //! Whether a target is a step forward. Moves nothing.
 
 use super::Git;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 impl Git<'_> {
     /// Refuses a target that does not have the last accepted commit below it: an old commit played
@@ -23,7 +23,7 @@ impl Git<'_> {
             (Some(_), false) => "so the branch was moved back or rewritten",
         };
         Err(Problem::setup(
-            "not_fast_forward",
+            Cause::NotFastForward,
             format!("commit {target} does not build on {last}, the last that was accepted, {how}"),
             format!(
                 "push a commit on top of {last} (`git revert` undoes what is unwanted); if the \

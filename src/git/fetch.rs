@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::unreachable::no_such_branch;
 use super::{Commit, Git};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, Exit};
 use crate::sys::temp::TempDir;
@@ -126,7 +126,7 @@ impl<'a> Git<'a> {
         let parent = sys::trust::temp_dir();
         TempDir::create_as(self.files(), &parent).map_err(|cause| {
             Problem::setup(
-                "temp_dir",
+                Cause::TempDir,
                 format!("cannot make a temporary folder: {cause}"),
                 format!(
                     "make {} writable for the owner of the tree, or set TMPDIR",
@@ -155,7 +155,7 @@ impl<'a> Git<'a> {
         }
         self.commit(id)?.ok_or_else(|| {
             Problem::setup(
-                "git_fetch",
+                Cause::GitFetch,
                 format!("{remote}/{branch} moved while it was fetched"),
                 "try again",
             )

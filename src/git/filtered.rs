@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use super::objects::SUBMODULE;
 use super::{Blob, Commit, Entry, Git, Move};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 
 /// The attributes that change a file on its way to the tree (gitattributes(5)). Line ends do not matter to
 /// who reads it for us.
@@ -120,7 +120,7 @@ impl Git<'_> {
                 Ok(done) if !done.ok() => stuck.push(change),
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
                 // It waits for something that does not come.
-                Err(problem) if problem.reason == "git_timeout" => stuck.push(change),
+                Err(problem) if problem.cause == Cause::GitTimeout => stuck.push(change),
                 // More than we can hold is what git itself writes to the disk.
                 Ok(_) | Err(_) => {}
             }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::objects::{LINK, SUBMODULE};
 use super::{Blob, Commit, Git, Move};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// What is on disk where a path shall come.
 enum Place<'m> {
@@ -103,7 +103,7 @@ impl Git<'_> {
 
     fn in_the_way(&self, by: &Path, change: &Move) -> Problem {
         Problem::setup(
-            "untracked_in_the_way",
+            Cause::UntrackedInTheWay,
             format!(
                 "{} is not tracked by git, and the target brings {}",
                 self.top.join(by).display(),

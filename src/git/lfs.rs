@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Git, redact};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 impl Git<'_> {
     /// Whether git brings such files by itself: the program is there, and git is told to use it.
@@ -36,7 +36,7 @@ impl Git<'_> {
             let named: Vec<&str> = paths.iter().map(String::as_str).collect();
             let complaint = redact(&done.complaint());
             return Err(Problem::setup(
-                "unsupported_lfs",
+                Cause::UnsupportedLfs,
                 format!("{} in git LFS cannot be had: {complaint}", named.join(", ")),
                 format!(
                     "see what `git -C {} lfs fetch` says as the owner of the tree; the last good \

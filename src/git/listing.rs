@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Git;
 use super::names::{Flaw, flaw_of};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// What a tree entry is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -246,7 +246,7 @@ pub(super) fn flaw_in_tree(mut content: &[u8], oid_bytes: usize) -> Option<Flaw>
 
 pub(super) fn malformed(tree: &str, what: &str) -> Problem {
     Problem::setup(
-        "git_tree_malformed",
+        Cause::GitTreeMalformed,
         format!("the target is refused, for its tree {tree} is not one that git makes: {what}"),
         "find out who pushed it, for an attack looks like this; a commit without that path is \
          deployed again, and until then the last good target stays in force",
@@ -255,7 +255,7 @@ pub(super) fn malformed(tree: &str, what: &str) -> Problem {
 
 fn too_large(tree: &str, what: &str) -> Problem {
     Problem::setup(
-        "git_tree_too_large",
+        Cause::GitTreeTooLarge,
         format!("the target is refused: its tree {tree} {what}"),
         "keep in the repository what the stacks need; the last good target stays in force",
     )

@@ -6,8 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::Git;
-use super::command::LOCKED;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::clock::Clock;
 use crate::sys::env::process_name;
 use crate::sys::files::Files;
@@ -32,7 +31,7 @@ impl Git<'_> {
         mut work: impl FnMut(&Self) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         match work(self) {
-            Err(problem) if problem.reason == LOCKED => {
+            Err(problem) if problem.cause == Cause::GitLocked => {
                 self.clear_stale_locks(clock, &problem)?;
                 work(self)
             }
@@ -84,7 +83,7 @@ impl Git<'_> {
             return Ok(());
         }
         Err(Problem::setup(
-            "git_locked",
+            Cause::GitLocked,
             format!("{}; {}", problem.message, kept.join(", ")),
             format!(
                 "wait: once a lock is {} minutes old and no git works in {}, it is removed",

@@ -36,7 +36,7 @@ mod worktree_hash;
 pub use access::Access;
 pub use checkout::Moves;
 pub use clone::Source;
-pub use differences::{Move, UNMERGED};
+pub use differences::Move;
 pub use fetch::{Fetched, News};
 pub use listing::{Entry, Kind, Listing};
 pub use objects::{Blob, Tracked};
@@ -49,7 +49,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 pub use crate::secrets::hide_credentials as redact;
 use crate::sys;
 use crate::sys::exec::{Exec, Identity};
@@ -106,14 +106,14 @@ impl<'a> Git<'a> {
     pub fn open(dir: &Path, deadline: Duration, exec: &'a dyn Exec) -> Result<Git<'a>, Problem> {
         let real = fs::canonicalize(dir).map_err(|cause| {
             Problem::setup(
-                "repo_missing",
+                Cause::RepoMissing,
                 format!("cannot open repo.dir {}: {cause}", dir.display()),
                 "clone the repository there, or correct repo.dir",
             )
         })?;
         let (top, git_dir) = find(&real).ok_or_else(|| {
             Problem::setup(
-                "not_a_repository",
+                Cause::NotARepository,
                 format!("{} is not in a git working tree", real.display()),
                 "clone the repository there, or correct repo.dir",
             )
@@ -226,7 +226,7 @@ impl<'a> Git<'a> {
                 Ok(standing(commit(id, tree), Some(commit(up, up_tree)), branch))
             }
             _ => Err(Problem::setup(
-                "git_failed",
+                Cause::GitFailed,
                 format!("git rev-parse in {} answered oddly: {text:?}", self.top.display()),
                 "check the repository with `git status`",
             )),
@@ -236,7 +236,7 @@ impl<'a> Git<'a> {
     fn nothing_committed(&self, remote: &str, branch: &str) -> Problem {
         let top = self.top.display();
         Problem::setup(
-            "nothing_committed",
+            Cause::NothingCommitted,
             format!("{top} is a fresh repository: nothing is checked out there"),
             format!("run `git -C {top} pull {remote} {branch}`, or clone the repository there"),
         )
@@ -271,7 +271,7 @@ fn git_dir_named_in(top: &Path) -> Option<PathBuf> {
 fn owner_of(top: &Path) -> Result<(Option<Identity>, PathBuf), Problem> {
     let ours = sys::env::effective_uid();
     let meta = fs::metadata(top).map_err(|cause| {
-        Problem::setup("repo_missing", format!("cannot open {}: {cause}", top.display()), "")
+        Problem::setup(Cause::RepoMissing, format!("cannot open {}: {cause}", top.display()), "")
     })?;
     if ours != 0 || meta.uid() == 0 {
         return Ok((None, sys::trust::home()));

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use super::Git;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::trust::{self, Owners};
 
@@ -139,7 +139,7 @@ fn has(meta: &Metadata, reader: Reader, right: u32) -> bool {
 }
 
 fn bad(message: String, resolution: String) -> Problem {
-    Problem::setup("git_credentials", message, resolution)
+    Problem::setup(Cause::GitCredentials, message, resolution)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What the address of a remote means for credentials. Never keeps a password in it.
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// How a remote is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub(super) fn is_loopback(host: &str) -> bool {
 pub(super) fn check_url(url: &str) -> Result<(), Problem> {
     let bad = |why: &str, way_out: &str| {
         let message = format!("repo.url {} {why}", super::redact(url));
-        Err(Problem::setup("repo_url", message, way_out))
+        Err(Problem::setup(Cause::RepoUrl, message, way_out))
     };
     if url.is_empty() || url.starts_with('-') || url.chars().any(char::is_control) {
         return bad("is not the address of a repository", "correct repo.url");
@@ -149,7 +149,7 @@ mod tests {
             "https://hunter2hunter2@h/x",
         ] {
             let problem = check_url(url).unwrap_err();
-            assert_eq!(problem.reason, "repo_url");
+            assert_eq!(problem.cause.key(), "repo_url");
             assert!(!problem.to_string().contains("hunter2"), "{problem}");
         }
     }

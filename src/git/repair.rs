@@ -7,12 +7,9 @@ use std::io;
 use std::path::Path;
 
 use super::{Git, is_id};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
-
-/// The reason of a problem with damaged objects, references or index.
-const CORRUPT: &str = "git_corrupt";
 
 /// What git says of damage (object-file.c, packfile.c, read-cache.c, refs.c, index-pack.c of git).
 const DAMAGE: [&str; 14] = [
@@ -46,7 +43,7 @@ impl Git<'_> {
         mut work: impl FnMut(&Self) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         let problem = match work(self) {
-            Err(problem) if problem.reason == CORRUPT => problem,
+            Err(problem) if problem.cause == Cause::GitCorrupt => problem,
             outcome => return outcome,
         };
         log::warn!("{}; fetching {branch} anew beside it", problem.message);
@@ -63,7 +60,7 @@ impl Git<'_> {
         let common = self.common_dir();
         let fail = |cause: io::Error| {
             Problem::setup(
-                "git_failed",
+                Cause::GitFailed,
                 format!("cannot write in {}: {cause}", common.display()),
                 "check the disk",
             )
@@ -109,7 +106,7 @@ impl Git<'_> {
             files.remove(&config).and_then(|()| files.link(&common.join("config"), &config));
         linked.map_err(|cause| {
             Problem::setup(
-                "git_failed",
+                Cause::GitFailed,
                 format!("cannot link to {}: {cause}", common.join("config").display()),
                 "check the disk",
             )
@@ -149,7 +146,7 @@ impl Git<'_> {
         let top = self.top.display();
         let complaint: Vec<&str> = complaint.lines().take(3).collect();
         Problem::setup(
-            "git_corrupt",
+            Cause::GitCorrupt,
             format!("the repository in {top} is damaged: git {verb}: {}", complaint.join(", ")),
             format!(
                 "as the owner of the tree: `git clone --no-checkout URL {top}.new`, \

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::Git;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::Identity;
 use crate::sys::trust::{self, Distrust, Owners};
@@ -95,7 +95,7 @@ impl Git<'_> {
         if let (Some(owner), None) = (self.identity, &self.distrust) {
             let top = self.top.display();
             self.distrust = Some(Problem::setup(
-                "allowed_signers",
+                Cause::AllowedSigners,
                 format!(
                     "repo.allowed_signers decides nothing in {top}: it belongs to user {}, who can change what was signed",
                     owner.uid
@@ -166,7 +166,7 @@ impl Git<'_> {
             way_out += &format!(", and the same for all that is in {}", common.display());
         }
         Problem::setup(
-            "git_config_open",
+            Cause::GitConfigOpen,
             format!(
                 "git would run as root in {top}, with programs that others can name: {} {}",
                 path.display(),
@@ -187,7 +187,7 @@ pub(super) fn check_way_to_tree(dir: &Path, owner: Option<Identity>) -> Result<(
     verdict.map_err(|distrust: Distrust| {
         let shown = dir.display();
         Problem::setup(
-            "git_config_open",
+            Cause::GitConfigOpen,
             format!("others could change or replace {shown}: it {}", distrust.why),
             format!(
                 "let {shown} belong to the user in whose folder it lies, or {}",

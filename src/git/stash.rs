@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use super::worktree_hash::OnDisk;
 use super::{Blob, Git, Move, Moves};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// How many objects one look through the history searches for: arguments have a limit.
 const SOUGHT_MAX: usize = 1000;
@@ -141,7 +141,7 @@ impl Git<'_> {
             return Ok(name);
         }
         Err(Problem::setup(
-            "git_failed",
+            Cause::GitFailed,
             format!("local work cannot be saved: {NAMES_MAX} names for {save_as} are taken"),
             "delete old ones: `git for-each-ref refs/renew/saved`, `git update-ref -d NAME`",
         ))

@@ -4,7 +4,7 @@
 use std::io;
 
 use super::Git;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Job};
 use crate::sys::files::Files;
@@ -46,7 +46,11 @@ impl<'g> Room<'g> {
             ExecError::NotFound(_) => tool_missing(program),
             ExecError::Cancelled => Problem::interrupted(),
             ExecError::Io(..) | ExecError::Deadline(..) | ExecError::TooMuchOutput(_) => {
-                Problem::setup("git_failed", error.to_string(), "check memory and disk of the host")
+                Problem::setup(
+                    Cause::GitFailed,
+                    error.to_string(),
+                    "check memory and disk of the host",
+                )
             }
         })
     }
@@ -54,7 +58,7 @@ impl<'g> Room<'g> {
 
 fn no_room(cause: &io::Error) -> Problem {
     Problem::setup(
-        "temp_dir",
+        Cause::TempDir,
         format!("cannot make temporary files: {cause}"),
         format!("make {} writable, with some room on it", sys::trust::temp_dir().display()),
     )
@@ -64,7 +68,7 @@ fn no_room(cause: &io::Error) -> Problem {
 fn tool_missing(program: &str) -> Problem {
     let package = if program == "gpg" { "gpg" } else { "openssh-client" };
     Problem::setup(
-        "signature_tool",
+        Cause::SignatureTool,
         format!("{program} is not installed: signatures cannot be checked"),
         format!("install it (`apt install {package}`)"),
     )

@@ -10,7 +10,7 @@ use super::Git;
 use super::permissions::{self, Guard};
 use super::signature::{Flaw, Format, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
 use super::temp_dir::Room;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name of the list in messages.
@@ -51,12 +51,12 @@ impl Trust {
     pub fn read(path: &Path, git: &Git<'_>) -> Result<Trust, Problem> {
         let shown = path.display();
         let bad = |why: &str, way_out: &str| {
-            Problem::setup("allowed_signers", format!("{FIELD} {shown} {why}"), way_out)
+            Problem::setup(Cause::AllowedSigners, format!("{FIELD} {shown} {why}"), way_out)
         };
         // It is read by us and handed on as a copy: only who may write it matters.
         permissions::check(FIELD, path, Guard::Public, permissions::Reader::ourselves()).map_err(
             |mut problem| {
-                problem.reason = "allowed_signers".into();
+                problem.cause = Cause::AllowedSigners;
                 problem
             },
         )?;
@@ -92,7 +92,7 @@ impl Trust {
         let taken = take_apart(&raw, commit).map_err(|why| self.refusal(commit, Flaw::Bad, why))?;
         let Some(signed) = taken else {
             return Err(Problem::setup(
-                "unsigned",
+                Cause::Unsigned,
                 format!("commit {commit} is not signed"),
                 format!("sign it (`git commit -S`) with a key of {}", self.path.display()),
             ));
@@ -123,22 +123,22 @@ impl Trust {
         let list = self.path.display();
         let (reason, what, way_out) = match flaw {
             Flaw::Unknown => (
-                "unknown_signer",
+                Cause::UnknownSigner,
                 "is signed by nobody who may",
                 format!("sign it with a key of {list}, or add the key of its signer there"),
             ),
             Flaw::Expired => (
-                "key_expired",
+                Cause::KeyExpired,
                 "is signed with a key that is not valid at this time",
                 format!("sign it with a valid key, or renew the key in {list}; check the clock"),
             ),
             Flaw::Revoked => (
-                "key_revoked",
+                Cause::KeyRevoked,
                 "is signed with a key that its owner called back",
                 "sign it with another key, and find out who pushed it".to_owned(),
             ),
             Flaw::Bad => (
-                "bad_signature",
+                Cause::BadSignature,
                 "has a signature that does not fit it",
                 "sign it again; a commit that was tampered with looks like this".to_owned(),
             ),
@@ -168,7 +168,7 @@ fn by_ssh_at(room: &Room<'_>, signed: &Signed, time: &[&str]) -> Result<Verdict,
     let mut said = found.complaint();
     if said.contains("No user exists for uid") {
         return Err(Problem::setup(
-            "signature_tool",
+            Cause::SignatureTool,
             format!("ssh-keygen does not work for a user without an account: {said}"),
             "run renew as a user that /etc/passwd has, such as root",
         ));

@@ -2,7 +2,7 @@
 //! and never the remote itself.
 
 use super::{Git, redact};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
 
 /// How git and ssh say that they were not let in.
@@ -33,7 +33,7 @@ impl Git<'_> {
 
     /// Adds the remote to a problem of running git at all, such as a deadline that is over.
     pub(super) fn naming(&self, remote: &str, problem: Problem) -> Problem {
-        if problem.reason != "git_timeout" {
+        if problem.cause != Cause::GitTimeout {
             return problem;
         }
         let message = format!("remote {}: {}", self.called(remote), problem.message);
@@ -54,7 +54,7 @@ impl Git<'_> {
         let name = remote.split(' ').next().unwrap_or(remote);
         if says(&["Host key verification failed"]) {
             return Problem::setup(
-                "git_host_key",
+                Cause::GitHostKey,
                 format!("the host key of remote {remote} is not one that is trusted: {complaint}"),
                 "ask who runs the server for its host key, and only then put it into \
                  repo.known_hosts_file (or the owner's known_hosts); an attacker looks like this",
@@ -68,7 +68,7 @@ impl Git<'_> {
                 )
             };
             return Problem::setup(
-                "git_auth",
+                Cause::GitAuth,
                 format!("remote {remote} refused us: {complaint}"),
                 self.means.hint.clone().unwrap_or_else(by_hand),
             );
@@ -84,7 +84,7 @@ impl Git<'_> {
             () => "check the network and the git server".to_owned(),
         };
         Problem::setup(
-            "git_fetch",
+            Cause::GitFetch,
             format!("cannot fetch {branch} from {remote}: {complaint}"),
             format!("{way_out}; the last fetched target stays in force"),
         )
@@ -93,7 +93,7 @@ impl Git<'_> {
 
 pub(super) fn no_such_branch(remote: &str, branch: &str) -> Problem {
     Problem::setup(
-        "no_such_branch",
+        Cause::NoSuchBranch,
         format!("remote {remote} has no branch {branch}"),
         "correct repo.branch, or push that branch",
     )

@@ -1,7 +1,7 @@
 //! What a target may ask of git that is not brought: submodules without `repo.submodules`, and large file
 //! storage. Only says so.
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// Something in a target whose content renew does not bring.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ impl Unsupported {
     pub fn problem(&self) -> Problem {
         match self {
             Unsupported::Submodule(path) => Problem::setup(
-                "unsupported_submodule",
+                Cause::UnsupportedSubmodule,
                 format!(
                     "{path} is a submodule, which renew does not bring, and the service uses it"
                 ),
@@ -28,14 +28,14 @@ impl Unsupported {
                  target without it stays in force",
             ),
             Unsupported::LargeFile(path) => Problem::setup(
-                "unsupported_lfs",
+                Cause::UnsupportedLfs,
                 format!("{path} is kept in git LFS: renew would bring a pointer, not its content"),
                 "install git-lfs and run `git lfs install` as the owner of the working tree, which brings \
                  what containers mount; what compose itself reads, or lies in a submodule, has to leave \
                  LFS (`git lfs migrate export`); the last target without it stays in force",
             ),
             Unsupported::Filter(path) => Problem::setup(
-                "unsupported_filter",
+                Cause::UnsupportedFilter,
                 format!("{path} is checked out through a filter of git, which fails"),
                 format!(
                     "see what `git cat-file --filters HEAD:{path}` says as the owner of the working \

@@ -24,7 +24,7 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{DEFAULT_HOST, Engine, Info};
 use crate::docker::reference::Named;
 use crate::docker::registry::RegistryClient;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::variables;
 use crate::reconcile::stack::Stack;
 use crate::state::Silences;
@@ -267,7 +267,7 @@ impl<'a> Clients<'a> {
     ) -> Result<[Hashes; 2], Problem> {
         let fail = |cause: std::io::Error| {
             Problem::setup(
-                "temp_dir",
+                Cause::TempDir,
                 format!("cannot write below {}: {cause}", temp.display()),
                 "free space or make it writable",
             )

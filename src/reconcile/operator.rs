@@ -10,7 +10,7 @@ use chrono::{DateTime, Utc};
 
 use crate::config::value::choice::FilesAction;
 use crate::config::{Config, tree_top};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
 use crate::reconcile::stack::upgrade::{Known, complete};
 use crate::state::{
@@ -120,7 +120,7 @@ pub fn rollback(
                 format!("`renew retry {service}` lets it follow git again"),
             ),
         };
-        return Err(Problem::setup("no_release", message, resolution));
+        return Err(Problem::setup(Cause::NoRelease, message, resolution));
     };
     let n_kept = releases.len().max(1);
     if !releases.iter().any(|known| known.id == record.release) {
@@ -182,7 +182,7 @@ fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem
     };
     let now = record.release;
     Problem::setup(
-        "back_already",
+        Cause::BackAlready,
         format!(
             "{service} went back to release {now} by itself, and what failed is not tried again"
         ),

@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, ContainerId, NetworkInspected, Platform};
 use crate::docker::reference::Reference;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::reconcile::images::pull::parse;
 use crate::reconcile::model::Model;
@@ -173,7 +173,7 @@ impl<'a> Preflight<'a> {
             let why = policy.map(|said| format!(", and its pull_policy is {said}"));
             let (name, why) = (candidate.name(), why.unwrap_or_default());
             Problem::engine(
-                "image_not_found",
+                Cause::ImageNotFound,
                 format!("{name} needs the image {image}, which is not on this host{why}"),
                 format!("`docker pull {image}`, or build it"),
             )
@@ -197,7 +197,7 @@ impl<'a> Preflight<'a> {
         };
         let Platform { os, architecture, .. } = &info.platform;
         Ok(Some(Problem::engine(
-            "image_platform",
+            Cause::ImagePlatform,
             format!(
                 "{image} is made for the processor {made_for}, and this host is {os}/{architecture}"
             ),
@@ -218,7 +218,7 @@ impl<'a> Preflight<'a> {
                 continue;
             }
             return Ok(Some(Problem::engine(
-                "name_taken",
+                Cause::NameTaken,
                 format!(
                     "{} needs the container name {wanted}, which {} has",
                     candidate.name(),

@@ -24,7 +24,7 @@ use crate::config::Service;
 use crate::docker::compose::{Compose, Scope};
 use crate::git::{Commit, Git, Listing};
 use crate::key_text::KeyText;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::variables;
 use crate::reconcile::model::{Model, parse, sha256};
@@ -258,7 +258,7 @@ impl<'a> Resolver<'a> {
             export.links().inside(file)?;
             if !export.root().join(file).is_file() {
                 return Err(Problem::setup(
-                    "compose_file_missing",
+                    Cause::ComposeFileMissing,
                     format!("commit {} has no file {}", short(&self.target.id), file.display()),
                     "correct compose_files, or push the file",
                 ));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::decide::plan::Lifetime;
 use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
 use crate::docker::error_hints::way_out;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 
 /// How often the containers are looked at.
@@ -124,13 +124,13 @@ impl Watch<'_> {
         }
         if subject.containers.is_empty() {
             let message = format!("{} has no container after the change", subject.name);
-            return Ok(bad("not_created", message, "look at compose's words in the log"));
+            return Ok(bad(Cause::NotCreated, message, "look at compose's words in the log"));
         }
         let mut all = Verdict::Good;
         for id in &subject.containers {
             let Some(inspected) = self.host.engine()?.inspect(id)? else {
                 let message = format!("a container of {} is gone again", subject.name);
-                return Ok(bad("vanished", message, "somebody else works on this stack"));
+                return Ok(bad(Cause::Vanished, message, "somebody else works on this stack"));
             };
             let so_far = if subject.ran_before.contains(id) { inspected.restart_count } else { 0 };
             let before = *self.restarts.entry(id.clone()).or_insert(so_far);
@@ -162,7 +162,7 @@ impl Watch<'_> {
                 (Lifetime::OneShot, 0) if seen.state == State::Exited => Verdict::Good,
                 (_, code) => {
                     let why = if seen.oom_killed { " (out of memory)" } else { "" };
-                    bad("exited", format!("{name} exited with code {code}{why}"), look)
+                    bad(Cause::Exited, format!("{name} exited with code {code}{why}"), look)
                 }
             };
         }
@@ -170,7 +170,7 @@ impl Watch<'_> {
             Some(HealthStatus::Healthy) => Verdict::Good,
             Some(HealthStatus::Starting | HealthStatus::Unknown(_)) => Verdict::Starting,
             Some(HealthStatus::Unhealthy) => {
-                bad("unhealthy", format!("{name} runs and its health check fails"), look)
+                bad(Cause::Unhealthy, format!("{name} runs and its health check fails"), look)
             }
             None if subject.must_end => Verdict::Starting,
             None if self.elapsed < STEADY => Verdict::Starting,
@@ -187,18 +187,18 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
         code => format!(" (exit code {code})"),
     };
     let message = format!("{name} restarts over and over{code}");
-    Problem::engine("restarting", message, format!("look at `docker logs {container}`"))
+    Problem::engine(Cause::Restarting, message, format!("look at `docker logs {container}`"))
 }
 
 /// What never ran did not end either: the engine would not start it, or nobody asked it to.
 fn not_started(name: &str, error: &str, look: String) -> Verdict {
     match (error, way_out(error)) {
-        ("", _) => bad("not_started", format!("{name} was made and not started"), look),
+        ("", _) => bad(Cause::NotStarted, format!("{name} was made and not started"), look),
         // It is there itself, so another one is meant that it needs.
-        (_, Some((reason, way))) if reason != "vanished" => {
+        (_, Some((reason, way))) if reason != Cause::Vanished => {
             bad(reason, format!("{name} cannot be started: {error}"), way)
         }
-        (_, _) => bad("cannot_start", format!("{name} cannot be started: {error}"), look),
+        (_, _) => bad(Cause::CannotStart, format!("{name} cannot be started: {error}"), look),
     }
 }
 
@@ -208,6 +208,6 @@ fn time_to_fail(check: &Healthcheck) -> Duration {
     check.start_period.saturating_add(once.saturating_mul(check.retries.max(1)))
 }
 
-fn bad(reason: &'static str, message: String, resolution: impl Into<String>) -> Verdict {
+fn bad(reason: Cause, message: String, resolution: impl Into<String>) -> Verdict {
     Verdict::Bad(Problem::engine(reason, message, resolution))
 }

@@ -1,13 +1,11 @@
 //! What failed and is not tried again for a while, with how it failed.
 
-use std::borrow::Cow;
-
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::history::Told;
 use crate::decide::backoff::HEAL;
-use crate::problem::{Parts, Problem, Trouble};
+use crate::problem::{Cause, Parts, Problem, Trouble};
 
 /// Something that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +92,7 @@ impl Delay {
         }
         let Told { reason, message, resolution } = self.told.clone();
         let trouble = if self.setup { Trouble::Setup } else { Trouble::Engine };
-        Some(Problem::of(Parts { reason: Cow::Owned(reason), message, resolution, trouble }))
+        Some(Problem::of(Parts { cause: Cause::from_key(&reason), message, resolution, trouble }))
     }
 
     /// Until when it is not tried, and the way past that.
@@ -112,7 +110,7 @@ mod tests {
     use chrono::{DateTime, TimeDelta, Utc};
 
     use super::Delay;
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
     use crate::state::Record;
 
     const GOLDEN: &str = include_str!("../../tests/golden/service-record-v1-delays.json");
@@ -129,7 +127,7 @@ mod tests {
     fn the_same_waits_and_something_else_does_not() {
         let start: DateTime<Utc> = "2026-03-01T12:00:00Z".parse().unwrap();
         let at = |seconds: i64| start + TimeDelta::seconds(seconds);
-        let problem = Problem::engine("exited", "web exited with 1", "look at its logs");
+        let problem = Problem::engine(Cause::Exited, "web exited with 1", "look at its logs");
         let once = Delay::after(None, ("shop", "web"), "a", &problem, at(0));
         assert_eq!(once.problem("a", at(0)), None, "the next run tries it again");
         let twice = Delay::after(Some(&once), ("shop", "web"), "a", &problem, at(10));

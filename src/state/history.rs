@@ -111,7 +111,7 @@ pub struct Told {
 impl From<&Problem> for Told {
     fn from(problem: &Problem) -> Told {
         Told {
-            reason: problem.reason.clone().into_owned(),
+            reason: problem.cause.to_string(),
             message: hide(&problem.message),
             resolution: hide(&problem.resolution),
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::StateDir;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
@@ -75,12 +75,12 @@ impl StateDir {
         Lock::take(&path, Files::OWN, patience, waits).map_err(|error| match error {
             LockError::Busy(_) if waits.1.is_set() => Problem::interrupted(),
             LockError::Busy(holder) => Problem::engine(
-                "project_busy",
+                Cause::ProjectBusy,
                 format!("the compose project {project} is being worked on by {holder}"),
                 "the next run tries again",
             ),
             LockError::Io(..) => {
-                Problem::setup("lock", error.to_string(), "check the state directory")
+                Problem::setup(Cause::Lock, error.to_string(), "check the state directory")
             }
         })
     }
@@ -91,10 +91,12 @@ fn busy(service: &str, error: &LockError) -> Problem {
     match error {
         LockError::Busy(holder) => Problem::new(
             Trouble::Busy,
-            "busy",
+            Cause::Busy,
             format!("{service} is being worked on by {holder}"),
             "wait for that run to end",
         ),
-        LockError::Io(..) => Problem::setup("lock", error.to_string(), "check the state directory"),
+        LockError::Io(..) => {
+            Problem::setup(Cause::Lock, error.to_string(), "check the state directory")
+        }
     }
 }

@@ -50,7 +50,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::files::Files;
 use crate::sys::fs::read_own;
@@ -99,7 +99,7 @@ impl StateDir {
     pub fn prepare(&self) -> Result<(), Problem> {
         let fail = |cause: io::Error| {
             Problem::setup(
-                "state_dir",
+                Cause::StateDir,
                 format!("cannot use the state directory {}: {cause}", self.root.display()),
                 "make it writable for the user that runs renew, or set state_dir",
             )
@@ -132,7 +132,7 @@ impl StateDir {
         let shown = self.root.display();
         if fs::metadata(&self.root).is_ok_and(|meta| meta.mode() & 0o022 != 0) {
             return Err(Problem::setup(
-                "state_dir_open",
+                Cause::StateDirOpen,
                 format!("others can write the state directory {shown}"),
                 format!("run `chmod 0700 {shown}`"),
             ));
@@ -194,7 +194,7 @@ impl StateDir {
         match read_own(&path) {
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(Record::default()),
             Err(cause) => Err(Problem::setup(
-                "state_unreadable",
+                Cause::StateUnreadable,
                 format!("cannot read {}: {cause}", path.display()),
                 "check the state directory",
             )),
@@ -267,12 +267,12 @@ fn open_to_others(dir: &Path, distrust: Distrust) -> Problem {
         None => elsewhere.to_owned(),
     };
     let message = format!("the state directory {} {}", dir.display(), distrust.why);
-    Problem::setup("state_dir_open", message, resolution)
+    Problem::setup(Cause::StateDirOpen, message, resolution)
 }
 
 fn not_written(path: &Path, cause: &io::Error) -> Problem {
     Problem::setup(
-        "state_write",
+        Cause::StateWrite,
         format!("cannot write {}: {cause}", path.display()),
         "free space or make the state directory writable; nothing was lost",
     )
@@ -287,7 +287,7 @@ fn newer_format(text: &[u8], known: u32, path: &Path) -> Option<Problem> {
     let Version { format } = serde_json::from_slice(text).ok()?;
     (format > known).then(|| {
         Problem::setup(
-            "state_newer",
+            Cause::StateNewer,
             format!(
                 "{} has format {format}, and this renew knows formats up to {known}",
                 path.display()

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history::Complaint;
 use super::{StateDir, newer_format, not_written};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::files::Files;
 use crate::sys::fs::read_own;
@@ -43,7 +43,7 @@ impl StateDir {
             },
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             Err(cause) => Err(Problem::setup(
-                "state_unreadable",
+                Cause::StateUnreadable,
                 format!("cannot read {}: {cause}", path.display()),
                 "check the state directory",
             )),
@@ -91,7 +91,7 @@ mod tests {
 
     use chrono::{DateTime, TimeDelta};
 
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
     use crate::state::StateDir;
 
     const GOLDEN: &str = include_str!("../../tests/golden/troubles-v1.json");
@@ -102,8 +102,8 @@ mod tests {
         let state = StateDir::at(dir.path());
         let file = dir.path().join("troubles.json");
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
-        let [one, other] =
-            ["git_fetch", "config"].map(|key| Problem::setup(key, "what", "mend it"));
+        let [one, other] = ["git_fetch", "config"]
+            .map(|key| Problem::setup(Cause::from_key(key), "what", "mend it"));
         state.store_troubles(std::iter::empty(), at(0)).unwrap();
         assert!(!file.exists(), "nothing is wrong, and nothing is written");
         state.store_troubles([&one].into_iter(), at(1)).unwrap();
@@ -115,7 +115,7 @@ mod tests {
         state.store_troubles(std::iter::empty(), at(3)).unwrap();
         assert!(!file.exists());
         fs::write(&file, "{\"format\": 2}").unwrap();
-        assert_eq!(state.troubles().unwrap_err().reason, "state_newer");
+        assert_eq!(state.troubles().unwrap_err().cause.key(), "state_newer");
         assert!(state.store_troubles([&one].into_iter(), at(4)).is_err(), "it is left as it is");
     }
 }

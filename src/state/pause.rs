@@ -10,7 +10,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::{StateDir, newer_format, not_written};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
@@ -80,8 +80,9 @@ impl StateDir {
 
     fn pause_lock(&self, clock: &dyn Clock) -> Result<Lock, Problem> {
         let waits = (clock, &Cancel::default());
-        Lock::take(&self.root().join("locks").join(LOCK), Files::OWN, PATIENCE, waits)
-            .map_err(|error| Problem::setup("lock", error.to_string(), "check the state directory"))
+        Lock::take(&self.root().join("locks").join(LOCK), Files::OWN, PATIENCE, waits).map_err(
+            |error| Problem::setup(Cause::Lock, error.to_string(), "check the state directory"),
+        )
     }
 
     fn read_pause(&self, service: &str) -> Result<Option<Pause>, Problem> {
@@ -90,7 +91,7 @@ impl StateDir {
             Ok(text) => Pause::parse(&text, &path).map(Some),
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(cause) => Err(Problem::setup(
-                "state_unreadable",
+                Cause::StateUnreadable,
                 format!("cannot read {}: {cause}", path.display()),
                 "check the state directory",
             )),
@@ -113,7 +114,7 @@ impl StateDir {
         let dir = self.pauses();
         let unreadable = |cause: io::Error| {
             Problem::setup(
-                "state_unreadable",
+                Cause::StateUnreadable,
                 format!("cannot read {}: {cause}", dir.display()),
                 "check the state directory",
             )
@@ -222,7 +223,7 @@ mod tests {
     fn a_newer_format_is_refused_and_a_broken_file_keeps_the_pause() {
         let newer = format!("{{\"format\": {}}}", FORMAT + 1);
         assert_eq!(
-            Pause::parse(newer.as_bytes(), Path::new("f")).unwrap_err().reason,
+            Pause::parse(newer.as_bytes(), Path::new("f")).unwrap_err().cause.key(),
             "state_newer"
         );
         for cut in 0..GOLDEN.trim_end().len() {

@@ -318,7 +318,7 @@ mod tests {
     fn a_newer_format_is_refused_and_a_broken_file_is_lost() {
         let newer = format!("{{\"format\": {}}}", FORMAT + 1);
         let problem = Record::parse(newer.as_bytes(), Path::new("f")).unwrap_err();
-        assert_eq!(problem.reason, "state_newer");
+        assert_eq!(problem.cause.key(), "state_newer");
         for cut in 0..GOLDEN.trim_end().len() {
             let record = Record::parse(&GOLDEN.as_bytes()[..cut], Path::new("f")).unwrap();
             assert_eq!(record, Record::default(), "cut at byte {cut}");

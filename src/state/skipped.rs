@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 
 use super::history::Complaint;
 use super::{ServiceLock, StateDir};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::{read_bounded, replace};
 
@@ -68,7 +68,7 @@ impl StateDir {
             return None;
         }
         let problem = Problem::engine(
-            "busy_too_long",
+            Cause::BusyTooLong,
             format!("runs of {service} have been skipped since {}: {why}", since.to_rfc3339()),
             "see what that process waits for, and end it (`kill PID`): the next run takes up its work",
         );
@@ -101,7 +101,7 @@ mod tests {
         assert_eq!(skip(160).trouble, Trouble::Busy);
         assert_eq!(state.overdue("web", limit, at(160)), None);
         let late = skip(161);
-        assert_eq!((&*late.reason, late.trouble), ("busy_too_long", Trouble::Engine));
+        assert_eq!((late.cause.key(), late.trouble), ("busy_too_long", Trouble::Engine));
         assert!(late.message.contains(&std::process::id().to_string()), "{late}");
         let told = state.overdue("web", limit, at(161)).unwrap();
         assert_eq!(told.since, at(100));

@@ -53,8 +53,8 @@ impl HumanPart {
 
 impl From<Problem> for HumanPart {
     fn from(problem: Problem) -> HumanPart {
-        let Parts { reason, message, resolution, .. } = problem.without_secrets().into_parts();
-        HumanPart::new(None, &reason, message, resolution)
+        let Parts { cause, message, resolution, .. } = problem.without_secrets().into_parts();
+        HumanPart::new(None, cause.key(), message, resolution)
     }
 }
 

@@ -55,7 +55,7 @@ fn a_folder_with_files_of_its_own_keeps_them() {
     let status = world.git(&dir, &["status", "--porcelain"]);
     assert_eq!(status, "?? .renew/\n?? renew.json");
     let again = clone(&world, &dir, &world.exec, "main").unwrap_err();
-    assert_eq!(again.reason, "repo_dir", "{again}");
+    assert_eq!(again.cause.key(), "repo_dir", "{again}");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_file_in_the_way_is_named_and_kept() {
     let dir = world.root.path().join("config");
     write(&dir.join("a"), "mine");
     let problem = clone(&world, &dir, &world.exec, "main").unwrap_err();
-    assert_eq!(problem.reason, "untracked_in_the_way", "{problem}");
+    assert_eq!(problem.cause.key(), "untracked_in_the_way", "{problem}");
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "mine");
     fs::remove_file(dir.join("a")).unwrap();
     let git = world.open_at(&dir);
@@ -88,15 +88,15 @@ fn a_clone_that_does_not_end_well_leaves_nothing() {
     let world = World::with(&[("a", "1")]);
     let before = snapshot(world.root.path());
     let dir = world.root.path().join("tree");
-    assert_eq!(clone(&world, &dir, &Killed, "main").unwrap_err().reason, "interrupted");
-    assert_eq!(clone(&world, &dir, &world.exec, "gone").unwrap_err().reason, "no_such_branch");
+    assert_eq!(clone(&world, &dir, &Killed, "main").unwrap_err().cause.key(), "interrupted");
+    assert_eq!(clone(&world, &dir, &world.exec, "gone").unwrap_err().cause.key(), "no_such_branch");
     let nowhere = Source { url: "/no/such/repository", remote: "origin", branch: "main" };
     let limit = Duration::from_secs(60);
     let said = Git::clone_to(&nowhere, &dir, &Access::default(), &|_| Ok(()), limit, &world.exec);
-    assert_eq!(said.err().unwrap().reason, "git_fetch");
+    assert_eq!(said.err().unwrap().cause.key(), "git_fetch");
     let odd = Source { url: "ext::sh -c id", ..nowhere };
     let said = Git::clone_to(&odd, &dir, &Access::default(), &|_| Ok(()), limit, &world.exec);
-    assert_eq!(said.err().unwrap().reason, "repo_url");
+    assert_eq!(said.err().unwrap().cause.key(), "repo_url");
     let names = |files: &crate::world::Snapshot| files.keys().cloned().collect::<Vec<_>>();
     assert_eq!(names(&before), names(&snapshot(world.root.path())));
 }

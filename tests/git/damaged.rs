@@ -15,7 +15,7 @@ fn follow(world: &World) {
         git.differences(standing.upstream.as_ref().unwrap_or(&standing.head))
     });
     if let Err(problem) = mended {
-        panic!("{} {problem}", problem.reason);
+        panic!("{} {problem}", problem.cause.key());
     }
     // Damage that nothing needs to read is not looked for, so this is not about `git fsck`.
     assert_eq!(world.follow().unwrap(), None, "something was saved");
@@ -119,7 +119,7 @@ fn damage_that_stays_is_explained() {
     let git = world.open();
     let said = git.past_damage("origin", "main", |git| git.standing("origin", "main"));
     let problem = said.unwrap_err();
-    assert_eq!(problem.reason, "git_corrupt", "{problem}");
+    assert_eq!(problem.cause.key(), "git_corrupt", "{problem}");
     assert!(problem.message.contains("could not be mended"), "{problem}");
     assert!(problem.resolution.contains("git clone --no-checkout"), "{problem}");
     assert_kept(&world);

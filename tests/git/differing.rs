@@ -181,7 +181,7 @@ fn a_merge_in_progress_is_named() {
     }
     let target = renew::git::Commit { id: world.git(&world.host, &["rev-parse", "HEAD"]), tree };
     let problem = world.open().differences(&target).unwrap_err();
-    assert_eq!(problem.reason, "unmerged");
+    assert_eq!(problem.cause.key(), "unmerged");
     assert!(problem.resolution.contains("merge --abort"), "{problem}");
 }
 

@@ -39,7 +39,7 @@ fn a_branch_that_did_not_move_is_only_asked_for() {
     assert_eq!(git.fetch_news("origin", "main", Some(&known)).unwrap(), News::Fetched);
     assert_eq!(upstream(), Some(id));
     let problem = git.fetch_news("origin", "none", Some(&known)).unwrap_err();
-    assert_eq!(problem.reason, "no_such_branch");
+    assert_eq!(problem.cause.key(), "no_such_branch");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn what_cannot_be_fetched_is_said_with_its_reason() {
         let fetched = git.fetch("origin", branch).unwrap_err();
         let looked = git.look("origin", branch).err().unwrap();
         assert!(!fetched.resolution.is_empty() && !looked.resolution.is_empty());
-        [fetched.reason.clone(), looked.reason.clone()]
+        [fetched.cause.to_string(), looked.cause.to_string()]
     };
     world.git(&world.dev, &["push", "-q", "origin", "HEAD:refs/original/refs/heads/gone"]);
     assert_eq!(reasons("gone"), ["no_such_branch"; 2], "a longer name is another branch");
@@ -114,7 +114,7 @@ fn a_remote_that_never_answers_is_left_at_the_deadline() {
     let git = Git::open(&world.host, Duration::from_secs(2), &world.exec).unwrap();
     let clock = SystemClock::default();
     let problem = git.fetch("origin", "main").unwrap_err();
-    assert_eq!(problem.reason, "git_timeout", "{problem}");
+    assert_eq!(problem.cause.key(), "git_timeout", "{problem}");
     assert!(clock.monotonic() >= Duration::from_secs(2));
     assert!(clock.monotonic() < Duration::from_secs(10), "{:?}", clock.monotonic());
     assert_eq!(processes_that_name(&url), Vec::<String>::new());
@@ -141,7 +141,7 @@ fn ssh_is_told_not_to_ask_and_keeps_the_owners_settings() {
     let url = "ssh://git@host.invalid:22/x y.git";
     world.git(&world.host, &["remote", "set-url", "origin", url]);
     let problem = world.open().fetch("origin", "main").unwrap_err();
-    assert_eq!(problem.reason, "git_fetch", "{problem}");
+    assert_eq!(problem.cause.key(), "git_fetch", "{problem}");
     let seen = fs::read_to_string(seen).unwrap();
     let seen: Vec<&str> = seen.lines().collect();
     assert_eq!(seen[..4], ["-i", "the key", "-o", "BatchMode=yes"], "{seen:?}");
@@ -180,9 +180,9 @@ fn a_git_that_is_missing_or_too_old_is_named() {
     for (exec, reason, way_out) in cases {
         let git = Git::open(&world.host, Duration::from_secs(9), &exec).unwrap();
         let problem = git.fetch("origin", "main").unwrap_err();
-        assert_eq!(problem.reason, reason);
+        assert_eq!(problem.cause.key(), reason);
         assert!(problem.resolution.contains(way_out), "{problem}");
-        assert_eq!(git.standing("origin", "main").unwrap_err().reason, reason);
+        assert_eq!(git.standing("origin", "main").unwrap_err().cause.key(), reason);
     }
 }
 
@@ -190,7 +190,7 @@ fn a_git_that_is_missing_or_too_old_is_named() {
 fn a_folder_without_repository_is_refused() {
     let exec = SystemExec::default();
     let open =
-        |dir: &Path| Git::open(dir, Duration::from_secs(9), &exec).err().unwrap().reason.clone();
+        |dir: &Path| Git::open(dir, Duration::from_secs(9), &exec).err().unwrap().cause.to_string();
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(open(dir.path()), "not_a_repository");
     assert_eq!(open(&dir.path().join("gone")), "repo_missing");

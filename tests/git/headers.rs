@@ -95,7 +95,7 @@ fn play(world: &World, signers: &std::path::Path, all: &[Signer<'_>]) {
         ] {
             let id = commit(world, &with_headers(&payload, &headers));
             let said = verdict(world, signers, &id);
-            let told = said.as_ref().copied().map_err(|problem| &*problem.reason);
+            let told = said.as_ref().copied().map_err(|problem| problem.cause.key());
             let shown = String::from_utf8(headers.concat()).unwrap();
             assert_eq!(told, expected, "{}: {said:?}\n{shown}", signer.name);
         }
@@ -169,7 +169,7 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     let keys = export(&world, &[], &[&good, &gone]);
     fs::write(&keyring, unrevoked).unwrap();
     let problem = verdict(&world, &keys, &id).unwrap_err();
-    assert_eq!(Err(&*problem.reason), by_gone.expected);
+    assert_eq!(Err(problem.cause.key()), by_gone.expected);
     play(&world, &keys, &[signer(&good, &[], IN_2024, Ok(())), by_gone]);
     // A signed message is no signature of a commit, whatever its armor says.
     write(&world.root.path().join("message"), "hello");
@@ -214,7 +214,7 @@ fn what_git_takes_for_signed_is_signed() {
         // One byte more, at the end.
         let changed = commit(&world, &[&raw[..], b"\n"].concat());
         assert_eq!(
-            verdict(&world, &signers, &changed).unwrap_err().reason,
+            verdict(&world, &signers, &changed).unwrap_err().cause.key(),
             "bad_signature",
             "{shown}"
         );
@@ -233,5 +233,5 @@ fn a_commit_cannot_be_replaced_by_a_signed_one() {
     let unsigned = commit(&world, &payload);
     world.git(&world.host, &["replace", &unsigned, &signed]);
     assert_eq!(verdict(&world, &signers, &signed), Ok(()));
-    assert_eq!(verdict(&world, &signers, &unsigned).unwrap_err().reason, "unsigned");
+    assert_eq!(verdict(&world, &signers, &unsigned).unwrap_err().cause.key(), "unsigned");
 }

@@ -13,7 +13,7 @@ fn assert_refused(world: &World, named: &str) {
     world.fetched();
     let before = snapshot(&world.host);
     let problem = world.follow().unwrap_err();
-    assert_eq!(problem.reason, "untracked_in_the_way", "{problem}");
+    assert_eq!(problem.cause.key(), "untracked_in_the_way", "{problem}");
     let path = world.host.join(named).display().to_string();
     assert!(problem.message.starts_with(&format!("{path} ")), "{problem}");
     assert_same(&before, &snapshot(&world.host));

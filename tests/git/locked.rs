@@ -4,7 +4,7 @@ use std::fs::{self, File, FileTimes};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use renew::problem::Problem;
+use renew::problem::{Cause, Problem};
 use renew::sys::clock::{Clock, SystemClock};
 
 use crate::world::{World, write};
@@ -51,7 +51,7 @@ fn a_young_lock_stops_the_work() {
     let [path, ..] = paths(&world);
     drop(lock(&path, 60));
     let problem = fetch(&world).unwrap_err();
-    assert_eq!(problem.reason, "git_locked");
+    assert_eq!(problem.cause.key(), "git_locked");
     assert!(
         problem.message.contains("s old") && problem.resolution.contains("10 min"),
         "{problem}"
@@ -108,9 +108,9 @@ fn other_trouble_is_not_tried_twice() {
     let mut count = 0;
     let said = world.open().past_stale_locks(&SystemClock::default(), |_| {
         count += 1;
-        Err::<(), _>(Problem::setup("git_fetch", "gone", ""))
+        Err::<(), _>(Problem::setup(Cause::GitFetch, "gone", ""))
     });
-    assert_eq!((&*said.unwrap_err().reason, count), ("git_fetch", 1));
+    assert_eq!((said.unwrap_err().cause.key(), count), ("git_fetch", 1));
 }
 
 #[test]

@@ -65,7 +65,7 @@ pub fn verdict(world: &World, list: &Path, commit: &str) -> Result<(), Problem> 
 }
 
 fn reason(world: &World, list: &Path, commit: &str) -> String {
-    verdict(world, list, commit).expect_err("accepted").reason.clone().into_owned()
+    verdict(world, list, commit).expect_err("accepted").cause.to_string()
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn only_commits_of_listed_ssh_keys_pass() {
     let signers = list(&world, &format!("# ours\nada@example.org namespaces=\"git\" {ada}"));
     let unsigned = world.fetched().id;
     let problem = verdict(&world, &signers, &unsigned).unwrap_err();
-    assert_eq!(problem.reason, "unsigned");
+    assert_eq!(problem.cause.key(), "unsigned");
     assert!(problem.message.contains(&unsigned), "{problem}");
     let by_eve = publish_by_ssh(&world, "eve");
     assert_eq!(reason(&world, &signers, &by_eve), "unknown_signer");
@@ -101,7 +101,7 @@ fn a_key_counts_while_it_is_valid() {
         let signers = list(&world, &format!("ada@example.org {option} {ada}"));
         let said = verdict(&world, &signers, &commit);
         assert_eq!(
-            said.map_err(|problem| problem.reason.clone()),
+            said.map_err(|problem| problem.cause.to_string()),
             expected.map_err(Into::into),
             "{option}"
         );
@@ -141,7 +141,7 @@ fn a_list_that_cannot_be_trusted_is_refused() {
     assert!(inside_said.message.contains("working tree"), "{inside_said}");
     let gone = world.root.path().join("gone");
     for problem in [problem, inside_said, verdict(&world, &gone, &commit).unwrap_err()] {
-        assert_eq!(problem.reason, "allowed_signers");
+        assert_eq!(problem.cause.key(), "allowed_signers");
     }
     let empty = list(&world, "# nobody\n");
     fs::set_permissions(&empty, fs::Permissions::from_mode(0o644)).unwrap();
@@ -262,7 +262,7 @@ fn a_step_back_is_refused() {
     assert_eq!(world.fetched().id, rewritten);
     for (target, last) in [(&first, None), (&first, Some(second.as_str())), (&rewritten, None)] {
         let problem = git.check_fast_forward(target, last).unwrap_err();
-        assert_eq!(problem.reason, "not_fast_forward");
+        assert_eq!(problem.cause.key(), "not_fast_forward");
         assert!(problem.message.contains(target) && problem.message.contains(&second), "{problem}");
     }
     assert_eq!(git.check_fast_forward(&rewritten, Some(&first)), Ok(()));

@@ -161,10 +161,10 @@ fn another_host_key_is_refused() {
     let impostor = Server::start(&world, "other");
     world.git(&world.host, &["remote", "set-url", "origin", &impostor.url(&world)]);
     let problem = fetch(&world, &access).unwrap_err();
-    assert_eq!(problem.reason, "git_host_key", "a host that nobody knows: {problem}");
+    assert_eq!(problem.cause.key(), "git_host_key", "a host that nobody knows: {problem}");
     known_hosts(&world, impostor.port, "hostkey");
     let problem = fetch(&world, &access).unwrap_err();
-    assert_eq!(problem.reason, "git_host_key", "a host whose key changed: {problem}");
+    assert_eq!(problem.cause.key(), "git_host_key", "a host whose key changed: {problem}");
     assert!(problem.resolution.contains("known_hosts"), "{problem}");
     known_hosts(&world, impostor.port, "other");
     fetch(&world, &access).unwrap();
@@ -176,7 +176,7 @@ fn another_key_is_refused_by_name() {
     let (world, _server, access) = world_with_server();
     let stranger = world.root.path().join("stranger");
     let problem = fetch(&world, &Access { ssh_key_file: Some(stranger), ..access }).unwrap_err();
-    assert_eq!(problem.reason, "git_auth", "{problem}");
+    assert_eq!(problem.cause.key(), "git_auth", "{problem}");
     assert!(problem.resolution.contains("/stranger"), "{problem}");
 }
 
@@ -185,7 +185,7 @@ fn a_key_that_others_can_read_is_refused() {
     let (world, _server, access) = world_with_server();
     let refusal = || {
         let problem = fetch(&world, &access).unwrap_err();
-        assert_eq!(problem.reason, "git_credentials", "{problem}");
+        assert_eq!(problem.cause.key(), "git_credentials", "{problem}");
         problem.into_parts().resolution
     };
     let key = world.root.path().join("client");

@@ -40,7 +40,7 @@ fn with_nothing_committed() {
     let fresh = world.root.path().join("fresh");
     world.git(world.root.path(), &["init", "-q", "-b", "main", "fresh"]);
     let problem = world.open_at(&fresh).standing("origin", "main").unwrap_err();
-    assert_eq!(problem.reason, "nothing_committed");
+    assert_eq!(problem.cause.key(), "nothing_committed");
     assert!(problem.resolution.contains("pull origin main"), "{problem}");
 }
 
@@ -49,7 +49,7 @@ fn in_a_repository_that_is_broken() {
     let world = World::with(&[("a", "1")]);
     world.write(".git/HEAD", "nonsense");
     let problem = world.open().standing("origin", "main").unwrap_err();
-    assert_eq!(problem.reason, "git_failed");
+    assert_eq!(problem.cause.key(), "git_failed");
     assert!(problem.message.contains("not a git repository"), "{problem}");
 }
 

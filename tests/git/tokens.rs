@@ -61,7 +61,7 @@ fn a_token_is_sent_and_told_nobody_else() {
         assert!(!told || path == file, "{}", path.display());
     }
     let refused = world.open().fetch("origin", "main").unwrap_err();
-    assert_eq!(refused.reason, "git_auth", "without the token: {refused}");
+    assert_eq!(refused.cause.key(), "git_auth", "without the token: {refused}");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_token_is_not_sent_to_another_host() {
     let file = token_file(&world, TOKEN);
     let git = open(&world, &with_token(&file)).unwrap();
     let problem = git.fetch("origin", "main").unwrap_err();
-    assert_eq!(problem.reason, "git_auth", "{problem}");
+    assert_eq!(problem.cause.key(), "git_auth", "{problem}");
     assert_eq!(thief.seen().credentials, Vec::<String>::new());
     assert_eq!(web.seen().credentials, Vec::<String>::new());
 }
@@ -112,7 +112,7 @@ fn a_token_that_is_refused_is_named_by_its_file_only() {
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
     let problem = open(&world, &with_token(&file)).unwrap().fetch("origin", "main").unwrap_err();
-    assert_eq!(problem.reason, "git_auth");
+    assert_eq!(problem.cause.key(), "git_auth");
     assert!(problem.resolution.contains("the token's file"), "{problem}");
     assert!(!problem.to_string().contains(TOKEN), "{problem}");
     assert_eq!(web.seen().credentials[0], SENT);
@@ -125,7 +125,7 @@ fn a_token_has_to_be_private_and_for_https() {
     let refusal = |access: &Access| match open(&world, access) {
         Ok(_) => panic!("accepted"),
         Err(problem) => {
-            assert_eq!(problem.reason, "git_credentials");
+            assert_eq!(problem.cause.key(), "git_credentials");
             assert!(!problem.to_string().contains(TOKEN), "{problem}");
             problem.to_string()
         }
@@ -155,7 +155,7 @@ fn a_repository_is_cloned_with_a_token() {
         Git::clone_to(&source, &dir, access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
             .map(|_| ())
     };
-    assert_eq!(clone(&Access::default()).unwrap_err().reason, "git_auth");
+    assert_eq!(clone(&Access::default()).unwrap_err().cause.key(), "git_auth");
     assert!(!dir.exists());
     clone(&with_token(&file)).unwrap();
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "1");

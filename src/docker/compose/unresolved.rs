@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Scope;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::read_bounded;
 
 /// How compose says that it was not allowed to fetch a part of the stack, or took its address for a path.
@@ -26,7 +26,7 @@ pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
         let elsewhere = elsewhere.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
         let what = if elsewhere.is_empty() { "another place" } else { &elsewhere.join(", ") };
         return Problem::setup(
-            "remote_include",
+            Cause::RemoteInclude,
             format!("{} takes a part of the stack from {what}", files.join(", ")),
             "copy it into the repository, or bring it as a submodule (repo.submodules): what is \
              deployed has to be in the commit; until then the last good target stays in force",
@@ -35,7 +35,7 @@ pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
     let message = format!("compose cannot resolve {}: {complaint}", files.join(", "));
     match lost_env_file(complaint) {
         Some(path) => Problem::setup(
-            "compose_env_file",
+            Cause::ComposeEnvFile,
             message,
             format!(
                 "make {path} on this host, push it if it belongs to the repository, or declare it \
@@ -43,7 +43,7 @@ pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
             ),
         ),
         None => Problem::setup(
-            "compose_config",
+            Cause::ComposeConfig,
             message,
             "mend the compose file in git; until then the last good target stays in force",
         ),

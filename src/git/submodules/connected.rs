@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::git::objects::SUBMODULE;
 use crate::git::{Blob, Git, is_id, is_plain};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 
 use super::{DEPTH_MAX, Submodules, find_repositories};
@@ -203,7 +203,7 @@ fn way(from: &Path, to: &Path) -> PathBuf {
 
 fn cannot(path: &OsStr, cause: &io::Error) -> Problem {
     let message = format!("cannot connect the submodule {}: {cause}", path.to_string_lossy());
-    Problem::setup("submodule", message, "check that folder, who owns it, and the disk")
+    Problem::setup(Cause::Submodule, message, "check that folder, who owns it, and the disk")
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::git::fetch::FETCH;
 use crate::git::remote_url::check_url;
 use crate::git::{Commit, Git, redact};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
 
 use super::connected::Store;
@@ -43,7 +43,7 @@ impl<'a> Git<'a> {
     ) -> Result<(Above, Commit), Problem> {
         let odd = |why: &str, way_out: &str| {
             let message = format!("the submodule {path} cannot be brought: {why}");
-            Problem::setup("submodule", message, way_out)
+            Problem::setup(Cause::Submodule, message, way_out)
         };
         let mend = "correct .gitmodules and push that";
         let (name, url) =
@@ -170,7 +170,7 @@ impl<'a> Git<'a> {
             false => self.means.hint.clone().unwrap_or_else(by_hand),
         };
         let message = format!("the submodule {path} cannot be brought from {shown}: {complaint}");
-        Problem::setup("submodule", message, way_out)
+        Problem::setup(Cause::Submodule, message, way_out)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::{Container, State};
 use crate::docker::error_hints::way_out;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::turns::{Turn, rounds};
 use crate::reconcile::preflight::{Claim, claimed};
 use crate::reconcile::verify::Verdict;
@@ -165,16 +165,16 @@ pub fn tell(verdicts: &mut BTreeMap<String, Verdict>, complaints: &BTreeMap<&str
         if problem.message.contains(words) {
             continue;
         }
-        problem.message = match &*problem.reason {
-            "not_replaced" | "not_created" => format!("{name} could not be made: {words}"),
-            "not_started" => format!("{name} was not started: {words}"),
+        problem.message = match problem.cause {
+            Cause::NotReplaced | Cause::NotCreated => format!("{name} could not be made: {words}"),
+            Cause::NotStarted => format!("{name} was not started: {words}"),
             _ => {
                 problem.message = format!("{}; compose said: {words}", problem.message);
                 continue;
             }
         };
         match way_out(words) {
-            Some((reason, way)) => (problem.reason, problem.resolution) = (reason.into(), way),
+            Some(hint) => (problem.cause, problem.resolution) = hint,
             None => {
                 "mend that in the compose file, or on this host"
                     .clone_into(&mut problem.resolution);

@@ -14,7 +14,7 @@ use crate::decide::plan::{Action, Parent, Reason, Shared, Step, Tie};
 use crate::docker::compose::{Existing, Scope, Up};
 use crate::docker::engine::{Container, Network, State};
 use crate::docker::error_hints::way_out;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::variables;
 use crate::reconcile::preflight::obstacles::{key, makes};
@@ -86,7 +86,7 @@ impl Apply<'_> {
         let waits = (self.host.clock, &self.host.cancel);
         let _turn = match self.state.turn_at(work.stack.project(), deadline, waits) {
             // What is down is started also where nothing can be written.
-            Err(problem) if problem.reason == "lock" => {
+            Err(problem) if problem.cause == Cause::Lock => {
                 log::warn!("{problem}");
                 None
             }
@@ -107,7 +107,7 @@ impl Apply<'_> {
             let in_the_way = taken.is_some() || matches!(done.exit, Exit::Signal(_));
             // A name that only compose gives, or a container that went away under its hands: the engine is still
             // at work on what another compose gave up, which may be the one that was asked for all at once.
-            let vanished = way_out(&words).is_some_and(|(reason, _)| reason == "vanished");
+            let vanished = way_out(&words).is_some_and(|(reason, _)| reason == Cause::Vanished);
             let passes = vanished || taken.is_some_and(leftovers::is_temporary);
             match pause {
                 Some(pause) if passes || in_the_way && *pause == AGAIN_AFTER[0] => {
@@ -166,11 +166,19 @@ impl Apply<'_> {
         };
         if now.iter().copied().any(|container| stays(&container)) {
             let message = format!("{name} still has its old container");
-            return Some(Problem::engine("not_replaced", message, "look at the log of this run"));
+            return Some(Problem::engine(
+                Cause::NotReplaced,
+                message,
+                "look at the log of this run",
+            ));
         }
         if now.len() < replicas {
             let message = format!("{name} has {} of {replicas} containers", now.len());
-            return Some(Problem::engine("not_created", message, "look at the log of this run"));
+            return Some(Problem::engine(
+                Cause::NotCreated,
+                message,
+                "look at the log of this run",
+            ));
         }
         now.iter().find_map(|container| outside_a_network(work, name, container))
     }
@@ -188,7 +196,7 @@ impl Apply<'_> {
         if !same {
             crate::sys::fs::replace(&path, text.as_bytes()).map_err(|cause| {
                 Problem::setup(
-                    "state_write",
+                    Cause::StateWrite,
                     format!("cannot write {}: {cause}", path.display()),
                     "free space or make the state directory writable; nothing was changed",
                 )
@@ -220,7 +228,7 @@ fn outside_a_network(work: &Work<'_>, name: &str, container: &Container) -> Opti
     })?;
     let message = format!("{name} is not in its network {missing}");
     let resolution = format!("look at `docker network inspect {missing}`");
-    Some(Problem::engine("not_connected", message, resolution))
+    Some(Problem::engine(Cause::NotConnected, message, resolution))
 }
 
 /// The name that somebody else's container has, if that is what the engine complains of.

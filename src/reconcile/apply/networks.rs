@@ -7,7 +7,7 @@ use super::{Apply, Work};
 use crate::decide::plan::{Action, Desired, DesiredStack, Kind, changed_topology};
 use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected, State};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::state::Record;
@@ -194,7 +194,7 @@ fn is_ours_alone(
         format!("it was not made for project {project}")
     };
     Err(Problem::engine(
-        "network_in_use",
+        Cause::NetworkInUse,
         format!("network {} cannot be made anew: {why}", network.name),
         format!("look at `docker network inspect {}`; nothing was stopped", network.name),
     ))

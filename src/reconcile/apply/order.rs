@@ -7,7 +7,7 @@ use super::{Verdicts, Work};
 use crate::decide::plan::{Action, DesiredService, Lifetime, Parent, Reason, Shared, Step, Tie};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
@@ -101,7 +101,7 @@ pub fn in_need(
             let name = &action.compose_service;
             let message = format!("{name} waits for {sick}, whose health check fails");
             let resolution = format!("mend {sick}, the next run goes on; see its logs");
-            doomed.insert(key(action), Problem::engine("not_reached", message, resolution));
+            doomed.insert(key(action), Problem::engine(Cause::NotReached, message, resolution));
         }
     }
     doomed

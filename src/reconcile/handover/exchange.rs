@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::decide::handover::{HandOver, Side};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, ContainerId};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::preflight::{Claim, Doomed, keeps, needed};
 use crate::reconcile::stack::{Stack, declared};
@@ -129,7 +129,7 @@ impl Exchange {
             let who = format!("{service} names it too, and does not resolve");
             let message = format!("{} keeps {claim}: {who}", giver.1);
             let resolution = format!("`renew plan --service {service}` says what that one lacks");
-            kept.insert(giver.clone(), Problem::engine("not_reached", message, resolution));
+            kept.insert(giver.clone(), Problem::engine(Cause::NotReached, message, resolution));
         }
         let own = self.things.iter().map(|one| &one.over).filter(|one| one.giver.0 == own);
         let stays = |side| !self.agreed.contains(side);
@@ -144,7 +144,7 @@ impl Exchange {
         let given = self.happen().filter(|one| one.giver.0 == own && one.taker.0 == taker);
         let keeps = |one: &HandOver<Claim>| {
             let message = format!("{} keeps {}: {}", one.giver.1.1, one.thing, busy.message);
-            let problem = Problem::engine("not_reached", message, "the next run gives it up");
+            let problem = Problem::engine(Cause::NotReached, message, "the next run gives it up");
             (one.giver.1.clone(), problem)
         };
         given.map(keeps).collect()
@@ -160,7 +160,7 @@ fn waits_for(one: &HandOver<Claim>) -> Problem {
         "`renew why {service}` says what keeps that one; should both wait for each other, have one of \
          them give it up in a push of its own"
     );
-    Problem::engine("not_reached", message, resolution)
+    Problem::engine(Cause::NotReached, message, resolution)
 }
 
 /// What the compose services of a service want of containers of others.

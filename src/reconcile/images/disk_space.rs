@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::pull::Failed;
 use crate::decide::plan::Action;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 
 /// No image is as large. With so much to spare the registry is not asked for the size: on docker.io
@@ -27,7 +27,7 @@ pub fn room_for(host: &Clients<'_>, image: &str, floor_bytes: u64) -> Result<(),
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
     Err(Problem::engine(
-        "disk_low",
+        Cause::DiskLow,
         too_little(image, root, pull, floor_bytes),
         "see what takes the space with `docker system df` and free some \
          (`docker image prune`, `docker builder prune`), or lower disk_floor",
@@ -54,7 +54,7 @@ fn too_little(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> String {
 /// much the image wants of it. No number that changes from run to run, so that what fails like the
 /// last time is said in the same words. Any other problem stays as it is.
 pub fn name_the_disk(host: &Clients<'_>, image: &str, problem: Problem) -> Problem {
-    if problem.reason != "disk_full" {
+    if problem.cause != Cause::DiskFull {
         return problem;
     }
     let Some(root) = host.info().map(|info| &info.root_dir) else { return problem };

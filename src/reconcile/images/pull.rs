@@ -7,7 +7,7 @@ use super::disk_space::{name_the_disk, room_for};
 use crate::decide::plan::Action;
 use crate::docker::engine::PullProgress;
 use crate::docker::reference::Reference;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 
 /// The images that could not be had, and why.
@@ -44,7 +44,7 @@ pub fn pull(host: &Clients<'_>, actions: &[Action], mut failed: Failed, limits: 
 pub fn parse(reference: &str) -> Result<Reference, Problem> {
     Reference::parse(reference).map_err(|cause| {
         Problem::setup(
-            "image_reference",
+            Cause::ImageReference,
             format!("`image: {reference}` names no image: {cause}"),
             "correct it in the compose file, or set the variable that is missing in it",
         )
@@ -56,7 +56,7 @@ fn pull_one(host: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), 
     log::info!("pulling {reference}");
     let Some(image) = parsed.named() else {
         return Err(Problem::engine(
-            "image_not_found",
+            Cause::ImageNotFound,
             format!("{reference} is an image id, and this host has no such image"),
             "name an image that a registry has",
         ));

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// So many ports has a bridge of Linux (`BR_MAX_PORTS` in its net/bridge/br_private.h), and so many containers
 /// a network of docker. Whoever compares the services of a stack with each other can count on it.
@@ -15,7 +15,7 @@ const SERVICES_MAX: usize = 1024;
 pub fn read(text: &[u8], real: impl Fn(&str) -> String) -> Result<Value, Problem> {
     let odd = |what: String| {
         let message = format!("compose printed a model that is not {what}");
-        Problem::engine("compose_answer", message, "check the compose plugin of this host")
+        Problem::engine(Cause::ComposeAnswer, message, "check the compose plugin of this host")
     };
     let text = std::str::from_utf8(text).map_err(|_| odd("UTF-8".to_owned()))?;
     let model: Value =
@@ -26,7 +26,7 @@ pub fn read(text: &[u8], real: impl Fn(&str) -> String) -> Result<Value, Problem
     let n_services = model["services"].as_object().map_or(0, serde_json::Map::len);
     if n_services > SERVICES_MAX {
         return Err(Problem::setup(
-            "compose_config",
+            Cause::ComposeConfig,
             format!("the compose files declare {n_services} services; {SERVICES_MAX} is the limit"),
             "make several stacks of them",
         ));
@@ -55,7 +55,7 @@ mod tests {
             (b"[]".to_vec(), "compose_answer: compose printed a model that is not an object"),
         ] {
             let problem = read(&text, str::to_owned).err();
-            let said = problem.map(|one| format!("{}: {}", one.reason, one.message));
+            let said = problem.map(|one| format!("{}: {}", one.cause, one.message));
             assert!(said.as_deref().unwrap_or_default().starts_with(expected), "{said:?}");
             assert_eq!(said.is_none(), expected.is_empty(), "{said:?}");
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::Model;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 use crate::sys::temp::is_in_temp_dir;
 
@@ -24,7 +24,7 @@ pub fn refuse_private<'n>(
         if let Some(path) = private(&model.definition(service), state) {
             let message = format!("{name} would use {path}, which renew writes and removes");
             let resolution = "name a folder that is not renew's in the compose file";
-            return Err(Problem::setup("private_path", message, resolution));
+            return Err(Problem::setup(Cause::PrivatePath, message, resolution));
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use crate::docker::compose::{Compose, Scope};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::replace;
 use crate::sys::temp::TempDir;
 
@@ -50,7 +50,7 @@ pub fn learn(
     };
     let (_folder, path) = ask().map_err(|cause| {
         let message = format!("cannot write below {}: {cause}", temp.display());
-        Problem::setup("temp_dir", message, "free space or make it writable")
+        Problem::setup(Cause::TempDir, message, "free space or make it writable")
     })?;
     let files = scope.files.iter().cloned().chain([path]).collect();
     let (text, warnings) = compose.config(&Scope { files, ..scope.clone() }, deadline)?;

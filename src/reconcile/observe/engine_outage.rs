@@ -5,7 +5,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::docker::engine::Engine;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::sys::http::Line;
 
@@ -39,7 +39,7 @@ impl Witness {
             Err(problem) => Some(problem),
             Ok(_) if self.line.as_ref().is_none_or(Line::stands) => None,
             Ok(_) => Some(Problem::engine(
-                "engine_interrupted",
+                Cause::EngineInterrupted,
                 "the docker engine was stopped while something was changed, so nothing that was seen \
                  counts against it",
                 "the next run goes on with it",
@@ -51,7 +51,7 @@ impl Witness {
 /// Whether a problem is that the engine could not be asked.
 #[must_use]
 pub fn is_silence(problem: &Problem) -> bool {
-    matches!(&*problem.reason, "engine" | "engine_not_running")
+    matches!(problem.cause, Cause::Engine | Cause::EngineNotRunning)
 }
 
 /// Whether the engine has been there since an instant, or whatever ended it let the containers run. One

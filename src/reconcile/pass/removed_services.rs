@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Pass;
 use crate::config::Config;
 use crate::docker::engine::{Container, ContainerId, EngineError, State};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::{Former, Record, StateDir};
 
 /// What the configuration had before and has not any more.
@@ -74,7 +74,7 @@ fn leave(pass: &Pass<'_>, name: &str) -> Result<(), Problem> {
     let record = pass.state.record(name)?;
     if let Some(compose_service) = awaited(pass, &record)? {
         let message = format!("{compose_service} has not been seen by the service that has it now");
-        return Err(Problem::setup("not_reached", message, ""));
+        return Err(Problem::setup(Cause::NotReached, message, ""));
     }
     tell(pass, name, &record)?;
     for holder in record.images.held.values() {
@@ -90,7 +90,7 @@ fn leave(pass: &Pass<'_>, name: &str) -> Result<(), Problem> {
 /// know how it ran.
 fn awaited(pass: &Pass<'_>, record: &Record) -> Result<Option<String>, Problem> {
     let declared = pass.siblings.here(pass).map_err(|why| {
-        Problem::setup("not_reached", format!("somebody may have its containers: {why}"), "")
+        Problem::setup(Cause::NotReached, format!("somebody may have its containers: {why}"), "")
     })?;
     let ownership = pass.ownership.borrow();
     let is_awaited = |project: &String, name: &String| {
@@ -107,7 +107,7 @@ fn awaited(pass: &Pass<'_>, record: &Record) -> Result<Option<String>, Problem> 
 /// Says which containers of a service run on, if no other service has them now.
 fn tell(pass: &Pass<'_>, name: &str, record: &Record) -> Result<(), Problem> {
     let declared = pass.siblings.here(pass).map_err(|why| {
-        Problem::setup("not_reached", format!("somebody may have its containers: {why}"), "")
+        Problem::setup(Cause::NotReached, format!("somebody may have its containers: {why}"), "")
     })?;
     for (project, past) in &record.projects {
         let others = declared.get(project);

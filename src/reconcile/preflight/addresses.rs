@@ -11,7 +11,7 @@ use super::obstacles::key;
 use super::{Candidate, Claim, Preflight, plain, who};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, Network};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::{Model, referred};
 use crate::sys::http::Cidr;
 
@@ -62,9 +62,9 @@ impl Preflight<'_> {
         let key = key(action);
         let Some((stack, declared)) = self.declared(&key) else { return refused };
         let candidate = Candidate { action, key, stack, declared };
-        let found = match &*refused.reason {
-            "address_taken" => self.address(&candidate),
-            "port_taken" => self.port(&candidate),
+        let found = match refused.cause {
+            Cause::AddressTaken => self.address(&candidate),
+            Cause::PortTaken => self.port(&candidate),
             _ => Ok(None),
         };
         found.ok().flatten().unwrap_or(refused)
@@ -127,7 +127,7 @@ impl Preflight<'_> {
                 false => format!("has {}", subnets.join(", ")),
             };
             Problem::engine(
-                "address_outside",
+                Cause::AddressOutside,
                 format!("{name} needs the address {address} in the network {network}, which {has}"),
                 "give it an address of the network, or the network a `subnet:` that has it",
             )
@@ -190,7 +190,7 @@ pub(super) fn fixed(model: Model<'_>, declared: &Value) -> Vec<(String, String, 
 
 fn taken(name: &str, network: &str, address: &str, who: &str) -> Problem {
     Problem::engine(
-        "address_taken",
+        Cause::AddressTaken,
         format!("{name} needs the address {address} in the network {network}, which {who}"),
         "stop what has it, or fix another address for one of them in the compose file",
     )

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Candidate, Preflight, plain};
 use crate::docker::engine::Info;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 
 /// By which the engine knows at its start that it can hand out GPUs of this kind (moby
@@ -26,7 +26,7 @@ impl Preflight<'_> {
         if let Some(runtime) = declared["runtime"].as_str().filter(|name| lacks(info, name)) {
             let all: Vec<&str> = info.runtimes.iter().map(String::as_str).collect();
             return Some(Problem::engine(
-                "runtime_missing",
+                Cause::RuntimeMissing,
                 format!(
                     "{name} needs the runtime {runtime}, which the engine does not have (it has {})",
                     all.join(", ")
@@ -41,7 +41,7 @@ impl Preflight<'_> {
                 false => "and the engine hands out no such devices",
             };
             return Some(Problem::engine(
-                "device_missing",
+                Cause::DeviceMissing,
                 format!("{name} needs the device {device}, {why}"),
                 "see `docker info` for the devices there are (CDI), or take it out of the compose file",
             ));
@@ -53,7 +53,7 @@ impl Preflight<'_> {
             is_here && wants_gpu(declared) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
         lacks.then(|| {
             Problem::engine(
-                "device_missing",
+                Cause::DeviceMissing,
                 format!("{name} needs a GPU, and the engine has no driver for one"),
                 "install the NVIDIA Container Toolkit and restart the engine, or leave the device out",
             )

@@ -4,7 +4,7 @@
 use super::data::{writes, written_by};
 use super::{Candidate, Preflight};
 use crate::docker::engine::Container;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 impl Preflight<'_> {
     /// A container of another project that nobody here declares, with the name of this compose service and all
@@ -33,7 +33,7 @@ impl Preflight<'_> {
         }
         let (theirs, id) = (&twin.project, twin.id.short());
         Ok(Some(Problem::engine(
-            "runs_already",
+            Cause::RunsAlready,
             format!(
                 "{name} runs already, in project {theirs} ({id}), and writes {}, as this one would",
                 data[0]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::obstacles::Key;
 use crate::config::risks::Sensitive;
 use crate::decide::plan::{Desired, exposing};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::{Access, mounted_paths};
 use crate::reconcile::pass::Pass;
@@ -106,7 +106,7 @@ pub fn not_accepted(desired: &Desired, record: &Record, refused: &[Key]) -> Opti
             .find(|(project, name)| *project == danger.project && danger.services.contains(name))?;
         let message = format!("{name} is refused: {}", danger.words);
         let way_out = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
-        let problem = Problem::new(Trouble::Refused, danger.kind.name(), message, way_out);
+        let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, way_out);
         (!record.accepted.contains(&danger.fingerprint)).then_some(problem)
     })
 }

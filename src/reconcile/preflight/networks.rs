@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{Candidate, Preflight, plain};
 use crate::decide::plan::{Action, Step, makes};
 use crate::docker::engine::{NetworkInspected, Pool};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::referred;
 use crate::sys::http::Cidr;
 
@@ -62,8 +62,8 @@ impl Preflight<'_> {
     fn absent(&self, candidate: &Candidate<'_>, kind: &str, name: &str) -> Option<Problem> {
         let needs = format!("{} needs the external {kind} {name}", candidate.name());
         let (reason, back) = match kind {
-            "network" => ("network_missing", ""),
-            _ => ("volume_missing", ", or bring back the one with the data"),
+            "network" => (Cause::NetworkMissing, ""),
+            _ => (Cause::VolumeMissing, ", or bring back the one with the data"),
         };
         // Made by hand it would be in the way of who makes it.
         let Some(maker) = self.maker(kind, name) else {
@@ -96,7 +96,7 @@ impl Preflight<'_> {
             "declare another `subnet:`, or `docker network rm {}` if nobody needs it",
             holder.name
         );
-        Ok(Some(Problem::engine("subnet_taken", message, way)))
+        Ok(Some(Problem::engine(Cause::SubnetTaken, message, way)))
     }
 
     /// The network that has and keeps a subnet of a definition. Routes of the host are no obstacle to the
@@ -226,7 +226,7 @@ fn foreign(candidate: &Candidate<'_>, found: &NetworkInspected) -> Problem {
         ),
     };
     let message = format!("{name} needs the network {network}, which is {who}");
-    Problem::engine("network_foreign", message, way)
+    Problem::engine(Cause::NetworkForeign, message, way)
 }
 
 fn whose(network: &NetworkInspected) -> String {

@@ -7,7 +7,7 @@ use super::obstacles::{Key, key};
 use super::{Candidate, Doomed, Preflight, plain};
 use crate::decide::plan::{Parent, Shared, Step, is_name_of};
 use crate::docker::engine::{ContainerId, State};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::sharing;
 
 /// What is wanted of another container.
@@ -62,7 +62,7 @@ impl Preflight<'_> {
                 None => (why.to_owned(), way),
             };
             let message = format!("{needs}, which {why}");
-            return Ok(Some(Problem::engine("container_missing", message, way)));
+            return Ok(Some(Problem::engine(Cause::ContainerMissing, message, way)));
         }
         Ok(None)
     }

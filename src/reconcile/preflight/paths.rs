@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{Candidate, Preflight, plain};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::{inside, referred};
 
 impl Preflight<'_> {
@@ -20,7 +20,7 @@ impl Preflight<'_> {
                 let message =
                     format!("{name} needs the device {path}, which this host does not have");
                 return Some(Problem::engine(
-                    "device_missing",
+                    Cause::DeviceMissing,
                     message,
                     "attach it, load its driver, or take it out of `devices:`",
                 ));
@@ -28,7 +28,7 @@ impl Preflight<'_> {
         }
         let lost = self.bind(candidate).or_else(|| self.file(candidate))?;
         Some(Problem::engine(
-            "mount_missing",
+            Cause::MountMissing,
             format!("{name} mounts {lost}, which does not exist"),
             format!("make {lost} on this host, or push it to the repository if it belongs there"),
         ))

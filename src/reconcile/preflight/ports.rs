@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{Candidate, Claim, Preflight, who};
 use crate::decide::plan::Step;
 use crate::docker::engine::Container;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::ports::{Holder, Port, Protocol};
 
@@ -111,7 +111,7 @@ fn taken(name: &str, port: &Port, who: &str) -> Problem {
     let address = port.address.map(|address| format!(" on {address}")).unwrap_or_default();
     let number = format!("{}/{}", port.number, port.protocol.name());
     Problem::engine(
-        "port_taken",
+        Cause::PortTaken,
         format!("{name} needs port {number}{address}, which {who}"),
         "stop what has it, or publish another port in the compose file",
     )

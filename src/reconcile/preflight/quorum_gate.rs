@@ -11,7 +11,7 @@ use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use crate::decide::plan::{Action, Join, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{History, Identity, Prober, Question, Target};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Gate;
@@ -239,7 +239,7 @@ impl<'a> QuorumGate<'a> {
         let http =
             Client::tcp_with_roots(Path::new(SYSTEM_ROOTS), Via::Direct).map_err(|error| {
                 Problem::engine(
-                    "health_tls",
+                    Cause::HealthTls,
                     format!("cannot set up https: {error}"),
                     "check /etc/ssl/certs/ca-certificates.crt",
                 )

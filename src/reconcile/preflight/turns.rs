@@ -10,7 +10,7 @@ use super::{Claim, Doomed, claimed, keeps, may_get, writes};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, declared};
@@ -163,7 +163,7 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<Key>) -> Doomed {
             }
         });
         let Some((key, message, way_out)) = next else { return waits };
-        waits.insert(key.clone(), Problem::engine("not_reached", message, way_out));
+        waits.insert(key.clone(), Problem::engine(Cause::NotReached, message, way_out));
     }
 }
 

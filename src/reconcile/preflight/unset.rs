@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::obstacles::{Key, key, makes};
 use crate::decide::plan::{Action, Desired, Memory, is_change};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::stack::Stacks;
 
 /// What is not made because the compose files use a variable that nothing sets.
@@ -38,7 +38,7 @@ pub fn refuse(
     let refused: Vec<&Action> = actions.iter().filter(of_project).filter(brings).collect();
     let names = unset.get(refused.first()?.project.as_str())?.join(", ");
     let problem = Problem::setup(
-        "unset_variable",
+        Cause::UnsetVariable,
         format!("the compose files use {names}, which nothing sets"),
         "set it in `.env` or env_file, or give it a default (`${NAME:-value}`); a `$` that is \
          meant stands in single quotes in an env file",

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::docker::dotenv::assignments;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::reconcile::model::sha256_of;
 use crate::reconcile::stack::secrets::of_env_file;
@@ -138,7 +138,7 @@ impl Env {
         };
         copy().map(Some).map_err(|cause| {
             let message = format!("cannot write below {}: {cause}", temp.display());
-            Problem::setup("temp_dir", message, "free space or make it writable")
+            Problem::setup(Cause::TempDir, message, "free space or make it writable")
         })
     }
 
@@ -151,7 +151,7 @@ impl Env {
             return problem;
         }
         let message = problem.message.replace(copy.as_ref(), &real);
-        Problem::setup("env_file_syntax", message, format!("mend {real}; {STAYS}"))
+        Problem::setup(Cause::EnvFileSyntax, message, format!("mend {real}; {STAYS}"))
     }
 }
 
@@ -204,7 +204,7 @@ fn at_rest(
         }
         if elapsed.saturating_sub(begin) >= PATIENCE {
             return Err(Problem::setup(
-                "env_file_changing",
+                Cause::EnvFileChanging,
                 format!("the env file {} is being written all the time", path.display()),
                 format!("write it beside and rename it over; {STAYS}"),
             ));
@@ -226,7 +226,7 @@ fn unreadable(path: &Path, cause: &io::Error) -> Problem {
     let shown = path.display();
     if cause.kind() != io::ErrorKind::NotFound {
         return Problem::setup(
-            "env_file_unreadable",
+            Cause::EnvFileUnreadable,
             format!("cannot read the env file {shown}: {cause}"),
             format!("make it a file of at most 1 MiB that renew may read; {STAYS}"),
         );
@@ -236,7 +236,7 @@ fn unreadable(path: &Path, cause: &io::Error) -> Problem {
         Err(_) => format!("the env file {shown} is not there"),
     };
     let resolution = format!("put it back, or take env_file out of renew.json; {STAYS}");
-    Problem::setup("env_file_missing", message, resolution)
+    Problem::setup(Cause::EnvFileMissing, message, resolution)
 }
 
 /// `COMPOSE_FILE` and its like would make compose do something else than it is asked for.
@@ -248,7 +248,7 @@ fn refuse_compose_keys(path: &Path, text: &str) -> Result<(), Problem> {
         return Ok(());
     }
     Err(Problem::setup(
-        "env_file_compose",
+        Cause::EnvFileCompose,
         format!("the env file {} sets {}", path.display(), named.join(", ")),
         format!(
             "take it out: renew.json has compose_files, profiles and compose_project_name; {STAYS}"

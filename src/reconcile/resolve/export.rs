@@ -18,7 +18,7 @@ use std::rc::Rc;
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
 use crate::git::{Commit, Entry, Git, Kind, Listing, Tracked};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::stack::upgrade::PROGRAM;
 use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
@@ -292,7 +292,7 @@ impl WriteError {
         match self {
             WriteError::Git(problem) => problem,
             WriteError::Io(cause) => Problem::setup(
-                "export",
+                Cause::Export,
                 format!("cannot lay out the target below {}: {cause}", place.display()),
                 "free space there, or make it writable",
             ),

@@ -18,7 +18,7 @@ use super::referenced_files::{Variables, interpolated};
 use crate::config::value::path::normal;
 use crate::docker::compose::{Compose, Scope, home};
 use crate::docker::dotenv::assignments;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
 use crate::sys::fs::{read_bounded, real, replace};
@@ -304,7 +304,7 @@ impl Reading<'_> {
         };
         let (_folder, path) = write().map_err(|cause| {
             let message = format!("cannot write below {}: {cause}", self.temp.display());
-            Problem::setup("temp_dir", message, "free space or make it writable")
+            Problem::setup(Cause::TempDir, message, "free space or make it writable")
         })?;
         let scope = Scope { files: vec![path], profiles: Vec::new(), ..self.scope.clone() };
         match self.compose.config(&scope, DEADLINE) {
@@ -326,7 +326,7 @@ fn named(value: &Value) -> Vec<String> {
 fn untold(scope: &Scope, why: &str) -> Problem {
     let files: Vec<String> = scope.files.iter().map(|file| file.display().to_string()).collect();
     Problem::setup(
-        "compose_untold",
+        Cause::ComposeUntold,
         format!("cannot tell which files {} lead to: {why}", files.join(", ")),
         "see whether `docker compose config` takes them; if so, write them more plainly",
     )

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, makes, ties};
 use crate::key_text::KeyText;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Owner, Problem, Retry, Trouble};
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::model::sha256;
 use crate::reconcile::observe::Observation;
@@ -17,24 +17,6 @@ use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Delay, Delays};
-
-/// What this host tells by itself costs nobody anything to ask again.
-const ASKED_ALWAYS: &[&str] = &["disk_low", "image_reference"];
-
-/// What a container that stands still needs of the host or the engine to be started.
-const LACKS: &[&str] = &[
-    "port_taken",
-    "address_taken",
-    "address_outside",
-    "container_missing",
-    "network_missing",
-    "runtime_missing",
-    "device_missing",
-    "mount_missing",
-];
-
-/// Pulls that failed before the registry had said whether it gives the image.
-const UNANSWERED: &[&str] = &["pull_network", "pull_stalled", "pull_failed"];
 
 impl Run<'_> {
     /// Images that are wanted and not pulled yet, and why; then those of them which their registry refuses
@@ -191,7 +173,7 @@ impl Run<'_> {
     pub(super) fn delays(&self, deeds: &Deeds, actions: &[Action]) -> Delays {
         let (known, now) = (&self.record.delays, self.host.clock.now());
         let mut delays = Vec::new();
-        let asked = deeds.failed.iter().filter(|(_, one)| !ASKED_ALWAYS.contains(&&*one.reason));
+        let asked = deeds.failed.iter().filter(|(_, one)| one.cause.retry() != Retry::NextRun);
         for (image, problem) in asked {
             let before = known.of("", image);
             let stopped = problem.trouble == Trouble::Interrupted;
@@ -214,7 +196,7 @@ impl Run<'_> {
             let delay = match deeds.verdicts.get(&key) {
                 // The engine refuses at once, and nothing stops for it.
                 Some(Verdict::Bad(problem))
-                    if starts_again(action) && LACKS.contains(&&*problem.reason) =>
+                    if starts_again(action) && problem.cause.retry() == Retry::NextStart =>
                 {
                     None
                 }
@@ -241,10 +223,10 @@ impl Run<'_> {
 fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Failed {
     let mut others = Failed::new();
     before.retain(|image, known| {
-        if !UNANSWERED.contains(&&*known.reason) {
+        if known.cause.retry() != Retry::OnAnswer {
             return true;
         }
-        let other = now(image).filter(|now| now.reason != known.reason);
+        let other = now(image).filter(|now| now.cause != known.cause);
         let stays = other.is_none();
         others.extend(other.map(|other| (image.clone(), other)));
         stays
@@ -255,7 +237,7 @@ fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Fail
 /// Whether it is a failure of what was tried, and not of what it was tried with: renew's own files, or
 /// an engine that does not answer.
 fn is_its_own(problem: &Problem) -> bool {
-    problem.trouble == Trouble::Engine && !problem.reason.starts_with("engine")
+    problem.trouble == Trouble::Engine && problem.cause.owner() != Owner::Engine
 }
 
 /// Whether an action is one that is put off once it has failed: not one that only follows another.
@@ -293,7 +275,7 @@ fn tried_hash(tried: Option<Tried<'_>>, image_id: Option<&str>) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Failed, Tried, overtaken, tried_hash};
-    use crate::problem::Problem;
+    use crate::problem::{Cause, Problem};
 
     #[test]
     fn the_stored_hash_of_a_try_is_pinned() {
@@ -310,16 +292,16 @@ mod tests {
         let problem = |reason, message: &str| Problem::engine(reason, message, "wait");
         let mut before = Failed::new();
         for image in ["gone:1", "down:1", "known:1"] {
-            before.insert(image.to_owned(), problem("pull_network", "as it was"));
+            before.insert(image.to_owned(), problem(Cause::PullNetwork, "as it was"));
         }
         let others = overtaken(&mut before, |image| match image {
-            "gone:1" => Some(problem("image_not_found", "no such tag")),
-            "known:1" => Some(problem("pull_network", "in other words")),
+            "gone:1" => Some(problem(Cause::ImageNotFound, "no such tag")),
+            "known:1" => Some(problem(Cause::PullNetwork, "in other words")),
             _ => None,
         });
         assert_eq!(
             others.into_iter().collect::<Vec<_>>(),
-            [("gone:1".to_owned(), problem("image_not_found", "no such tag"))]
+            [("gone:1".to_owned(), problem(Cause::ImageNotFound, "no such tag"))]
         );
         assert_eq!(before.keys().collect::<Vec<_>>(), ["down:1", "known:1"]);
         assert!(before.values().all(|known| known.message == "as it was"), "word for word");

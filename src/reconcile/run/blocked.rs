@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{Purpose, Run};
 use crate::decide::plan::{Action, Step, blocked};
 use crate::docker::engine::ContainerId;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::order::in_need;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::obstacles::{Key, Obstacles, key, possible};
@@ -44,14 +44,14 @@ fn why(action: &Action, obstacles: &Obstacles<'_>) -> Problem {
         false => "what cannot be made now",
     };
     let message = format!("{} waits for {waits}", key.1);
-    Problem::engine("not_reached", message, "the next run looks again")
+    Problem::engine(Cause::NotReached, message, "the next run looks again")
 }
 
 /// Says of actions that they cannot be made.
 pub(super) fn tell(actions: &mut [Action], doomed: &Doomed) {
     for action in actions {
         if let Some(problem) = doomed.get(&key(action)) {
-            blocked(action, &format!("{}: {}", problem.reason, problem.message));
+            blocked(action, &format!("{}: {}", problem.cause, problem.message));
         }
     }
 }

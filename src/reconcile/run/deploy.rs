@@ -7,7 +7,7 @@ use super::outcome::{bad, outcome, unreached, waiting_for_files};
 use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, Step, Waits};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{Witness, is_silence};
@@ -136,10 +136,10 @@ impl Run<'_> {
 
     /// The result, as far as it says that somebody waits.
     fn told(&self, result: Outcome, report: &ServiceReport, deeds: &Deeds) -> Outcome {
-        let is = |reason: &str| report.error.as_ref().is_some_and(|error| error.reason == reason);
+        let is = |cause| report.error.as_ref().is_some_and(|error| error.cause == cause);
         match result {
-            Outcome::Failed if is("quarantined") || is("retried_later") => {
-                match (self.has_restored(deeds), is("quarantined")) {
+            Outcome::Failed if is(Cause::Quarantined) || is(Cause::RetriedLater) => {
+                match (self.has_restored(deeds), is(Cause::Quarantined)) {
                     (true, _) => Outcome::RolledBack,
                     (false, true) => Outcome::Quarantined,
                     (false, false) => Outcome::Failed,
@@ -215,7 +215,7 @@ impl Run<'_> {
                 problem.message
             );
             let resolution = problem.resolution.clone();
-            Some(Problem::engine("rollback_impossible", message, resolution))
+            Some(Problem::engine(Cause::RollbackImpossible, message, resolution))
         })
     }
 

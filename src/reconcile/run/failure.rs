@@ -7,7 +7,7 @@ use super::{Deeds, Purpose, Run};
 use crate::config::value::choice::OnFailure;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, Lifetime, Wait, is_change, makes};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Evidence, Problem, Trouble};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::preflight::obstacles::{Key, key};
@@ -17,13 +17,6 @@ use crate::reconcile::verify::Verdict;
 use crate::secrets::hide;
 use crate::state::{Quarantine, Record, ServiceRecord};
 
-/// What ran and went bad: it speaks against all that came with it.
-const WENT_BAD: &[&str] = &["exited", "restarting", "unhealthy", "local_url", "cut_off"];
-/// What the engine would not start, for no reason that is known to pass by itself: it speaks against
-/// this one target. All else may pass.
-const REFUSED: &str = "cannot_start";
-/// Somebody else was at work on the same containers: the next run takes the change up.
-const DISTURBED: &[&str] = &["vanished", "name_taken"];
 /// A change that was cut off so often counts as failed.
 const CUT_OFF_MAX: u32 = 3;
 
@@ -67,9 +60,9 @@ impl Run<'_> {
                 Some(Verdict::Bad(problem)) => Some((key.clone(), problem.clone())),
                 _ => None,
             })
-            .filter(|(_, problem)| !DISTURBED.contains(&&*problem.reason))
+            .filter(|(_, problem)| problem.cause.evidence() != Evidence::Disturbed)
             .filter(|(key, _)| !self.is_in_force(key, deeds))
-            .filter(|(key, problem)| is_evidence(problem) || is_down(key, deeds))
+            .filter(|(key, problem)| problem.cause.speaks_against_target() || is_down(key, deeds))
             .collect();
         if bad.is_empty() {
             return None;
@@ -80,8 +73,9 @@ impl Run<'_> {
         // What was not reached waits as well: it was meant to come with what failed. But what only was
         // refused is the trouble of those alone that need it.
         let is_moved = |key: &Key| self.stacks.renamed.iter().any(|one| one.to == key.0);
-        let went_bad = bad.values().any(|problem| WENT_BAD.contains(&&*problem.reason))
-            || bad.keys().any(is_moved);
+        let went_bad =
+            bad.values().any(|problem| problem.cause.evidence() == Evidence::AgainstChange)
+                || bad.keys().any(is_moved);
         let refused: BTreeSet<Key> = bad.keys().cloned().collect();
         let bound = bound_to(&refused, &self.stacks.depends_on(), &deeds.turns);
         let with = changed.keys().filter(goes_back).filter(|key| went_bad || bound.contains(*key));
@@ -165,7 +159,7 @@ impl Run<'_> {
         };
         let problem = |name: &str| {
             Problem::engine(
-                "cut_off",
+                Cause::CutOff,
                 format!(
                     "the change of {name} was cut off {CUT_OFF_MAX} times before it was through"
                 ),
@@ -202,7 +196,7 @@ impl Run<'_> {
             let cause = self.bad_below(key, &failure.bad).or(first.map(|(key, _)| key));
             let Some((reason, message)) = own
                 .or(cause.and_then(|cause| failure.bad.get(cause)))
-                .map(|p| (p.reason.clone(), hide(&p.message)))
+                .map(|p| (p.cause.to_string(), hide(&p.message)))
             else {
                 continue;
             };
@@ -211,7 +205,7 @@ impl Run<'_> {
                 absent: self.desired.of(project, name).is_none(),
                 commit: self.pass.target.id.clone(),
                 since: now,
-                reason: reason.into_owned(),
+                reason,
                 message,
                 with: cause.filter(|_| own.is_none()).cloned(),
                 until: None,
@@ -219,7 +213,7 @@ impl Run<'_> {
                 told_here: false,
             };
             let is_doubtful = || tried.is_none() && self.engine_is_new();
-            if own.is_some_and(|problem| !is_evidence(problem) || is_doubtful()) {
+            if own.is_some_and(|problem| !problem.cause.speaks_against_target() || is_doubtful()) {
                 failed.tries = self.tried_before(key, &failed.target) + 1;
                 failed.until = Some(now + CHANGE.after(failed.tries));
                 // What is seen now will be seen before the next try. Not without end: something may come
@@ -281,11 +275,6 @@ impl Run<'_> {
         let same = all.into_iter().flatten().find(|one| one.target.runs_as(target));
         same.map_or(0, |one| one.tries)
     }
-}
-
-/// Whether it speaks against the target, and not against what happened to it.
-fn is_evidence(problem: &Problem) -> bool {
-    problem.reason == REFUSED || WENT_BAD.contains(&&*problem.reason)
 }
 
 /// Whether nothing of it runs any more.

@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use super::{Purpose, Run};
 use crate::decide::plan::{ImageFact, Wait, Waits};
 use crate::decide::quarantine::{self, AllFailed, Failed, Target};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::resolve::short;
 use crate::state::{Quarantine, ServiceRecord};
 
@@ -94,11 +94,11 @@ impl Run<'_> {
         if let Some(((_, name), wait)) = first(|wait| matches!(wait, Wait::Quarantine(_))) {
             let message = format!("the target of {name} is not tried again: it {}", wait.words());
             let resolution = format!("push another one; {retry}");
-            return Some(Problem::engine("quarantined", message, resolution));
+            return Some(Problem::engine(Cause::Quarantined, message, resolution));
         }
         let ((_, name), wait) = first(|wait| matches!(wait, Wait::Retry(_)))?;
         let message = format!("{name} is {}", wait.words());
-        Some(Problem::engine("retried_later", message, retry))
+        Some(Problem::engine(Cause::RetriedLater, message, retry))
     }
 }
 

@@ -1,7 +1,7 @@
 //! What a run says of itself in the end: its result, and what it could not get to. Pure.
 
 use crate::decide::plan::{Action, Reason, Step};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::Verdicts;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::{Obstacles, key, makes};
@@ -23,7 +23,7 @@ pub fn unreached(todo: &[Action], verdicts: &Verdicts) -> Option<Problem> {
     let acted = |a: &&Action| matches!(a.step, Step::Recreate | Step::Start | Step::Signal);
     let missing = todo.iter().filter(acted).find(|action| !verdicts.contains_key(&key(action)))?;
     Some(Problem::engine(
-        "not_reached",
+        Cause::NotReached,
         format!("{} waits for a service that is not good yet", missing.compose_service),
         "the next run takes it up",
     ))

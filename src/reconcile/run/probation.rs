@@ -11,7 +11,7 @@ use crate::config::Service;
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{HealthStatus, Inspected, State};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::leftovers;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
@@ -95,28 +95,23 @@ pub(super) fn judge(
 
 /// What speaks against a container that was good when its run ended. Of an older one restarts do not
 /// count: how many there were before nobody knows. Nor do they of one that has come to stay since.
-fn fault(
-    name: &str,
-    seen: &Inspected,
-    older: bool,
-    now: DateTime<Utc>,
-) -> Option<(&'static str, String)> {
+fn fault(name: &str, seen: &Inspected, older: bool, now: DateTime<Utc>) -> Option<(Cause, String)> {
     let health = seen.health.as_ref().map(|health| &health.status);
     let stays = seen.state == State::Running
         && seen.started_at.is_some_and(|started| started <= now - SETTLING);
     match (&seen.state, health) {
         (State::Running, Some(HealthStatus::Unhealthy)) => {
-            Some(("unhealthy", format!("{name} became unhealthy soon after its change")))
+            Some((Cause::Unhealthy, format!("{name} became unhealthy soon after its change")))
         }
         _ if !older && !stays && seen.restart_count >= RESTARTS_MAX => {
             let message = format!("{name} restarted {} times after its change", seen.restart_count);
-            Some(("restarting", message))
+            Some((Cause::Restarting, message))
         }
         // Ended by a signal it may have been by anybody's hand.
         (State::Exited, _) if ![0, 137, 143].contains(&seen.exit_code) || seen.oom_killed => {
             let message =
                 format!("{name} exited with code {} soon after its change", seen.exit_code);
-            Some(("exited", message))
+            Some((Cause::Exited, message))
         }
         _ => None,
     }
@@ -186,7 +181,7 @@ impl Run<'_> {
     }
 }
 
-type Bad = (Key, &'static str, String);
+type Bad = (Key, Cause, String);
 
 /// The record with the earlier release in force, and with the one that was as what failed.
 fn put_back(
@@ -221,7 +216,7 @@ fn put_back(
             absent: is.is_none(),
             commit: commit.clone(),
             since: now,
-            reason: (*reason).to_owned(),
+            reason: reason.to_string(),
             message: message.clone(),
             with: own.is_none().then(|| first.clone()),
             until: None,

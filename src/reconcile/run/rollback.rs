@@ -5,7 +5,7 @@ use super::failure::Failure;
 use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Step};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::obstacles::key;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::ServiceLock;
@@ -40,8 +40,8 @@ impl Run<'_> {
         report.notes.extend(undone.notes);
         // What was in force may have gone bad as well.
         report.story.heard.append(&mut back.heard);
-        let not_back = undone.error.filter(|problem| problem.reason != "quarantined");
-        let not_back = not_back.filter(|problem| problem.reason != "retried_later");
+        let not_back = undone.error.filter(|problem| problem.cause != Cause::Quarantined);
+        let not_back = not_back.filter(|problem| problem.cause != Cause::RetriedLater);
         match not_back {
             // Whatever failed, all that was in force still is.
             None if back.tried.is_empty() => {}
@@ -63,9 +63,9 @@ impl Run<'_> {
                 let told = format!("what was in force could not be put back: {}", problem.message);
                 let message = report.error.as_ref().map(|error| error.message.clone());
                 let message = format!("{}; {told}", message.unwrap_or_default());
-                let reason = match &*problem.reason {
-                    "rollback_impossible" => "rollback_impossible",
-                    _ => "rollback_failed",
+                let reason = match problem.cause {
+                    Cause::RollbackImpossible => Cause::RollbackImpossible,
+                    _ => Cause::RollbackFailed,
                 };
                 report.error =
                     Some(Problem::engine(reason, message, problem.into_parts().resolution));

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use crate::config::Service;
 use crate::decide::plan::Action;
 use crate::git::Kind;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::report::Outcome;
 use crate::reconcile::resolve::short;
@@ -68,7 +68,7 @@ impl<'a> Scripts<'a> {
             scripts.into_iter().flatten().next().filter(|_| !self.service.may_run_scripts())?;
         Some(Problem::new(
             Trouble::Refused,
-            "not_allowed",
+            Cause::NotAllowed,
             format!("{} would run on this host, which `contained` does not allow", path.display()),
             "leave the scripts out of renew.json, or add \"scripts\" to `contained.allow`",
         ))
@@ -167,7 +167,7 @@ impl<'a> Scripts<'a> {
         };
         Err(Problem::new(
             Trouble::Refused,
-            "pre_script",
+            Cause::PreScript,
             format!("{key} {} {how}{said}", self.named(path)),
             "nothing was stopped, and the next run asks it again; \
              if it is the script that is wrong, mend it in git",
@@ -176,7 +176,7 @@ impl<'a> Scripts<'a> {
 
     /// Where a script of the target lies with the files beside it, ready to be run.
     fn lay_out(&self, key: &str, path: &Path) -> Result<PathBuf, Problem> {
-        let bad = |reason: &'static str, what: &str, way_out: String| {
+        let bad = |reason: Cause, what: &str, way_out: String| {
             let message = format!("{key} {} {what}", self.named(path));
             Err(Problem::setup(reason, message, way_out))
         };
@@ -187,12 +187,12 @@ impl<'a> Scripts<'a> {
         let name = path.to_string_lossy();
         let Some(entry) = export.entry(&name) else {
             let way_out = format!("correct {key}, or push the file");
-            return bad("script_missing", "is not there", way_out);
+            return bad(Cause::ScriptMissing, "is not there", way_out);
         };
         let place = export.root().join(&path);
         if matches!(entry.kind, Kind::Folder | Kind::Submodule | Kind::Link) {
             let way_out = format!("name the file itself in {key}");
-            return bad("script_unusable", "is a folder, not a file", way_out);
+            return bad(Cause::ScriptUnusable, "is a folder, not a file", way_out);
         }
         if entry.kind == Kind::Program && place.is_file() {
             return Ok(place);
@@ -202,11 +202,11 @@ impl<'a> Scripts<'a> {
         if entry.kind == Kind::File && !content.starts_with(b"#!") {
             let what = "is not executable and does not begin with `#!`";
             let way_out = format!("run `git update-index --chmod=+x {name}` and push that");
-            return bad("script_unusable", what, way_out);
+            return bad(Cause::ScriptUnusable, what, way_out);
         }
         write_program(&place, &content).map_err(|cause| {
             let message = format!("cannot write {key} to {}: {cause}", place.display());
-            Problem::setup("export", message, "free space there, or make it writable")
+            Problem::setup(Cause::Export, message, "free space there, or make it writable")
         })?;
         Ok(place)
     }
@@ -228,7 +228,7 @@ impl<'a> Scripts<'a> {
             other => (other.to_string(), ""),
         };
         let message = format!("{key} {} cannot be run: {why}", self.named(path));
-        Problem::setup("script_unusable", message, way_out)
+        Problem::setup(Cause::ScriptUnusable, message, way_out)
     }
 
     /// As messages call a script.

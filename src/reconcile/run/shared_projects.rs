@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Service;
 use crate::decide::plan::{Action, Reason, Step};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::renamed_projects::renamed;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::obstacles::{Key, key};
@@ -135,7 +135,7 @@ impl Siblings {
                 stacks.renamed = renamed(&stacks.list, &record);
                 names(&stacks)
             }
-            Err(problem) => Err(format!("{name} does not resolve ({})", problem.reason)),
+            Err(problem) => Err(format!("{name} does not resolve ({})", problem.cause)),
         };
         self.names.borrow_mut().insert(name.to_owned(), found.clone());
         found
@@ -160,7 +160,7 @@ fn declared(stacks: &Stacks) -> impl Iterator<Item = Key> {
 
 fn declared_twice((project, compose_service): &Key, owner: &str, name: &str) -> Problem {
     Problem::setup(
-        "declared_twice",
+        Cause::DeclaredTwice,
         format!(
             "compose service {compose_service} of project {project} is declared by a stack of \
              {owner} and by another of {name}"
@@ -172,7 +172,7 @@ fn declared_twice((project, compose_service): &Key, owner: &str, name: &str) -> 
 /// Those of inactive profiles included. Unsure while the target does not resolve.
 fn names(stacks: &Stacks) -> Result<Names, String> {
     if let Some(problem) = &stacks.fallen_back {
-        return Err(format!("a stack does not resolve ({})", problem.reason));
+        return Err(format!("a stack does not resolve ({})", problem.cause));
     }
     let mut names = Names::new();
     for stack in &stacks.list {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{Deeds, Run};
 use crate::decide::plan::{Lifetime, makes};
 use crate::docker::engine::Container;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::looping;
 use crate::reconcile::preflight::obstacles::{Key, key, restarts, starts_again};
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
@@ -37,7 +37,7 @@ impl Run<'_> {
             && let OwnUrl::Silent(message) = self.gate.own_url(verify.timeout)?
         {
             let resolution = "look at the logs of the service";
-            let bad = Verdict::Bad(Problem::engine("local_url", message, resolution));
+            let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
             deeds.verdicts.extend(good.into_iter().map(|key| (key, bad.clone())));
         }
         Ok(())

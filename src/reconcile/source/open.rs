@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::validate::brings_no_state;
 use crate::config::Config;
 use crate::git::{Access, Git, Source, redact};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Clients;
 
 /// Opens the working tree, with the credentials of the configuration for its remote. Where these are
@@ -77,7 +77,7 @@ pub fn open_for_plan<'a>(
 }
 
 fn is_missing(problem: &Problem) -> bool {
-    ["repo_missing", "not_a_repository"].contains(&&*problem.reason)
+    matches!(problem.cause, Cause::RepoMissing | Cause::NotARepository)
 }
 
 fn access(config: &Config) -> Access {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::git::Git;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
@@ -64,12 +64,12 @@ impl Keeper<'_> {
         self.take_at(&path).map_err(|error| match error {
             LockError::Busy(_) if self.cancel.is_set() => Problem::interrupted(),
             LockError::Busy(_) => Problem::setup(
-                "git_lock",
+                Cause::GitLock,
                 format!("the repository is being worked on: {} is {error}", path.display()),
                 "wait for the other renew to end",
             ),
             LockError::Io(..) => Problem::setup(
-                "git_lock",
+                Cause::GitLock,
                 error.to_string(),
                 "let the tree and all of its .git belong to one user, who may write there; remove what is in the way",
             ),
@@ -99,7 +99,7 @@ impl Keeper<'_> {
         mut work: impl FnMut(&Git<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         match work(self.git) {
-            Err(problem) if problem.reason == "git_corrupt" => self.work(&self.lock()?, work),
+            Err(problem) if problem.cause == Cause::GitCorrupt => self.work(&self.lock()?, work),
             outcome => outcome,
         }
     }
@@ -123,7 +123,7 @@ impl Keeper<'_> {
 /// Damage as a plan tells it: the next sync mends what the remote still has.
 #[must_use]
 pub fn foretold(problem: Problem) -> Problem {
-    if problem.reason != "git_corrupt" {
+    if problem.cause != Cause::GitCorrupt {
         return problem;
     }
     let resolution = format!(

@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::repository::Keeper;
-use super::validate::{Listed, REFUSING, sound};
+use super::validate::{Listed, sound};
 use crate::config::{Config, FILE_BYTES_MAX};
-use crate::git::{Commit, Git, Move, News, Standing, Trust, UNMERGED};
-use crate::problem::Problem;
+use crate::git::{Commit, Git, Move, News, Standing, Trust};
+use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::Clients;
 use crate::state::StateDir;
 use crate::sys::fs::read_bounded;
@@ -163,13 +163,13 @@ pub fn aim(
         return Aim::staying(standing, ground.as_ref(), problem);
     }
     let listing = match sound(config, state, git, &wanted) {
-        Err(problem) if REFUSING.contains(&&*problem.reason) => {
+        Err(problem) if problem.cause.owner() == Owner::Commit => {
             return Aim::staying(standing, ground.as_ref(), problem);
         }
         listed => listed?,
     };
     let differences = match known.map_or_else(|| git.differences(&wanted), Ok) {
-        Err(problem) if problem.reason == UNMERGED => {
+        Err(problem) if problem.cause == Cause::Unmerged => {
             return Aim::staying(standing, ground.as_ref(), problem);
         }
         found => found?,
@@ -272,7 +272,7 @@ fn check_branch(git: &Git<'_>, standing: &Standing, branch: &str) -> Result<(), 
     }
     let now = standing.branch.strip_prefix("refs/heads/").unwrap_or("no branch");
     Err(Problem::setup(
-        "other_branch",
+        Cause::OtherBranch,
         format!("{} has {now} checked out, not {branch}", git.top().display()),
         format!("run `git -C {} switch {branch}`, or set repo.branch", git.top().display()),
     ))

@@ -5,19 +5,16 @@ use std::rc::Rc;
 
 use crate::config::Config;
 use crate::git::{Commit, Git, Kind, Listing};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 
 /// What a commit has, where it had to be looked at.
 pub type Listed = Option<Rc<Listing>>;
 
-/// The reasons for which a target is refused as a whole, whatever the services need of it.
-pub const REFUSING: [&str; 3] = ["git_tree_malformed", "git_tree_too_large", "state_in_commit"];
-
 /// Looks at all paths of a commit before anything of it is used; nothing where that was done before.
 ///
 /// # Errors
-/// One of [`REFUSING`], or git fails.
+/// The tree is refused as a whole, or git fails.
 pub fn sound(
     config: &Config,
     state: &StateDir,
@@ -53,7 +50,7 @@ fn refuse_state(state_dir: &Path, top: &Path, listing: &Listing) -> Result<(), P
     let Some(path) = below.ancestors().find(is_in_the_way) else { return Ok(()) };
     let path = path.display();
     Err(Problem::setup(
-        "state_in_commit",
+        Cause::StateInCommit,
         format!("the target is refused: it has {path}, where renew keeps its state"),
         format!("take it out of the repository (`git rm -r --cached {path}`) and push that"),
     ))

@@ -9,8 +9,8 @@ use super::path_owners::meets;
 use super::target;
 use super::unmoved::Unmoved;
 use crate::config::Service;
-use crate::git::{Git, Move, Moves, PutAside, UNMERGED};
-use crate::problem::Problem;
+use crate::git::{Git, Move, Moves, PutAside};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::resolve::short;
 use crate::reconcile::stack::Stacks;
@@ -58,7 +58,7 @@ impl Pass<'_> {
             |change: &Move| ownership.uses(service, &change.path).then(|| change.path.clone());
         match self.differences() {
             // Nothing moves in the middle of somebody's merge, whatever it is.
-            Err(problem) if problem.reason == UNMERGED => Ok(Unmoved(ownership.of(service))),
+            Err(problem) if problem.cause == Cause::Unmerged => Ok(Unmoved(ownership.of(service))),
             changes => Ok(Unmoved(changes?.iter().filter_map(uses).collect())),
         }
     }
@@ -121,7 +121,7 @@ impl Pass<'_> {
         let Some(keeper) = &self.keeper else { return Ok(()) };
         let Some(target) = self.git.commit(commit)? else {
             return Err(Problem::setup(
-                "commit_gone",
+                Cause::CommitGone,
                 format!(
                     "the files of {service} cannot go back: commit {} is not here",
                     short(commit),

@@ -16,7 +16,7 @@ use crate::config::{Config, Service, tree_top};
 use crate::decide::plan::Desired;
 use crate::docker::compose::Scope;
 use crate::docker::engine::ContainerId;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::asks;
@@ -328,7 +328,7 @@ pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = Key>) -> Option
     (!all.is_empty()).then(|| {
         Problem::new(
             Trouble::Refused,
-            "not_allowed",
+            Cause::NotAllowed,
             format!("{}, which `contained` does not allow", asked.join("; ")),
             format!(
                 "take it out of the compose files, or add it to `contained.allow` of {} in renew.json: {}",

@@ -13,7 +13,7 @@ use crate::decide::plan::{
     Changes, Desired, DesiredService, Fetch, FilesAction, Heal, Policy, Waits,
 };
 use crate::decide::window::{self, Opening, Window};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::state::Record;
 use crate::sys::zone;
@@ -70,7 +70,7 @@ fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Proble
         return (Changes::Allowed, None);
     }
     if let Err(bad) = zone::check() {
-        let problem = Problem::setup("time_zone", bad.to_string(), "windows are in local time");
+        let problem = Problem::setup(Cause::TimeZone, bad.to_string(), "windows are in local time");
         return (Changes::Deferred("the time zone is known".to_owned()), Some(problem));
     }
     let changes = match window::opening(windows, now, &Local) {

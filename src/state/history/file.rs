@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::History;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::{ServiceLock, StateDir, not_written};
 use crate::sys;
 use crate::sys::fs::read_own;
@@ -24,7 +24,7 @@ impl StateDir {
             Ok(text) => History::parse(&text, &path),
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(History::default()),
             Err(cause) => Err(Problem::setup(
-                "state_unreadable",
+                Cause::StateUnreadable,
                 format!("cannot read {}: {cause}", path.display()),
                 "check the state directory",
             )),

@@ -69,7 +69,10 @@ fn the_first_format_is_read_for_ever() {
 #[test]
 fn a_newer_format_is_refused_and_a_broken_file_is_lost() {
     let newer = format!("{{\"format\": {}}}", FORMAT + 1);
-    assert_eq!(History::parse(newer.as_bytes(), Path::new("f")).unwrap_err().reason, "state_newer");
+    assert_eq!(
+        History::parse(newer.as_bytes(), Path::new("f")).unwrap_err().cause.key(),
+        "state_newer"
+    );
     for cut in 0..GOLDEN.trim_end().len() {
         let history = History::parse(&GOLDEN.as_bytes()[..cut], Path::new("f")).unwrap();
         assert_eq!(history, History::default(), "cut at byte {cut}");

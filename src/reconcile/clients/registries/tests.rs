@@ -87,7 +87,7 @@ fn what_a_pull_would_find_out_is_foreseen() {
     let foreseen = |image: &str| {
         let image = format!("127.0.0.1:{port}/{image}");
         let problem = host.refusal(&image).or_else(|| host.other_platform(&image));
-        problem.map(|problem| problem.reason.clone().into_owned())
+        problem.map(|problem| problem.cause.to_string())
     };
     for (image, reason) in [
         ("web:9", Some("image_not_found")),

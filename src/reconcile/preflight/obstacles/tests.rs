@@ -8,7 +8,7 @@ use crate::decide::plan::{
     Reason, Renamed, Step,
 };
 use crate::decide::waves::{Condition, Dependencies};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::unset::Unset;
@@ -41,7 +41,7 @@ fn unhealthy(name: &str) -> Action {
 }
 
 fn failed(name: &str) -> Failed {
-    Failed::from([(name.to_owned(), Problem::engine("pull_failed", "no", ""))])
+    Failed::from([(name.to_owned(), Problem::engine(Cause::PullFailed, "no", ""))])
 }
 
 /// Every service mounts a file of its own name.
@@ -76,7 +76,7 @@ fn names(actions: &[Action]) -> String {
 #[test]
 fn what_is_possible() {
     let desired = desired(&["a", "b"]);
-    let problem = Problem::setup("unset_variable", "X", "");
+    let problem = Problem::setup(Cause::UnsetVariable, "X", "");
     let unset = Unset { problem: problem.clone(), refused: [("p".into(), "b".into())].into() };
     let files = BTreeMap::from([("b".to_owned(), "1".to_owned())]);
     let past = ServiceRecord { files, ..ServiceRecord::default() };
@@ -143,7 +143,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     let (none, desired, record, free) =
         (Failed::new(), Desired::default(), Record::default(), held(&[]));
     let doomed =
-        Doomed::from([(("p".into(), "job".into()), Problem::engine("port_taken", "", ""))]);
+        Doomed::from([(("p".into(), "job".into()), Problem::engine(Cause::PortTaken, "", ""))]);
     let after = |planned: &[Action], doomed: &Doomed, tried: &[Action]| {
         let (failed, unset, held, delayed) = (&none, None, &free, &Doomed::new());
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);

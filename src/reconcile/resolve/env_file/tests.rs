@@ -72,7 +72,7 @@ fn read(age_ms: i64, writer: impl Fn(u32) -> Turn + Send + Sync) -> (String, u32
 fn words(read: Result<Vec<u8>, Problem>) -> String {
     match read {
         Ok(content) => String::from_utf8(content).unwrap(),
-        Err(problem) => problem.reason.clone().into_owned(),
+        Err(problem) => problem.cause.to_string(),
     }
 }
 
@@ -138,7 +138,7 @@ fn who_waits_can_be_asked_to_stop() {
     cancel.set();
     let written = || Ok(Look { content: b"A=1".to_vec(), changed_ns: None });
     let stopped = at_rest(Path::new("/e"), written, &SystemClock::default(), &cancel);
-    assert_eq!(stopped.unwrap_err().reason, "interrupted");
+    assert_eq!(stopped.unwrap_err().cause.key(), "interrupted");
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn names_that_are_for_compose_itself_are_refused_without_their_values() {
     }
     let problem =
         refuse("A=1\nexport COMPOSE_FILE=hunter2\nCOMPOSE_PROFILES: hunter3\n").unwrap_err();
-    assert_eq!(problem.reason, "env_file_compose");
+    assert_eq!(problem.cause.key(), "env_file_compose");
     let expected = "the env file /e sets COMPOSE_FILE (line 2), COMPOSE_PROFILES (line 3)";
     assert_eq!(problem.message, expected);
     assert!(!problem.resolution.contains("hunter"));

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::lay_out::{FILE_BYTES_MAX, is_laid_out};
 use super::{Export, is_readable, is_yaml};
 use crate::git::{Entry, Git};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
 
@@ -41,7 +41,7 @@ impl Export {
             };
             written.map_err(|cause| {
                 let message = format!("cannot write {}: {cause}", place.display());
-                Problem::setup("export", message, "free space there, or make it writable")
+                Problem::setup(Cause::Export, message, "free space there, or make it writable")
             })?;
         }
         Ok(())

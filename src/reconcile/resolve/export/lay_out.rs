@@ -9,7 +9,7 @@ use std::rc::Rc;
 use super::selection::Wanted;
 use super::{Export, WriteError, is_readable};
 use crate::git::{Entry, Git, Kind};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::fs::read_bounded;
 
@@ -164,7 +164,7 @@ fn fits(files: &[Entry<'_>], (files_max, bytes_max): Limit) -> bool {
 fn too_much(files: &[Entry<'_>]) -> Problem {
     let example = files.iter().max_by_key(|entry| entry.size).map_or("", |entry| entry.path);
     Problem::setup(
-        "git_tree_too_large",
+        Cause::GitTreeTooLarge,
         format!(
             "compose files name more than {} files or {} MB of the repository, such as {example}",
             IN_PART.0,

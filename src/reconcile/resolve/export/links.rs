@@ -8,7 +8,7 @@ use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::files::Files;
 use crate::sys::fs::PATH_BYTES_MAX;
@@ -247,7 +247,7 @@ fn text_for(text: &Path, top: &Path) -> PathBuf {
 fn leads_outside(link: &Path, to: &Path) -> Problem {
     let (link, to) = (link.display(), to.display());
     Problem::setup(
-        "leads_outside",
+        Cause::LeadsOutside,
         format!("the service needs {link}, which leads out of the working tree to {to}"),
         "keep the file in the repository; an env file from elsewhere can be named in `env_file` of the \
          service in renew.json",

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::{Found, Reading, decode};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::{check_regular, read_bounded};
 
 /// No file that compose reads is larger, in bytes.
@@ -76,7 +76,7 @@ fn refuse(path: &Path) -> Result<(), Problem> {
     }
     match check_regular(path, BYTES_MAX) {
         Err(cause) if cause.kind() == io::ErrorKind::Other => Err(Problem::setup(
-            "not_a_file",
+            Cause::NotAFile,
             format!("compose would read {}, which is {cause}", path.display()),
             "name an ordinary file in the compose file; until then the last good target stays in force",
         )),

@@ -1,9 +1,12 @@
 //! What went wrong, in the four parts every surface shows: a stable key, what happened, what to do
 //! about it, and what kind of trouble it is. Decides no exit code and prints nothing.
 
-use std::borrow::Cow;
+mod cause;
+
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+
+pub use cause::{Cause, Evidence, Owner, Retry};
 
 use crate::secrets::hide;
 use crate::steady::steady;
@@ -15,8 +18,8 @@ pub struct Problem(Box<Parts>);
 /// The parts of a [`Problem`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parts {
-    /// Stable machine key, such as `git_fetch` or `image_not_found`.
-    pub reason: Cow<'static, str>,
+    /// The cause, which decides the consequences.
+    pub cause: Cause,
     /// What failed, on what, and why.
     pub message: String,
     /// What to do about it.
@@ -44,12 +47,12 @@ impl Problem {
     /// A problem of the given kind.
     pub fn new(
         trouble: Trouble,
-        reason: &'static str,
+        cause: Cause,
         message: impl Into<String>,
         resolution: impl Into<String>,
     ) -> Problem {
         Problem::of(Parts {
-            reason: Cow::Borrowed(reason),
+            cause,
             message: message.into(),
             resolution: resolution.into(),
             trouble,
@@ -94,20 +97,20 @@ impl Problem {
 
     /// A [`Trouble::Setup`] problem.
     pub fn setup(
-        reason: &'static str,
+        cause: Cause,
         message: impl Into<String>,
         resolution: impl Into<String>,
     ) -> Problem {
-        Problem::new(Trouble::Setup, reason, message, resolution)
+        Problem::new(Trouble::Setup, cause, message, resolution)
     }
 
     /// A [`Trouble::Engine`] problem.
     pub fn engine(
-        reason: &'static str,
+        cause: Cause,
         message: impl Into<String>,
         resolution: impl Into<String>,
     ) -> Problem {
-        Problem::new(Trouble::Engine, reason, message, resolution)
+        Problem::new(Trouble::Engine, cause, message, resolution)
     }
 
     /// The answer to a request to stop.
@@ -115,7 +118,7 @@ impl Problem {
     pub fn interrupted() -> Problem {
         Problem::new(
             Trouble::Interrupted,
-            "interrupted",
+            Cause::Interrupted,
             "stopped on request before the end",
             "run it again: the next run takes up what is left",
         )

@@ -1,0 +1,221 @@
+//! The table of all causes of problems, each with its stable key and its consequences.
+
+use std::fmt;
+
+/// The part of the system that a cause belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Owner {
+    /// The compose files, scripts or containers of one service.
+    Stack,
+    /// The tree of the target commit, which is then refused for all services.
+    Commit,
+    /// The git repository, its history or its remote.
+    Repository,
+    /// An image registry.
+    Registry,
+    /// The docker engine itself. The action that met the problem is not delayed for it.
+    Engine,
+    /// The host's resources, tools and files, or somebody else who uses them.
+    Host,
+    /// The configuration, state and processes of renew.
+    Renew,
+}
+
+/// The weight of a cause against the target. It decides what is rolled back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// A container ran and went bad, which speaks against everything that changed with it.
+    AgainstChange,
+    /// The engine refuses to start a container, which speaks against this compose service only.
+    AgainstService,
+    /// The failure may pass by itself. A compose service is rolled back only if it is down.
+    None,
+    /// Somebody else worked on the same containers. The next run continues the change.
+    Disturbed,
+}
+
+/// The time of the next attempt after a pull or an action has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retry {
+    /// After the usual backoff.
+    Later,
+    /// In the next run, since this host can check the pull without asking a registry.
+    NextRun,
+    /// In the next run if a stopped container only has to be started, else after the backoff.
+    NextStart,
+    /// After the backoff, unless the registry, which did not answer, reports another cause first.
+    OnAnswer,
+}
+
+/// Declares [`Cause`] from groups of `Name = "key"` that share their consequences.
+macro_rules! causes {
+    ($($consequences:tt { $($name:ident = $key:literal,)+ })+) => {
+        /// The cause of a problem. JSON, state and text call its key the `reason`.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Cause {
+            $($(#[doc = concat!("The reason `", $key, "`.")] $name,)+)+
+            /// A stored key that this version does not know. It is passed on unchanged.
+            Unknown(Box<str>),
+        }
+
+        impl Cause {
+            /// All causes that this version knows.
+            pub const ALL: &[Cause] = &[$($(Cause::$name,)+)+];
+
+            /// Returns the stable key, for output and state only.
+            #[must_use]
+            pub fn key(&self) -> &str {
+                match self {
+                    $($(Cause::$name => $key,)+)+
+                    Cause::Unknown(key) => key,
+                }
+            }
+
+            fn consequences(&self) -> (Owner, Evidence, Retry) {
+                match self {
+                    $($(Cause::$name)|+ => $consequences,)+
+                    Cause::Unknown(_) => UNKNOWN,
+                }
+            }
+        }
+    };
+}
+
+causes! {
+    (Owner::Stack, Evidence::AgainstChange, Retry::Later) {
+        Exited = "exited", Restarting = "restarting", Unhealthy = "unhealthy",
+        LocalUrl = "local_url", CutOff = "cut_off",
+    }
+    (Owner::Stack, Evidence::AgainstService, Retry::Later) {
+        CannotStart = "cannot_start",
+    }
+    (Owner::Stack, Evidence::None, Retry::NextRun) {
+        ImageReference = "image_reference",
+    }
+    (Owner::Stack, Evidence::None, Retry::Later) {
+        NotAllowed = "not_allowed", ComposeUntold = "compose_untold", NotAFile = "not_a_file",
+        LeadsOutside = "leads_outside", ComposeFileMissing = "compose_file_missing",
+        ComposeConfig = "compose_config", ComposeAnswer = "compose_answer",
+        RemoteInclude = "remote_include", ComposeEnvFile = "compose_env_file",
+        UnsetVariable = "unset_variable", PrivatePath = "private_path",
+        DeclaredTwice = "declared_twice", ComposeFailed = "compose_failed",
+        ComposeTimeout = "compose_timeout", PreScript = "pre_script",
+        ScriptMissing = "script_missing", ScriptUnusable = "script_unusable",
+        NotCreated = "not_created", NotReplaced = "not_replaced", NotConnected = "not_connected",
+        NotStarted = "not_started", Quarantined = "quarantined", RetriedLater = "retried_later",
+        RollbackFailed = "rollback_failed", RollbackImpossible = "rollback_impossible",
+        NotReached = "not_reached", ExposesRepository = "exposes_repository",
+    }
+    (Owner::Commit, Evidence::None, Retry::Later) {
+        GitTreeMalformed = "git_tree_malformed", GitTreeTooLarge = "git_tree_too_large",
+        StateInCommit = "state_in_commit",
+    }
+    (Owner::Repository, Evidence::None, Retry::Later) {
+        RepoMissing = "repo_missing", NotARepository = "not_a_repository",
+        OtherBranch = "other_branch", NoSuchBranch = "no_such_branch", GitFetch = "git_fetch",
+        GitAuth = "git_auth", GitTimeout = "git_timeout", GitLock = "git_lock",
+        GitFailed = "git_failed", NothingCommitted = "nothing_committed", Unmerged = "unmerged",
+        GitCredentials = "git_credentials", GitHostKey = "git_host_key", GitLocked = "git_locked",
+        GitCorrupt = "git_corrupt", RepoUrl = "repo_url", RepoDir = "repo_dir",
+        GitConfigOpen = "git_config_open", Unsigned = "unsigned", UnknownSigner = "unknown_signer",
+        KeyExpired = "key_expired", KeyRevoked = "key_revoked", BadSignature = "bad_signature",
+        NotFastForward = "not_fast_forward", RemoteUnprotected = "remote_unprotected",
+        Submodule = "submodule", UnsupportedSubmodule = "unsupported_submodule",
+        UnsupportedLfs = "unsupported_lfs", UnsupportedFilter = "unsupported_filter",
+        UntrackedInTheWay = "untracked_in_the_way", CommitGone = "commit_gone",
+    }
+    (Owner::Registry, Evidence::None, Retry::OnAnswer) {
+        PullNetwork = "pull_network", PullStalled = "pull_stalled", PullFailed = "pull_failed",
+    }
+    (Owner::Registry, Evidence::None, Retry::Later) {
+        ImageNotFound = "image_not_found", ImagePlatform = "image_platform",
+        PullDenied = "pull_denied", PullRateLimited = "pull_rate_limited",
+        ImageUnknown = "image_unknown",
+    }
+    (Owner::Engine, Evidence::None, Retry::Later) {
+        EngineNotRunning = "engine_not_running", EngineDenied = "engine_denied",
+        EngineTooOld = "engine_too_old", EngineRefused = "engine_refused", Engine = "engine",
+        EngineInterrupted = "engine_interrupted",
+    }
+    (Owner::Host, Evidence::Disturbed, Retry::Later) {
+        NameTaken = "name_taken", Vanished = "vanished",
+    }
+    (Owner::Host, Evidence::None, Retry::NextRun) {
+        DiskLow = "disk_low",
+    }
+    (Owner::Host, Evidence::None, Retry::NextStart) {
+        PortTaken = "port_taken", AddressTaken = "address_taken",
+        AddressOutside = "address_outside", NetworkMissing = "network_missing",
+        ContainerMissing = "container_missing", RuntimeMissing = "runtime_missing",
+        DeviceMissing = "device_missing", MountMissing = "mount_missing",
+    }
+    (Owner::Host, Evidence::None, Retry::Later) {
+        GitMissing = "git_missing", GitTooOld = "git_too_old", AllowedSigners = "allowed_signers",
+        SignatureTool = "signature_tool", EnvFileOpen = "env_file_open",
+        DockerConfigOpen = "docker_config_open", EnvFileMissing = "env_file_missing",
+        EnvFileUnreadable = "env_file_unreadable", EnvFileChanging = "env_file_changing",
+        EnvFileCompose = "env_file_compose", EnvFileSyntax = "env_file_syntax",
+        TimeZone = "time_zone", ComposeMissing = "compose_missing",
+        ComposeTooOld = "compose_too_old", DockerContext = "docker_context",
+        DockerHost = "docker_host", RunsAlready = "runs_already", SubnetTaken = "subnet_taken",
+        NetworkForeign = "network_foreign", VolumeMissing = "volume_missing",
+        Credentials = "credentials", DiskFull = "disk_full", HealthTls = "health_tls",
+        NetworkInUse = "network_in_use",
+    }
+    (Owner::Renew, Evidence::None, Retry::Later) {
+        Config = "config", ServiceRemoved = "service_removed", NoRelease = "no_release",
+        BackAlready = "back_already", StateDir = "state_dir", StateDirOpen = "state_dir_open",
+        StateUnreadable = "state_unreadable", StateWrite = "state_write",
+        StateNewer = "state_newer", Lock = "lock", Export = "export", TempDir = "temp_dir",
+        BusyTooLong = "busy_too_long", Busy = "busy", ProjectBusy = "project_busy", Panic = "panic",
+        WorkerStuck = "worker_stuck", AlreadyRunning = "already_running",
+        ControlSocket = "control_socket", DaemonSilent = "daemon_silent", Threads = "threads",
+        NotFound = "not_found", Method = "method", BadRequest = "bad_request",
+        Stopping = "stopping", Interrupted = "interrupted",
+    }
+}
+
+/// The consequences of [`Cause::Unknown`].
+const UNKNOWN: (Owner, Evidence, Retry) = (Owner::Renew, Evidence::None, Retry::Later);
+
+impl Cause {
+    /// Reads a stored key.
+    #[must_use]
+    pub fn from_key(key: &str) -> Cause {
+        let known = Cause::ALL.iter().find(|cause| cause.key() == key);
+        known.cloned().unwrap_or_else(|| Cause::Unknown(key.into()))
+    }
+
+    /// Returns the part of the system that the cause belongs to.
+    #[must_use]
+    pub fn owner(&self) -> Owner {
+        self.consequences().0
+    }
+
+    /// Returns the weight of the cause against the target.
+    #[must_use]
+    pub fn evidence(&self) -> Evidence {
+        self.consequences().1
+    }
+
+    /// Returns the time of the next attempt.
+    #[must_use]
+    pub fn retry(&self) -> Retry {
+        self.consequences().2
+    }
+
+    /// Returns true if the target is at fault, false if the failure may pass by itself.
+    #[must_use]
+    pub fn speaks_against_target(&self) -> bool {
+        match self.evidence() {
+            Evidence::AgainstChange | Evidence::AgainstService => true,
+            Evidence::None | Evidence::Disturbed => false,
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.key())
+    }
+}
