@@ -1,10 +1,11 @@
 //! The compose plugin, run directly: it resolves files and applies models. Its exit code and its
 //! prose are never taken for a verdict on containers.
 
+mod options;
 mod unresolved;
 mod up;
 
-pub use up::{Below, Existing, Up};
+pub use options::{Below, Existing, Scope, Up};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -38,25 +39,6 @@ pub struct Compose<'a> {
     stamp: Stamp,
     host: String,
     config_dir: PathBuf,
-}
-
-/// One compose invocation's view: a project, its files and how they are read.
-#[derive(Debug, Clone, Default)]
-pub struct Scope {
-    /// `-p`; compose chooses when not said.
-    pub project: Option<String>,
-    /// `--project-directory`.
-    pub directory: PathBuf,
-    /// `-f`, in order.
-    pub files: Vec<PathBuf>,
-    /// `--env-file`, in order; the last wins per key.
-    pub env_files: Vec<PathBuf>,
-    /// `--profile`.
-    pub profiles: Vec<String>,
-    /// `PWD` as interpolation sees it, when it is not `directory`.
-    pub pwd: Option<PathBuf>,
-    /// More variables. They may be secret.
-    pub variables: BTreeMap<String, String>,
 }
 
 impl<'a> Compose<'a> {

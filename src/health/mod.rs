@@ -22,8 +22,7 @@ mod target;
 mod tests;
 
 pub use own::{Identity, Own, OwnBy};
-pub use peers::Peers;
-pub use probe::{Probe, Verdict, Why};
+pub use probe::{Peers, Probe, Verdict, Why};
 pub use target::Target;
 
 /// So often must the own address fail in a row before the service counts as down.

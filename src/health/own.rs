@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use crate::sys::dns;
 use crate::sys::interfaces::OwnAddresses;
 
-use super::Target;
+use super::target::Target;
 
 /// Who this host is, on the network.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,28 +7,13 @@ use std::time::Duration;
 
 use crate::problem::Problem;
 
-use super::own::Who;
-use super::{Own, Probe, Prober, Target, Verdict, Why};
+use super::Prober;
+use super::own::{Own, Who};
+use super::probe::{Peers, Probe, Verdict, Why};
+use super::target::Target;
 
 /// Peers asked at the same time. A fleet of 50 hosts takes two rounds at worst.
 pub(super) const PARALLEL_MAX: usize = 32;
-
-/// What the peers said, in the order in which they are listed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Peers {
-    /// Those that were asked.
-    pub probes: Vec<Probe>,
-    /// Those that turned out to be this host, and were not.
-    pub own: Vec<Own>,
-}
-
-impl Peers {
-    /// How many are healthy.
-    #[must_use]
-    pub fn healthy(&self) -> usize {
-        self.probes.iter().filter(|probe| matches!(probe.verdict, Verdict::Healthy(_))).count()
-    }
-}
 
 /// What became of one entry of the list.
 enum Seen {

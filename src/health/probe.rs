@@ -4,9 +4,27 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
+use super::own::Own;
 use crate::decide::gate::{Answer, Peer};
 use crate::sys::dns::NameError;
 use crate::sys::http::{Head, HttpError};
+
+/// What the peers said, in the order in which they are listed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Peers {
+    /// Those that were asked.
+    pub probes: Vec<Probe>,
+    /// Those that turned out to be this host, and were not.
+    pub own: Vec<Own>,
+}
+
+impl Peers {
+    /// How many are healthy.
+    #[must_use]
+    pub fn healthy(&self) -> usize {
+        self.probes.iter().filter(|probe| matches!(probe.verdict, Verdict::Healthy(_))).count()
+    }
+}
 
 /// One address asked once.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,7 +13,10 @@ use chrono::TimeDelta;
 use rustix::fs::{Mode, OFlags};
 
 use super::clock::{Clock, SystemClock};
-use super::temp::MAKER;
+
+/// Stands before the id of its maker in every temporary name. Names of services, and so of files
+/// that are to stay, cannot have it.
+pub(super) const MAKER: char = '~';
 
 /// No path is longer (`PATH_MAX` of limits.h).
 pub const PATH_BYTES_MAX: usize = 4096;

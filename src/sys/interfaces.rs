@@ -76,9 +76,6 @@ fn ipv4_blocks(table: &str) -> Vec<Cidr> {
             _ => {}
         }
     }
-    // The main and the local table are the same tree unless there are policy rules.
-    blocks.sort_by_key(|block: &Cidr| format!("{block:?}"));
-    blocks.dedup();
     blocks
 }
 

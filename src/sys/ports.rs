@@ -78,11 +78,12 @@ impl Port {
     /// Whether only one of two can be had at a time.
     #[must_use]
     pub fn overlaps(&self, other: &Port) -> bool {
-        let all = |address: Option<IpAddr>| address.is_none_or(|address| address.is_unspecified());
-        let canonical = |address: Option<IpAddr>| address.map(|address| address.to_canonical());
-        let meet = all(self.address)
-            || all(other.address)
-            || canonical(self.address) == canonical(other.address);
+        let meet = match (self.address, other.address) {
+            (Some(a), Some(b)) => {
+                a.is_unspecified() || b.is_unspecified() || a.to_canonical() == b.to_canonical()
+            }
+            (None, _) | (_, None) => true,
+        };
         meet && self.number == other.number && self.protocol == other.protocol
     }
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rustix::fs::Mode;
 
 use super::files::Files;
+use super::fs::MAKER;
 use super::identity::Identity;
 use super::trust::{self, Owners, ReadError};
 
@@ -115,10 +116,6 @@ fn is_of_the_dead(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     maker(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
 }
-
-/// Stands before the id of its maker in every temporary name. Names of services, and so of files
-/// that are to stay, cannot have it.
-pub(super) const MAKER: char = '~';
 
 /// How the name of every temporary folder begins.
 const TEMP_DIR: &str = "renew~";

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::Scope;
+use super::options::Scope;
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::read_bounded;
 

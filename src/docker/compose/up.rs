@@ -1,41 +1,9 @@
 //! The `up` of compose: who is made, what becomes of what exists, and what is known of everybody else.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::time::Duration;
-
-use super::{Compose, Scope};
+use super::Compose;
+use super::options::{Below, Existing, Up};
 use crate::problem::Problem;
 use crate::sys::exec::{Done, Job};
-
-/// One `up` of some services, without pulling or building.
-#[derive(Debug, Clone, Copy)]
-pub struct Up<'u> {
-    /// Out of which files.
-    pub scope: &'u Scope,
-    /// Who is made.
-    pub services: &'u [&'u str],
-    /// What becomes of containers that they have.
-    pub existing: Existing,
-    /// How long it may take.
-    pub deadline: Duration,
-    /// Where the process is written down.
-    pub record: &'u Path,
-}
-
-/// How many containers there are of each service that others depend on.
-pub type Below = BTreeMap<String, usize>;
-
-/// How `up` treats containers that exist.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Existing {
-    /// None is touched; only missing ones are made.
-    Keep,
-    /// Compose compares and recreates what differs.
-    Compare,
-    /// Every named service is recreated.
-    Replace,
-}
 
 impl Compose<'_> {
     /// `up -d --no-deps`: nothing is known or done of what the named services depend on.
@@ -102,18 +70,18 @@ fn scales(below: &Below) -> Vec<String> {
 /// containers alone, after it has looked at the others: they run on, or stand still. Words that are not
 /// known are a no.
 fn touches_only(foretold: &str, own: &[&str], others: &[&str]) -> bool {
-    let seen = |name: &&str| foretold.split_whitespace().any(|word| word == *name);
-    let told = |line: &str| -> Option<bool> {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let kind =
-            words.iter().position(|word| matches!(*word, "Container" | "Network" | "Volume"));
-        Some(match words.get(kind?..)? {
-            ["Container", _, "Running" | "Created" | "Exited"] => true,
-            ["Container", name, ..] => own.contains(name),
-            _ => false,
-        })
-    };
-    others.iter().all(seen) && foretold.lines().filter_map(told).all(|calm| calm)
+    for line in foretold.lines() {
+        let fields: Vec<&str> = line
+            .split_whitespace()
+            .skip_while(|word| !matches!(*word, "Container" | "Network" | "Volume"))
+            .collect();
+        match fields[..] {
+            [] | ["Container", _, "Running" | "Created" | "Exited"] => {}
+            ["Container", name, ..] if own.contains(&name) => {}
+            _ => return false,
+        }
+    }
+    others.iter().all(|name| foretold.split_whitespace().any(|word| word == *name))
 }
 
 #[cfg(test)]

@@ -77,16 +77,19 @@ fn published(raw: &wire::Port) -> Option<Port> {
 
 /// The ports that a container is made with, by `PORT/PROTOCOL` in the container.
 fn bound(raw: &BTreeMap<String, Option<Vec<wire::PortBinding>>>) -> Vec<Port> {
-    let all = raw.iter().flat_map(|(inside, bindings)| {
-        bindings.iter().flatten().map(move |binding| (inside, binding))
-    });
-    all.flat_map(|(inside, binding)| {
-        let protocol = inside.split_once('/').and_then(|(_, name)| Protocol::named(name));
-        let numbers = Port::numbers(&binding.host_port).into_iter().flatten();
-        let address = binding.host_ip.parse().ok();
-        numbers.filter_map(move |number| Some(Port { address, number, protocol: protocol? }))
-    })
-    .collect()
+    let mut ports = Vec::new();
+    for (inside, bindings) in raw {
+        let Some(protocol) = inside.split_once('/').and_then(|(_, name)| Protocol::named(name))
+        else {
+            continue;
+        };
+        for binding in bindings.iter().flatten() {
+            let address = binding.host_ip.parse().ok();
+            let numbers = Port::numbers(&binding.host_port).into_iter().flatten();
+            ports.extend(numbers.map(|number| Port { address, number, protocol }));
+        }
+    }
+    ports
 }
 
 /// A link of another container adds names with two slashes; ours has one.
@@ -195,22 +198,26 @@ impl From<Mount> for types::Mount {
 
 impl From<NetworkSettings> for Vec<types::Network> {
     fn from(raw: NetworkSettings) -> Vec<types::Network> {
-        let networks = raw.networks.into_iter();
-        let one = |(name, end): (String, wire::Endpoint)| {
-            let parsed = |texts: [String; 2]| {
-                texts.iter().filter_map(|text| text.parse().ok()).collect::<Vec<IpAddr>>()
-            };
-            types::Network {
+        let mut networks = Vec::new();
+        for (name, end) in raw.networks {
+            networks.push(types::Network {
                 name,
                 id: end.network_id,
                 is_connected: !end.endpoint_id.is_empty(),
-                addresses: parsed([end.ip_address, end.global_ipv6_address]),
-                chosen: parsed([end.ipam_config.ipv4_address, end.ipam_config.ipv6_address]),
+                addresses: parse_addresses(&[end.ip_address, end.global_ipv6_address]),
+                chosen: parse_addresses(&[
+                    end.ipam_config.ipv4_address,
+                    end.ipam_config.ipv6_address,
+                ]),
                 mac: end.mac_address,
-            }
-        };
-        networks.map(one).collect()
+            });
+        }
+        networks
     }
+}
+
+fn parse_addresses(texts: &[String]) -> Vec<IpAddr> {
+    texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
 impl From<Network> for types::NetworkInspected {

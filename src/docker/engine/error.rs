@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::HttpError;
 use crate::docker::error_hints::way_out;
+use crate::sys::http::HttpError;
 
 /// For what the engine alone knows.
 const SEE_LOG: &str = "the engine's log has more: `journalctl -u docker`";

@@ -3,9 +3,12 @@
 
 use chrono::{DateTime, Utc};
 
-use super::containers::{PROJECT, instant};
-use super::{Engine, EngineError, refusal, wire};
-use crate::sys::http::{Method, escape};
+use super::client::{Engine, refusal};
+use super::containers::PROJECT;
+use super::error::EngineError;
+use super::types::ContainerId;
+use super::wire;
+use crate::sys::http::escape;
 
 /// The label with the name of a compose service.
 const SERVICE: &str = "com.docker.compose.service";
@@ -30,66 +33,89 @@ pub enum EventKind {
     Started,
 }
 
-impl Engine {
-    /// The ends and starts of a project's containers between two instants, in their order.
-    ///
-    /// # Errors
-    /// See [`EngineError`].
-    pub fn events(
-        &self,
-        project: &str,
-        since: DateTime<Utc>,
-        until: DateTime<Utc>,
-    ) -> Result<Vec<Event>, EngineError> {
-        let filters = serde_json::json!({
-            "type": ["container"],
-            "event": ["die", "start"],
-            "label": [format!("{PROJECT}={project}")],
-        });
-        let path = format!(
-            "/events?since={}&until={}&filters={}",
-            instant(since),
-            instant(until.max(since)),
-            escape(&filters.to_string())
-        );
-        let answer = self.send(&self.request(Method::Get, &path, self.limits.read))?;
-        if answer.head.status != 200 {
-            return Err(refusal(&path, &answer));
-        }
-        let mut events: Vec<Event> = told(&answer.body).filter_map(event).collect();
-        events.sort_by_key(|event| event.at);
-        Ok(events)
-    }
+/// Lists the exits and starts of a project's containers between two instants, oldest first.
+///
+/// # Errors
+/// See [`EngineError`].
+pub fn project_events(
+    engine: &Engine,
+    project: &str,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<Vec<Event>, EngineError> {
+    let filters = serde_json::json!({
+        "type": ["container"],
+        "event": ["die", "start"],
+        "label": [format!("{PROJECT}={project}")],
+    });
+    let body = fetch(engine, &filtered_path(&filters, since, until))?;
+    let mut events: Vec<Event> = parse_events(&body).filter_map(event).collect();
+    events.sort_by_key(|event| event.at);
+    Ok(events)
+}
 
-    /// When the first thing happened that the engine remembers; nothing if it remembers none. `now` is an
-    /// end: for what is yet to come the engine would wait.
-    ///
-    /// # Errors
-    /// See [`EngineError`].
-    pub fn first_event(&self, now: DateTime<Utc>) -> Result<Option<DateTime<Utc>>, EngineError> {
-        let path = format!("/events?since=1&until={}", instant(now));
-        let answer = self.send(&self.request(Method::Get, &path, self.limits.read))?;
-        match answer.head.status {
-            200 => Ok(told(&answer.body)
-                .map(|event| DateTime::from_timestamp_nanos(event.time_nano))
-                .min()),
-            _ => Err(refusal(&path, &answer)),
-        }
+/// Returns the time of the oldest event that the engine remembers. `now` must not be in the future,
+/// or the engine waits until then.
+///
+/// # Errors
+/// See [`EngineError`].
+pub fn first_event_time(
+    engine: &Engine,
+    now: DateTime<Utc>,
+) -> Result<Option<DateTime<Utc>>, EngineError> {
+    let body = fetch(engine, &format!("/events?since=1&until={}", instant(now)))?;
+    Ok(parse_events(&body).map(|event| DateTime::from_timestamp_nanos(event.time_nano)).min())
+}
+
+/// Returns true if the engine remembers a `stop` of the container between two instants.
+///
+/// # Errors
+/// See [`EngineError`].
+pub fn has_stop_event(
+    engine: &Engine,
+    id: &ContainerId,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<bool, EngineError> {
+    let filters = serde_json::json!({"container": [id.as_str()], "event": ["stop"]});
+    Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
+}
+
+fn filtered_path(
+    filters: &serde_json::Value,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> String {
+    let (since, until) = (instant(since), instant(until.max(since)));
+    format!("/events?since={since}&until={until}&filters={}", escape(&filters.to_string()))
+}
+
+/// Reads the body of an events request: one JSON object for each event.
+fn fetch(engine: &Engine, path: &str) -> Result<Vec<u8>, EngineError> {
+    let answer = engine.get(path)?;
+    match answer.head.status {
+        200 => Ok(answer.body),
+        _ => Err(refusal(path, &answer)),
     }
 }
 
-pub(super) fn told(body: &[u8]) -> impl Iterator<Item = wire::Event> {
+/// Seconds and nanoseconds since 1970, as the engine wants them.
+fn instant(at: DateTime<Utc>) -> String {
+    format!("{}.{:09}", at.timestamp(), at.timestamp_subsec_nanos())
+}
+
+pub(super) fn parse_events(body: &[u8]) -> impl Iterator<Item = wire::Event> {
     serde_json::Deserializer::from_slice(body).into_iter().map_while(Result::ok)
 }
 
-pub(super) fn event(told: wire::Event) -> Option<Event> {
-    let kind = match told.action.as_str() {
+pub(super) fn event(raw: wire::Event) -> Option<Event> {
+    let kind = match raw.action.as_str() {
         "die" => EventKind::Died,
         "start" => EventKind::Started,
         _ => return None,
     };
-    let compose_service = told.actor.attributes.get(SERVICE)?.clone();
-    Some(Event { compose_service, kind, at: DateTime::from_timestamp_nanos(told.time_nano) })
+    let compose_service = raw.actor.attributes.get(SERVICE)?.clone();
+    Some(Event { compose_service, kind, at: DateTime::from_timestamp_nanos(raw.time_nano) })
 }
 
 #[cfg(test)]

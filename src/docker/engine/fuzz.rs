@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use super::events::{event, told};
+use super::client::parse_version;
+use super::events::{event, parse_events};
 use super::logs::unframed;
 use super::pull::{End, Patience, classify, follow};
 use super::types::{Container, Image, Info, Inspected, NetworkInspected};
-use super::{parse_version, wire};
+use super::wire;
 use crate::docker::error_hints::way_out;
 use crate::docker::reference::Reference;
 use crate::fuzz::{Parser, seen};
@@ -23,7 +24,8 @@ pub(crate) const PARSERS: &[Parser] = &[
         sources: &[
             "docker/error_hints.rs",
             "docker/engine/convert.rs",
-            "docker/engine/mod.rs",
+            "docker/engine/client.rs",
+            "docker/engine/types.rs",
             "docker/engine/wire.rs",
         ],
         words: &[
@@ -79,7 +81,7 @@ fn answer(input: &[u8]) -> Option<u64> {
 /// A stream of documents or of frames.
 fn stream(input: &[u8]) -> Option<u64> {
     assert!(unframed(input).len() <= input.len(), "frames have what was in them");
-    let events: Vec<_> = told(input).filter_map(event).collect();
+    let events: Vec<_> = parse_events(input).filter_map(event).collect();
     let body = Box::new(Cursor::new(input.to_vec()));
     let lines = Lines::new(Head::default(), body, Duration::ZERO);
     let patience = Patience { stall: Duration::MAX, cancel: &Cancel::default() };

@@ -5,9 +5,10 @@ use std::fmt;
 
 use serde::Deserialize;
 
+use super::client::{Engine, refusal};
+use super::error::EngineError;
 use super::types::{ContainerId, Environment};
-use super::{Engine, EngineError, refusal};
-use crate::sys::http::{Method, escape};
+use crate::sys::http::escape;
 
 /// The head of a frame: the stream, three zeros, the length in four bytes (Engine API, "Attach to a
 /// container").
@@ -80,56 +81,58 @@ struct Check {
     output: String,
 }
 
-impl Engine {
-    /// The last lines that a container wrote, whatever its log driver is, and what its health check said
-    /// last; nothing of a container that is gone.
-    ///
-    /// # Errors
-    /// See [`EngineError`].
-    pub fn last_words(
-        &self,
-        id: &ContainerId,
-        lines: usize,
-    ) -> Result<Option<LastWords>, EngineError> {
-        let path = format!("/containers/{}", escape(id.as_str()));
-        let Some(about) = self.read_optional::<About>(&format!("{path}/json"))? else {
-            return Ok(None);
-        };
-        let checks = about.state.and_then(|state| state.health).and_then(|health| health.log);
-        let check = checks.and_then(|mut log| log.pop()).map(|last| last.output);
-        let check = check.unwrap_or_default();
-        let config = about.config.unwrap_or_default();
-        let given = self.beside_image(config.env.unwrap_or_default(), &about.image)?;
-        let mut words = LastWords { check, given, ..LastWords::default() };
-        let path = format!("{path}/logs?stdout=1&stderr=1&tail={lines}");
-        let answer = self.send(&self.request(Method::Get, &path, self.limits.read))?;
-        match answer.head.status {
-            200 if config.tty => {
-                words.output = String::from_utf8_lossy(&answer.body).into_owned();
-            }
-            200 => words.output = String::from_utf8_lossy(&unframed(&answer.body)).into_owned(),
-            404 => return Ok(None),
-            // "configured logging driver does not support reading" (moby `daemon/logs.go`).
-            500 | 501 => {
-                let driver = about.host_config.and_then(|host| host.log_config);
-                words.mute_driver = Some(driver.unwrap_or_default().r#type);
-            }
-            _ => return Err(refusal(&path, &answer)),
+/// The last lines that a container wrote, whatever its log driver is, and what its health check said
+/// last; nothing of a container that is gone.
+///
+/// # Errors
+/// See [`EngineError`].
+pub fn log_tail(
+    engine: &Engine,
+    id: &ContainerId,
+    lines: usize,
+) -> Result<Option<LastWords>, EngineError> {
+    let path = format!("/containers/{}", escape(id.as_str()));
+    let Some(about) = engine.read_optional::<About>(&format!("{path}/json"))? else {
+        return Ok(None);
+    };
+    let checks = about.state.and_then(|state| state.health).and_then(|health| health.log);
+    let check = checks.and_then(|mut log| log.pop()).map(|last| last.output);
+    let check = check.unwrap_or_default();
+    let config = about.config.unwrap_or_default();
+    let given = beside_image(engine, config.env.unwrap_or_default(), &about.image)?;
+    let mut words = LastWords { check, given, ..LastWords::default() };
+    let path = format!("{path}/logs?stdout=1&stderr=1&tail={lines}");
+    let answer = engine.get(&path)?;
+    match answer.head.status {
+        200 if config.tty => {
+            words.output = String::from_utf8_lossy(&answer.body).into_owned();
         }
-        Ok(Some(words))
+        200 => words.output = String::from_utf8_lossy(&unframed(&answer.body)).into_owned(),
+        404 => return Ok(None),
+        // "configured logging driver does not support reading" (moby `daemon/logs.go`).
+        500 | 501 => {
+            let driver = about.host_config.and_then(|host| host.log_config);
+            words.mute_driver = Some(driver.unwrap_or_default().r#type);
+        }
+        _ => return Err(refusal(&path, &answer)),
     }
+    Ok(Some(words))
+}
 
-    /// An environment without what it has from an image: paths and versions, which are no secrets and would
-    /// be missed in a log.
-    fn beside_image(&self, mut env: Vec<String>, image: &str) -> Result<Environment, EngineError> {
-        if !env.is_empty() && !image.is_empty() {
-            let about = self.read_optional::<About>(&format!("/images/{}/json", escape(image)))?;
-            let config = about.and_then(|about| about.config).unwrap_or_default();
-            let of_image = config.env.unwrap_or_default();
-            env.retain(|one| !of_image.contains(one));
-        }
-        Ok(Environment(env))
+/// An environment without what it has from an image: paths and versions, which are no secrets and would
+/// be missed in a log.
+fn beside_image(
+    engine: &Engine,
+    mut env: Vec<String>,
+    image: &str,
+) -> Result<Environment, EngineError> {
+    if !env.is_empty() && !image.is_empty() {
+        let about = engine.read_optional::<About>(&format!("/images/{}/json", escape(image)))?;
+        let config = about.and_then(|about| about.config).unwrap_or_default();
+        let of_image = config.env.unwrap_or_default();
+        env.retain(|one| !of_image.contains(one));
     }
+    Ok(Environment(env))
 }
 
 /// What is in the frames of a log, one after the other. The last one may be cut off.

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use super::{Engine, EngineError, wire};
+use super::client::Engine;
+use super::error::EngineError;
+use super::wire;
 use crate::docker::credentials::RegistryAuth;
 use crate::docker::reference::Named;
 use crate::sys::clock::{Clock, SystemClock};
@@ -94,64 +96,62 @@ pub(super) struct Patience<'a> {
     pub(super) cancel: &'a Cancel,
 }
 
-impl Engine {
-    /// Pulls an image; `progress` is told about every step. The engine goes on for a moment when
-    /// we give up, and keeps the layers it has.
-    ///
-    /// # Errors
-    /// See [`PullFailure`].
-    pub fn pull(
-        &self,
-        reference: &Named,
-        auth: Option<&RegistryAuth>,
-        stall: Duration,
-        cancel: &Cancel,
-        progress: &mut dyn FnMut(&PullProgress),
-    ) -> Result<(), PullError> {
-        let patience = Patience { stall, cancel };
-        self.pull_stream(reference, auth, patience, progress)
-            .map_err(|failure| PullError { reference: reference.to_string(), failure })
-    }
+/// Pulls an image; `progress` is told about every step. The engine goes on for a moment when
+/// we give up, and keeps the layers it has.
+///
+/// # Errors
+/// See [`PullFailure`].
+pub fn pull_image(
+    engine: &Engine,
+    reference: &Named,
+    auth: Option<&RegistryAuth>,
+    stall: Duration,
+    cancel: &Cancel,
+    progress: &mut dyn FnMut(&PullProgress),
+) -> Result<(), PullError> {
+    let patience = Patience { stall, cancel };
+    pull_stream(engine, reference, auth, patience, progress)
+        .map_err(|failure| PullError { reference: reference.to_string(), failure })
+}
 
-    fn pull_stream(
-        &self,
-        reference: &Named,
-        auth: Option<&RegistryAuth>,
-        patience: Patience<'_>,
-        progress: &mut dyn FnMut(&PullProgress),
-    ) -> Result<(), PullFailure> {
-        // Without a tag the engine would pull all tags there are.
-        let path = format!(
-            "/images/create?fromImage={}&tag={}",
-            escape(&reference.familiar_name()),
-            escape(reference.target())
-        );
-        let mut request = self.request(Method::Post, &path, patience.stall);
-        if let Some(auth) = auth {
-            let value = auth.engine_header(reference.registry());
-            request = request.header("X-Registry-Auth", value);
-        }
-        // A client of its own: only this one ends when the pull is given up.
-        let fail = |cause| self.failure(cause, patience.stall);
-        let lines = Client::unix(&self.socket, patience.cancel).open(&request).map_err(fail)?;
-        if !lines.head.ok() {
-            let status = lines.head.status;
-            let said = wire::message_in(&lines.rest().map_err(fail)?);
-            return Err(classify(&format!("{said} (status {status})"), reference));
-        }
-        follow(lines, patience, progress).map_err(|end| match end {
-            End::Http(cause) => fail(cause),
-            End::Said(message) => classify(&message, reference),
-            End::Failure(failure) => failure,
-        })
+fn pull_stream(
+    engine: &Engine,
+    reference: &Named,
+    auth: Option<&RegistryAuth>,
+    patience: Patience<'_>,
+    progress: &mut dyn FnMut(&PullProgress),
+) -> Result<(), PullFailure> {
+    // Without a tag the engine would pull all tags there are.
+    let path = format!(
+        "/images/create?fromImage={}&tag={}",
+        escape(&reference.familiar_name()),
+        escape(reference.target())
+    );
+    let mut request = engine.request(Method::Post, &path, patience.stall);
+    if let Some(auth) = auth {
+        let value = auth.engine_header(reference.registry());
+        request = request.header("X-Registry-Auth", value);
     }
+    // A client of its own: only this one ends when the pull is given up.
+    let fail = |cause| http_failure(engine, cause, patience.stall);
+    let lines = Client::unix(&engine.socket, patience.cancel).open(&request).map_err(fail)?;
+    if !lines.head.ok() {
+        let status = lines.head.status;
+        let said = wire::message_in(&lines.rest().map_err(fail)?);
+        return Err(classify(&format!("{said} (status {status})"), reference));
+    }
+    follow(lines, patience, progress).map_err(|end| match end {
+        End::Http(cause) => fail(cause),
+        End::Said(message) => classify(&message, reference),
+        End::Failure(failure) => failure,
+    })
+}
 
-    fn failure(&self, cause: HttpError, stall: Duration) -> PullFailure {
-        match cause {
-            HttpError::Timeout(limit) if limit >= stall => PullFailure::Stalled(stall),
-            HttpError::Cancelled => PullFailure::Cancelled,
-            other => PullFailure::Engine(EngineError::from_http(&self.socket, other)),
-        }
+fn http_failure(engine: &Engine, cause: HttpError, stall: Duration) -> PullFailure {
+    match cause {
+        HttpError::Timeout(limit) if limit >= stall => PullFailure::Stalled(stall),
+        HttpError::Cancelled => PullFailure::Cancelled,
+        other => PullFailure::Engine(EngineError::from_http(&engine.socket, other)),
     }
 }
 

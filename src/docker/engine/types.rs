@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 
 use chrono::{DateTime, Utc};
 
@@ -10,46 +11,12 @@ use crate::sys::http::Cidr;
 use crate::sys::ports::Port;
 
 mod health;
+mod id;
 mod network;
 
 pub use health::{Health, HealthStatus, Healthcheck};
+pub use id::{ContainerId, ImageId};
 pub use network::{Network, NetworkInspected, Pool};
-
-/// The id of a container.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ContainerId(pub String);
-
-/// The id of an image: of its config, or with the containerd store of its manifest or index.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ImageId(pub String);
-
-macro_rules! text_id {
-    ($name:ident) => {
-        impl $name {
-            /// The whole id.
-            #[must_use]
-            pub fn as_str(&self) -> &str {
-                &self.0
-            }
-
-            /// The first 12 hex digits, as docker shows them.
-            #[must_use]
-            pub fn short(&self) -> &str {
-                let hex = self.0.strip_prefix("sha256:").unwrap_or(&self.0);
-                hex.get(..12).unwrap_or(hex)
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
-            }
-        }
-    };
-}
-
-text_id!(ContainerId);
-text_id!(ImageId);
 
 /// The engine and its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +52,34 @@ pub struct InsecureRegistries {
     pub(super) named: BTreeMap<String, bool>,
     /// By address.
     pub(super) blocks: Vec<Cidr>,
+}
+
+impl InsecureRegistries {
+    /// By name with port, whether the engine insists on a certificate; and by block of addresses.
+    #[must_use]
+    pub fn new(named: BTreeMap<String, bool>, blocks: Vec<Cidr>) -> InsecureRegistries {
+        InsecureRegistries { named, blocks }
+    }
+
+    /// Whether the engine talks to this registry (`host` or `host:port`) without insisting on a
+    /// certificate, or over plain http. This host is always among them, as in docker. Names are
+    /// compared, not resolved: a name whose address lies in a listed block must be listed itself.
+    #[must_use]
+    pub fn contains(&self, registry: &str) -> bool {
+        if let Some(secure) = self.named.get(registry) {
+            return !*secure;
+        }
+        let host = match registry.strip_prefix('[') {
+            Some(v6) => v6.split(']').next().unwrap_or(v6),
+            None => registry.split(':').next().unwrap_or(registry),
+        };
+        if host == "localhost" {
+            return true;
+        }
+        host.parse::<IpAddr>().is_ok_and(|address| {
+            address.is_loopback() || self.blocks.iter().any(|block: &Cidr| block.contains(address))
+        })
+    }
 }
 
 /// An operating system and a processor, in the words of image manifests.

@@ -7,11 +7,10 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::challenge::Challenge;
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, HUB_HOST};
 use super::error::{RegistryError, check};
-use super::route::{Scheme, Site, split_url};
-use super::{HUB_HOST, RegistryClient};
-use crate::docker::credentials::{CredentialsError, RegistryAuth};
+use super::route::{Routes, Scheme, Site, split_url};
+use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::reference::Named;
 use crate::sys::exec::ExecError;
 use crate::sys::http::{Head, Method, Request, escape};
@@ -42,13 +41,14 @@ impl fmt::Debug for Authorization {
 
 /// Gets what the registry at `site` wants to see, as the head of its 401 says.
 pub(super) fn authorize(
-    client: &RegistryClient,
+    routes: &Routes,
+    keychain: &dyn Credentials,
     name: &Named,
     endpoint: &Endpoint,
     head: &Head,
 ) -> Result<Authorization, RegistryError> {
     let (registry, site) = (&endpoint.name, &endpoint.site);
-    let credentials = client.credentials.find(registry).map_err(|cause| match cause {
+    let credentials = keychain.find(registry).map_err(|cause| match cause {
         // It costs as much as a registry that says nothing, and is left alone like one.
         CredentialsError::Helper(_, ExecError::Deadline(..)) => {
             let (registry, why) = (registry.clone(), cause.to_string());
@@ -59,7 +59,7 @@ pub(super) fn authorize(
     match Challenge::in_head(head) {
         None => Err(RegistryError::denied(name, "the registry does not say what it wants to see")),
         Some(Challenge::Basic)
-            if site.scheme == Some(Scheme::Http) && !client.routes.is_insecure(site) =>
+            if site.scheme == Some(Scheme::Http) && !routes.is_insecure(site) =>
         {
             Err(RegistryError::denied(
                 name,
@@ -75,11 +75,11 @@ pub(super) fn authorize(
             )),
         },
         Some(Challenge::Bearer { realm, service, scope }) => {
-            let mut desk = Desk::of(client, name, endpoint, &realm)?;
-            desk.own = desk.own || desk.has_the_same(client, credentials.as_ref());
+            let mut desk = Desk::from_realm(routes, name, endpoint, &realm)?;
+            desk.own = desk.own || desk.has_the_same(keychain, credentials.as_ref());
             let scope = scope.unwrap_or_else(|| format!("repository:{}:pull", name.repository()));
-            let request = desk.request(client, credentials.as_ref(), service.as_deref(), &scope);
-            desk.token(client, name, &request, credentials.is_some())
+            let request = desk.request(routes, credentials.as_ref(), service.as_deref(), &scope);
+            desk.token(routes, name, &request, credentials.is_some())
         }
     }
 }
@@ -89,7 +89,7 @@ pub(super) struct Desk {
     pub(super) site: Site,
     path: String,
     /// The place whose tokens it gives.
-    of: Endpoint,
+    endpoint: Endpoint,
     /// Whether it belongs to the registry, so that it may see credentials.
     own: bool,
 }
@@ -97,8 +97,8 @@ pub(super) struct Desk {
 impl Desk {
     /// The token server a realm names. Plain http only beside an insecure registry on the same
     /// host; strangers only over https, and without credentials.
-    pub(super) fn of(
-        client: &RegistryClient,
+    pub(super) fn from_realm(
+        routes: &Routes,
         name: &Named,
         endpoint: &Endpoint,
         realm: &str,
@@ -109,28 +109,28 @@ impl Desk {
             Err(RegistryError::denied(name, &why).for_us_alone())
         };
         let Some((site, path)) = split_url(realm) else { return refuse("is not a URL") };
-        let insecure = client.routes.is_insecure(registry);
+        let insecure = routes.is_insecure(registry);
         let same_host = site.host() == registry.host();
         match site.scheme {
             Some(Scheme::Https) => {}
-            _ if insecure && same_host && client.routes.is_insecure(&site) => {}
+            _ if insecure && same_host && routes.is_insecure(&site) => {}
             _ => return refuse("would be asked without encryption, which is not permitted"),
         }
         let own = same_host || is_own(&registry.host(), &site.host());
-        Ok(Desk { site, path, of: endpoint.clone(), own })
+        Ok(Desk { site, path, endpoint: endpoint.clone(), own })
     }
 
     /// Whether docker keeps the very same credentials for the token server: an operator's word that
     /// both are one. Others that are kept for it stay where they are: the registry, which gets the
     /// token and says what it is to be for, has no right to them.
-    fn has_the_same(&self, client: &RegistryClient, credentials: Option<&RegistryAuth>) -> bool {
-        let kept = || client.credentials.find(&self.site.authority).ok().flatten();
+    fn has_the_same(&self, keychain: &dyn Credentials, credentials: Option<&RegistryAuth>) -> bool {
+        let kept = || keychain.find(&self.site.authority).ok().flatten();
         credentials.is_some() && kept().as_ref() == credentials
     }
 
     pub(super) fn request(
         &self,
-        client: &RegistryClient,
+        routes: &Routes,
         credentials: Option<&RegistryAuth>,
         service: Option<&str>,
         scope: &str,
@@ -145,11 +145,11 @@ impl Desk {
                 "grant_type=refresh_token&client_id=renew&{query}&refresh_token={}",
                 escape(token)
             );
-            let request = client.request(Method::Post, &self.path);
+            let request = routes.request(Method::Post, &self.path);
             return request.body("application/x-www-form-urlencoded", form);
         }
         let mark = if self.path.contains('?') { '&' } else { '?' };
-        let request = client.request(Method::Get, &format!("{}{mark}{query}", self.path));
+        let request = routes.request(Method::Get, &format!("{}{mark}{query}", self.path));
         match shown.and_then(RegistryAuth::basic) {
             Some(basic) => request.header("Authorization", basic),
             None => request,
@@ -158,7 +158,7 @@ impl Desk {
 
     fn token(
         &self,
-        client: &RegistryClient,
+        routes: &Routes,
         name: &Named,
         request: &Request,
         have_credentials: bool,
@@ -168,7 +168,7 @@ impl Desk {
             token: Option<String>,
             access_token: Option<String>,
         }
-        let answer = client.send(&self.of, &self.site, request)?;
+        let answer = self.endpoint.send(routes, &self.site, request)?;
         match answer.head.status {
             400 | 401 | 403 | 404 if have_credentials && !self.own => {
                 return Err(RegistryError::denied(
@@ -177,7 +177,7 @@ impl Desk {
                         "its token server {desk} may be a stranger's, so the credentials for {} \
                          were not sent there; if it is yours, give {desk} the same entry in \
                          docker's config.json",
-                        self.of.name,
+                        self.endpoint.name,
                         desk = self.site.authority
                     ),
                 )
@@ -189,7 +189,7 @@ impl Desk {
                     "the registry's token server refuses us; `docker login` again",
                 ));
             }
-            _ => check(name, &self.of.name, &answer.head)?,
+            _ => check(name, &self.endpoint.name, &answer.head)?,
         }
         // Never quoted: it holds the token.
         let granted: Option<Granted> = serde_json::from_slice(&answer.body).ok();

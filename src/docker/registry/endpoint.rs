@@ -1,9 +1,13 @@
 //! Where the images of a registry come from: from its mirrors in their order, then from itself, which is
 //! how the engine goes (moby `registry/service_v2.go`, `lookupV2Endpoints`). Asks nobody.
 
-use super::HUB_HOST;
-use super::route::{Site, split_url};
+use super::error::RegistryError;
+use super::route::{Routes, Site, split_url};
 use crate::docker::reference::HUB;
+use crate::sys::http::{Request, Response};
+
+/// The host behind the name docker.io.
+pub(super) const HUB_HOST: &str = "registry-1.docker.io";
 
 /// One place that is asked for an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,6 +18,18 @@ pub(super) struct Endpoint {
     pub prefix: String,
     /// As people know it. Docker keeps credentials under this name.
     pub name: String,
+}
+
+impl Endpoint {
+    /// Sends a request to `site`: this endpoint or its token server. Errors name the endpoint.
+    pub(super) fn send(
+        &self,
+        routes: &Routes,
+        site: &Site,
+        request: &Request,
+    ) -> Result<Response, RegistryError> {
+        routes.send(site, request).map_err(|cause| RegistryError::unreachable(&self.name, &cause))
+    }
 }
 
 /// All places for the images of a registry, the first to be asked first. Only docker.io has mirrors.

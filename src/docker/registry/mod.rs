@@ -2,15 +2,14 @@
 //! it never fetches layers, and never asks twice what a HEAD request can answer.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::docker::credentials::Credentials;
 use crate::docker::digest::Digest;
-use crate::docker::engine::{InsecureRegistries, Platform};
+use crate::docker::engine::Platform;
 use crate::docker::reference::Named;
-use crate::sys::http::{Method, Request, Response};
+use crate::sys::http::{Method, Response};
 
 mod auth;
 mod challenge;
@@ -22,6 +21,7 @@ mod manifest;
 mod route;
 
 pub use error::RegistryError;
+pub use route::RegistryConfig;
 
 use auth::Authorization;
 use endpoint::{Endpoint, endpoints};
@@ -30,32 +30,12 @@ use route::{Routes, Site};
 
 /// Where docker keeps the certificates of private registries.
 pub const CERTS_DIR: &str = "/etc/docker/certs.d";
-/// What a system trusts; docker trusts the same.
-pub const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
-/// The host behind the name docker.io.
-const HUB_HOST: &str = "registry-1.docker.io";
-/// The distribution specification asks registries to take manifests up to this size.
-const MANIFEST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Some registries (registry.k8s.io) send on to another; nobody sends on twice.
 const REDIRECTS_MAX: usize = 3;
-
-/// How registries are reached.
-#[derive(Debug, Clone)]
-pub struct RegistryConfig {
-    /// From the engine, so that we trust whom it trusts.
-    pub insecure: InsecureRegistries,
-    /// A folder with one folder per registry, each with `*.crt` files; usually [`CERTS_DIR`].
-    pub certs_dir: PathBuf,
-    /// A file of certificate authorities; usually [`SYSTEM_ROOTS`]. It need not exist.
-    pub system_roots: PathBuf,
-    /// For one request.
-    pub timeout: Duration,
-}
 
 /// Asks registries. One value is one short conversation: it remembers how each registry is reached
 /// and the tokens it gave, and neither is ever refreshed by age, only when refused.
 pub struct RegistryClient {
-    timeout: Duration,
     routes: Routes,
     credentials: Arc<dyn Credentials>,
     tokens: Mutex<BTreeMap<(String, String), Authorization>>,
@@ -91,7 +71,6 @@ impl RegistryClient {
     #[must_use]
     pub fn new(config: RegistryConfig, credentials: Arc<dyn Credentials>) -> RegistryClient {
         RegistryClient {
-            timeout: config.timeout,
             mirrors: Vec::new(),
             routes: Routes::new(config),
             credentials,
@@ -227,21 +206,19 @@ impl RegistryClient {
             None => {}
         }
         let answer = self.ask_for_manifest(method, name, endpoint);
-        let silent = match &answer {
-            Err(RegistryError::Unreachable { silent: true, why, .. }) => Some(why.clone()),
-            _ => None,
-        };
-        let rest = match &answer {
-            Err(RegistryError::RateLimited { retry_after, .. }) => *retry_after,
-            _ => None,
-        };
-        locked(&self.heard).push(Heard { registry: registry.clone(), silent, rest });
-        let rest = match &answer {
-            Err(RegistryError::RateLimited { retry_after, .. }) => Rest::Wanted(*retry_after),
-            Err(RegistryError::Unreachable { why, .. }) => Rest::Silent(why.clone()),
-            _ => return answer,
-        };
-        resting.insert(registry, rest);
+        let mut contact = Heard { registry: registry.clone(), silent: None, rest: None };
+        match &answer {
+            Err(RegistryError::RateLimited { retry_after, .. }) => {
+                contact.rest = *retry_after;
+                resting.insert(registry, Rest::Wanted(*retry_after));
+            }
+            Err(RegistryError::Unreachable { why, silent, .. }) => {
+                contact.silent = silent.then(|| why.clone());
+                resting.insert(registry, Rest::Silent(why.clone()));
+            }
+            Ok(_) | Err(_) => {}
+        }
+        locked(&self.heard).push(contact);
         answer
     }
 
@@ -256,14 +233,15 @@ impl RegistryClient {
         let path =
             format!("{}/v2/{}/manifests/{}", endpoint.prefix, name.repository(), name.target());
         let key = (endpoint.name.clone(), name.repository().to_owned());
-        let known = self.tokens().get(&key).cloned();
+        let known = locked(&self.tokens).get(&key).cloned();
         let first = self.ask(method, endpoint, site, &path, known.as_ref())?;
         let (answer, shown) = match first.head.status {
             401 => {
-                let shown = auth::authorize(self, name, endpoint, &first.head)?;
+                let shown =
+                    auth::authorize(&self.routes, &*self.credentials, name, endpoint, &first.head)?;
                 let second = self.ask(method, endpoint, site, &path, Some(&shown))?;
                 if second.head.ok() {
-                    self.tokens().insert(key, shown.clone());
+                    locked(&self.tokens).insert(key, shown.clone());
                 }
                 (second, Some(shown))
             }
@@ -285,7 +263,7 @@ impl RegistryClient {
         path: &str,
         shown: Option<&Authorization>,
     ) -> Result<Response, RegistryError> {
-        let mut request = self.request(method, path);
+        let mut request = self.routes.request(method, path);
         for media_type in ACCEPTED {
             request = request.header("Accept", media_type);
         }
@@ -293,7 +271,7 @@ impl RegistryClient {
         if let Some(shown) = shown {
             request = request.header("Authorization", shown.header());
         }
-        let mut answer = self.send(endpoint, site, &request)?;
+        let mut answer = endpoint.send(&self.routes, site, &request)?;
         for _ in 0..REDIRECTS_MAX {
             let Some(target) = route::redirect_target(&answer.head) else { break };
             // Whoever it is, credentials are not for them; and never from https to http.
@@ -305,25 +283,6 @@ impl RegistryClient {
                 .map_err(|cause| RegistryError::unreachable(&endpoint.name, &cause))?;
         }
         Ok(answer)
-    }
-
-    fn request(&self, method: Method, url: &str) -> Request {
-        Request::new(method, url, self.timeout).body_bytes_max(MANIFEST_BYTES_MAX)
-    }
-
-    fn send(
-        &self,
-        endpoint: &Endpoint,
-        site: &Site,
-        path: &Request,
-    ) -> Result<Response, RegistryError> {
-        self.routes
-            .send(site, path)
-            .map_err(|cause| RegistryError::unreachable(&endpoint.name, &cause))
-    }
-
-    fn tokens(&self) -> MutexGuard<'_, BTreeMap<(String, String), Authorization>> {
-        locked(&self.tokens)
     }
 }
 

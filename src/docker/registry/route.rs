@@ -3,18 +3,33 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use super::RegistryConfig;
+use crate::docker::engine::InsecureRegistries;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::read_bounded;
-use crate::sys::http::{Client, Head, Http, HttpError, Request, Response, Trust, Via};
+use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, Trust, Via};
 use crate::sys::trust::{self, Owners};
 
 /// No bundle of certificate authorities comes near this.
 const CERTIFICATES_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// The distribution specification asks registries to take manifests up to this size.
+const MANIFEST_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// How registries are reached.
+#[derive(Debug, Clone)]
+pub struct RegistryConfig {
+    /// From the engine, so that we trust whom it trusts.
+    pub insecure: InsecureRegistries,
+    /// A folder with one folder per registry, each with `*.crt` files; usually `CERTS_DIR`.
+    pub certs_dir: PathBuf,
+    /// A file of certificate authorities; usually `SYSTEM_ROOTS`. It need not exist.
+    pub system_roots: PathBuf,
+    /// For one request.
+    pub timeout: Duration,
+}
 
 /// A host with its port, and how it may be reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +131,11 @@ impl Routes {
     /// The mirrors of the engine, by their URLs: what it is told to reach over plain http, so do we.
     pub(super) fn know_mirrors(&mut self, urls: &[String]) {
         self.mirrors = urls.iter().filter_map(|url| Some(split_url(url)?.0)).collect();
+    }
+
+    /// Builds a request with the configured timeout and the size limit of a manifest.
+    pub(super) fn request(&self, method: Method, url: &str) -> Request {
+        Request::new(method, url, self.config.timeout).body_bytes_max(MANIFEST_BYTES_MAX)
     }
 
     /// Whether credentials for this site may travel without a verified certificate.

@@ -11,11 +11,10 @@ use crate::docker::credentials::{Credentials, Keychain, RegistryAuth};
 use crate::docker::digest::Digest;
 use crate::docker::engine::{PullError, PullFailure};
 use crate::docker::reference::{Named, Reference};
-use crate::docker::registry::{
-    CERTS_DIR, RegistryClient, RegistryConfig, RegistryError, SYSTEM_ROOTS,
-};
+use crate::docker::registry::{CERTS_DIR, RegistryClient, RegistryConfig, RegistryError};
 use crate::problem::Problem;
 use crate::state::Silences;
+use crate::sys::http::SYSTEM_ROOTS;
 
 /// How long a registry has for an answer. A larger one would delay every service that is healed in the same
 /// run; who is slower than that is left alone for a while.

@@ -9,8 +9,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use super::Identity;
 use crate::sys::files::Files;
+use crate::sys::identity::Identity;
 
 /// The first argument, by which renew knows that it is the helper.
 const FLAG: &str = "--helper-as-user";

@@ -1,7 +1,6 @@
 //! The one implementation of [`Http`], on ureq. Settings that could surprise are set here, once:
 //! no redirects, no errors by status, small buffers, no proxy unless asked for.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,22 +10,43 @@ use ureq::typestate::AgentScope;
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
+use super::error::{CONNECT_MAX, HttpError, error_from};
+use super::lines::Lines;
+use super::message::{Head, Method, Request, Response};
 use super::names::Names;
 use super::proxy::proxy_for;
-use super::unix_transport::{BUFFER_BYTES, NoNames, UnixConnector, is_cancelled};
-use super::{Head, Http, HttpError, Lines, Method, Request, Response};
+use super::unix_transport::{BUFFER_BYTES, NoNames, UnixConnector};
 use crate::sys::env;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::read_bounded;
-
-/// No part of a connection's making may take longer, whatever the request allows.
-const CONNECT_MAX: Duration = Duration::from_secs(10);
 
 /// Where this host keeps all certificate authorities that it trusts, private ones included, on
 /// Debian, Alpine, Arch and their kin; docker reads it too.
 pub const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 /// No bundle of certificate authorities comes near this.
 const ROOTS_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// Sends requests. Tests have their own.
+pub trait Http: Send + Sync {
+    /// Sends one request and reads the whole answer. Any status is a result.
+    ///
+    /// # Errors
+    /// See [`HttpError`].
+    fn send(&self, request: &Request) -> Result<Response, HttpError>;
+
+    /// Sends one request and reads no more than the head of the answer; the connection ends with it.
+    ///
+    /// # Errors
+    /// See [`HttpError`].
+    fn head(&self, request: &Request) -> Result<Head, HttpError>;
+
+    /// Sends one request and hands the answer out line by line. The timeout of the request bounds
+    /// the silence before each piece, not the whole.
+    ///
+    /// # Errors
+    /// See [`HttpError`].
+    fn open(&self, request: &Request) -> Result<Lines, HttpError>;
+}
 
 /// Whose certificate is good enough.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -99,18 +119,18 @@ impl Client {
         for (name, value) in &request.headers {
             builder = builder.header(name, value);
         }
-        let fail = |cause: ureq::Error| error_from(cause, request.timeout);
-        let broken = |cause: http::Error| HttpError::Protocol(format!("bad request: {cause}"));
-        match request.method {
+        let malformed = |cause: http::Error| HttpError::Protocol(format!("bad request: {cause}"));
+        let answer = match request.method {
             Method::Post => {
-                let asked = builder.body(request.body.clone()).map_err(broken)?;
-                self.agent.run(self.bound(asked, request, life)?).map_err(fail)
+                let asked = builder.body(request.body.clone()).map_err(malformed)?;
+                self.agent.run(self.bound(asked, request, life)?)
             }
             Method::Get | Method::Head | Method::Delete => {
-                let asked = builder.body(()).map_err(broken)?;
-                self.agent.run(self.bound(asked, request, life)?).map_err(fail)
+                let asked = builder.body(()).map_err(malformed)?;
+                self.agent.run(self.bound(asked, request, life)?)
             }
-        }
+        };
+        answer.map_err(|cause| error_from(cause, request.timeout))
     }
 
     fn bound<S: ureq::AsSendBody>(
@@ -207,29 +227,6 @@ fn head_of(answer: &http::Response<Body>) -> Head {
     }
 }
 
-/// What an error of ureq means to us.
-pub(super) fn error_from(cause: ureq::Error, limit: Duration) -> HttpError {
-    match cause {
-        ureq::Error::Timeout(ureq::Timeout::Connect | ureq::Timeout::Resolve) => {
-            HttpError::Timeout(limit.min(CONNECT_MAX))
-        }
-        ureq::Error::Timeout(_) => HttpError::Timeout(limit),
-        ureq::Error::HostNotFound => HttpError::HostNotFound,
-        ureq::Error::BodyExceedsLimit(limit) => HttpError::TooLarge(limit),
-        ureq::Error::Tls(why) => HttpError::Tls(why.to_owned()),
-        ureq::Error::TlsRequired => HttpError::Tls(tls::MISSING.to_owned()),
-        ureq::Error::Io(cause) if is_cancelled(&cause) => HttpError::Cancelled,
-        // rustls wraps what it says about the other end's TLS in this kind.
-        ureq::Error::Io(cause) if cause.kind() == io::ErrorKind::InvalidData => {
-            HttpError::Tls(cause.to_string())
-        }
-        ureq::Error::Io(cause) => HttpError::Io(cause),
-        #[cfg(feature = "tls")]
-        ureq::Error::Rustls(cause) => HttpError::Tls(cause.to_string()),
-        other => HttpError::Protocol(other.to_string()),
-    }
-}
-
 #[cfg(feature = "tls")]
 mod tls {
     //! Certificates and whom to trust.
@@ -239,9 +236,6 @@ mod tls {
     use ureq::typestate::AgentScope;
 
     use super::{HttpError, Trust};
-
-    /// What is said when a request needs TLS and there is none.
-    pub(super) const MISSING: &str = "the connection is not encrypted";
 
     pub(super) fn configure(
         config: ConfigBuilder<AgentScope>,
@@ -280,9 +274,6 @@ mod tls {
     use ureq::typestate::AgentScope;
 
     use super::{HttpError, Trust};
-
-    /// What is said when a request needs TLS and there is none.
-    pub(super) const MISSING: &str = "this renew was built without TLS; use a build that has it";
 
     pub(super) fn configure(
         config: ConfigBuilder<AgentScope>,

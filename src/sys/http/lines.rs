@@ -4,8 +4,8 @@ use std::fmt;
 use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
-use super::client::error_from;
-use super::{Head, HttpError};
+use super::error::{HttpError, error_from};
+use super::message::Head;
 
 /// No line of an engine's stream comes near this; a longer one is an error.
 const LINE_BYTES_MAX: u64 = 1024 * 1024;

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use super::Cidr;
+use super::cidr::Cidr;
 
 /// The proxy for a request to `url`, or none. `var` reads the environment.
 pub(super) fn proxy_for(url: &str, var: impl Fn(&str) -> Option<String>) -> Option<String> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::ContainerId;
+use super::id::ContainerId;
 use crate::sys::http::Cidr;
 
 /// A network a container is in.

@@ -1,12 +1,17 @@
-//! Local images: what there is, holding and removing. It never asks a registry.
+//! Images, networks and volumes: the resources that containers use. Never asks a registry, creates
+//! or disconnects a network, or changes a volume.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::types::{Image, ImageId};
-use super::{Engine, EngineError, refusal, wire};
+use super::client::{Engine, refusal};
+use super::error::EngineError;
+use super::types::{Image, ImageId, NetworkInspected};
+use super::wire;
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
 use crate::sys::http::{Method, escape, escape_path};
@@ -79,13 +84,15 @@ impl Engine {
     pub fn digests_of(&self, repository: &Named) -> Result<Vec<Named>, EngineError> {
         let name = repository.familiar_name();
         let listed = self.list_images(&[Reference::Named(repository.clone())])?;
-        let of_it = |digest: &&String| digest.split('@').next() == Some(name.as_str());
-        let digests = listed.iter().flat_map(|image| &image.repo_digests).filter(of_it);
-        let named = |text: &String| match Reference::parse(text) {
-            Ok(Reference::Named(named)) => Some(named),
-            Ok(Reference::Id(_)) | Err(_) => None,
-        };
-        Ok(digests.filter_map(named).collect())
+        let mut found = Vec::new();
+        for digest in listed.iter().flat_map(|image| &image.repo_digests) {
+            if digest.split('@').next() == Some(name.as_str())
+                && let Ok(Reference::Named(named)) = Reference::parse(digest)
+            {
+                found.push(named);
+            }
+        }
+        Ok(found)
     }
 
     /// The ids of all images, those without a name included.
@@ -146,6 +153,85 @@ impl Engine {
     pub fn remove_image(&self, name_or_id: &str) -> Result<(), EngineError> {
         let path = format!("/images/{}?force=false", escape_path(name_or_id));
         self.change(Method::Delete, &path, Duration::ZERO)
+    }
+
+    /// A network by its name, with the running containers in it; `None` if there is none.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn network(&self, name: &str) -> Result<Option<NetworkInspected>, EngineError> {
+        let path = format!("/networks/{}", escape(name));
+        let found = self.read_optional::<wire::Network>(&path)?.map(NetworkInspected::from);
+        // The engine also takes the beginning of an id for a name.
+        Ok(found.filter(|network| network.name == name))
+    }
+
+    /// All networks of the host, without those who are in them.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn networks(&self) -> Result<Vec<NetworkInspected>, EngineError> {
+        let found: Vec<wire::Network> = self.read("/networks")?;
+        Ok(found.into_iter().map(NetworkInspected::from).collect())
+    }
+
+    /// When the engine began to run, by the network `bridge`, which it makes anew each time (moby
+    /// `daemon_unix.go`, `initBridgeDriver`). Not so where containers outlived the one before
+    /// (`live-restore`): then since when that one ran. None where there is no such network.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn began(&self) -> Result<Option<DateTime<Utc>>, EngineError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Made {
+            created: DateTime<Utc>,
+        }
+        Ok(self.read_optional::<Made>("/networks/bridge")?.map(|bridge| bridge.created))
+    }
+
+    /// Whether there is a network of this name or id.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn has_network(&self, name: &str) -> Result<bool, EngineError> {
+        let found: Option<wire::Network> =
+            self.read_optional(&format!("/networks/{}", escape(name)))?;
+        Ok(found.is_some_and(|network| network.name == name || network.id == name))
+    }
+
+    /// Whether there is a volume of this name.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn has_volume(&self, name: &str) -> Result<bool, EngineError> {
+        let path = format!("/volumes/{}", escape(name));
+        Ok(self.read_optional::<serde::de::IgnoredAny>(&path)?.is_some())
+    }
+
+    /// The labels of a volume; `None` if there is no volume of this name.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn volume_labels(
+        &self,
+        name: &str,
+    ) -> Result<Option<BTreeMap<String, String>>, EngineError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Volume {
+            labels: Option<BTreeMap<String, String>>,
+        }
+        let found = self.read_optional::<Volume>(&format!("/volumes/{}", escape(name)))?;
+        Ok(found.map(|volume| volume.labels.unwrap_or_default()))
+    }
+
+    /// Removes a network, by id. One with a running container in it stays.
+    ///
+    /// # Errors
+    /// See [`EngineError`]; one in use is refused.
+    pub fn remove_network(&self, id: &str) -> Result<(), EngineError> {
+        self.change(Method::Delete, &format!("/networks/{}", escape(id)), Duration::ZERO)
     }
 }
 

@@ -1,0 +1,77 @@
+//! Errors of HTTP requests, and their translation from those of ureq.
+
+use std::fmt;
+use std::io;
+use std::time::Duration;
+
+use super::unix_transport::is_cancelled;
+
+/// No part of a connection's making may take longer, whatever the request allows.
+pub(super) const CONNECT_MAX: Duration = Duration::from_secs(10);
+
+/// The message for a request that needs TLS and does not get it.
+const TLS_MISSING: &str = if cfg!(feature = "tls") {
+    "the connection is not encrypted"
+} else {
+    "this renew was built without TLS; use a build that has it"
+};
+
+/// Why there is no answer.
+#[derive(Debug)]
+pub enum HttpError {
+    /// The connection could not be made, or broke.
+    Io(io::Error),
+    /// The name of the host is unknown.
+    HostNotFound,
+    /// Nothing came within the time given.
+    Timeout(Duration),
+    /// The answer is longer than the limit, in bytes.
+    TooLarge(u64),
+    /// TLS failed: not TLS at the other end, or a certificate nobody here trusts.
+    Tls(String),
+    /// We were asked to stop.
+    Cancelled,
+    /// What came is not HTTP, or the request cannot be sent.
+    Protocol(String),
+}
+
+impl fmt::Display for HttpError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            HttpError::Io(cause) => write!(f, "{cause}"),
+            HttpError::HostNotFound => write!(f, "the host name is unknown"),
+            HttpError::Timeout(limit) => {
+                write!(f, "no answer within {:.1} s", limit.as_secs_f64())
+            }
+            HttpError::TooLarge(limit) => write!(f, "the answer is larger than {limit} bytes"),
+            HttpError::Tls(why) => write!(f, "TLS: {why}"),
+            HttpError::Cancelled => write!(f, "stopped on request"),
+            HttpError::Protocol(why) => write!(f, "{why}"),
+        }
+    }
+}
+
+impl std::error::Error for HttpError {}
+
+/// What an error of ureq means to us.
+pub(super) fn error_from(cause: ureq::Error, limit: Duration) -> HttpError {
+    match cause {
+        ureq::Error::Timeout(ureq::Timeout::Connect | ureq::Timeout::Resolve) => {
+            HttpError::Timeout(limit.min(CONNECT_MAX))
+        }
+        ureq::Error::Timeout(_) => HttpError::Timeout(limit),
+        ureq::Error::HostNotFound => HttpError::HostNotFound,
+        ureq::Error::BodyExceedsLimit(limit) => HttpError::TooLarge(limit),
+        ureq::Error::Tls(why) => HttpError::Tls(why.to_owned()),
+        ureq::Error::TlsRequired => HttpError::Tls(TLS_MISSING.to_owned()),
+        ureq::Error::Io(cause) if is_cancelled(&cause) => HttpError::Cancelled,
+        // rustls wraps what it says about the other end's TLS in this kind.
+        ureq::Error::Io(cause) if cause.kind() == io::ErrorKind::InvalidData => {
+            HttpError::Tls(cause.to_string())
+        }
+        ureq::Error::Io(cause) => HttpError::Io(cause),
+        #[cfg(feature = "tls")]
+        ureq::Error::Rustls(cause) => HttpError::Tls(cause.to_string()),
+        other => HttpError::Protocol(other.to_string()),
+    }
+}
