@@ -21,7 +21,7 @@ use std::time::Duration;
 use renew::docker::credentials::{Credentials, CredentialsError, Keychain, RegistryAuth};
 use renew::docker::engine::{
     ContainerId, Engine, EngineError, HealthStatus, Image, InsecureRegistries, PullFailure,
-    RestartPolicy, State,
+    RestartPolicy, State, pull_image,
 };
 use renew::docker::reference::{Named, Reference};
 use renew::docker::registry::{RegistryClient, RegistryConfig, RegistryError};
@@ -188,7 +188,7 @@ fn client(insecure: InsecureRegistries, keychain: Keychain, certs_dir: PathBuf) 
 }
 
 fn pull(engine: &Engine, name: &Named, auth: Option<&RegistryAuth>) -> Result<(), PullFailure> {
-    let pulled = engine.pull(name, auth, STALL, &Cancel::default(), &mut |_| {});
+    let pulled = pull_image(engine, name, auth, STALL, &Cancel::default(), &mut |_| {});
     pulled.map_err(|error| error.failure)
 }
 
@@ -227,7 +227,7 @@ fn a_plain_registry_from_push_to_pull() {
     assert_eq!(many[&references[2]], None);
 
     let holder = format!("renew-test-kept-{}-{}", std::process::id(), image.id.short());
-    engine.hold(&image, &holder).unwrap();
+    engine.retain_image(&image, &holder).unwrap();
     let in_use = engine.remove_image(&name.listed()).unwrap_err();
     assert!(matches!(in_use, EngineError::Refused { status: 409, .. }), "{in_use}");
     engine.remove(&ContainerId(holder)).unwrap();
@@ -235,7 +235,7 @@ fn a_plain_registry_from_push_to_pull() {
     assert_eq!(local(&engine, &name), None);
     let mut layers = 0;
     let progress = &mut |now: &renew::docker::engine::PullProgress| layers = now.layers;
-    engine.pull(&name, None, STALL, &Cancel::default(), progress).unwrap();
+    pull_image(&engine, &name, None, STALL, &Cancel::default(), progress).unwrap();
     assert_eq!(layers, 1);
     assert_eq!(local(&engine, &name).unwrap().id, image.id);
     engine.remove_image(&name.listed()).unwrap();

@@ -107,7 +107,7 @@ fn read(file: &ConfigFile) -> Result<Vec<u8>, Vec<Diagnostic>> {
         let problem = match error {
             ReadError::Distrusted(distrust) => {
                 let elsewhere = "copy it to /etc/renew, or run renew as the user who owns it";
-                Problem::new(distrust.why, distrust.mend.as_deref().unwrap_or(elsewhere))
+                Problem::new(distrust.why, distrust.fix.as_deref().unwrap_or(elsewhere))
             }
             ReadError::Io(cause) => unreadable(&file.path, &cause),
         };

@@ -14,7 +14,7 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use crate::problem::Problem;
-use crate::sys::stoppable_wait::Ending;
+use crate::sys::stoppable_wait::StoppableWait;
 
 pub use client::live;
 
@@ -87,7 +87,7 @@ pub type Desk = dyn Fn(Command, Caller) -> Reply + Send + Sync;
 pub fn serve(
     path: &Path,
     desk: &std::sync::Arc<Desk>,
-    ending: &Ending,
+    ending: &StoppableWait,
     listening: &dyn Fn(),
 ) -> Result<(), Problem> {
     let socket = socket::Socket::listen(path)?;

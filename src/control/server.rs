@@ -13,7 +13,7 @@ use super::socket::Socket;
 use super::{Caller, Desk, http, wire};
 use crate::problem::{Cause, Problem};
 use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stoppable_wait::{Ending, Woken};
+use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
 /// Connections that are served at once; more are turned away.
 const AT_ONCE_MAX: usize = 8;
@@ -26,7 +26,7 @@ const STACK_BYTES: usize = 256 * 1024;
 ///
 /// # Errors
 /// When the socket takes no more connections.
-pub fn accept(socket: &Socket, desk: &Arc<Desk>, ending: &Ending) -> Result<(), Problem> {
+pub fn accept(socket: &Socket, desk: &Arc<Desk>, ending: &StoppableWait) -> Result<(), Problem> {
     let fail = |cause: io::Error| {
         let message = format!("the control socket takes no connections: {cause}");
         Problem::setup(Cause::ControlSocket, message, "it is tried again by itself")

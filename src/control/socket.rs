@@ -79,7 +79,7 @@ impl Drop for Socket {
 fn check_folder(dir: &Path) -> Result<(), Problem> {
     trust::check_before_making(dir).map_err(|distrust| {
         let message = format!("{} {}", dir.display(), distrust.why);
-        let mend = distrust.mend.unwrap_or_else(|| "name another control.socket".to_owned());
+        let mend = distrust.fix.unwrap_or_else(|| "name another control.socket".to_owned());
         Problem::setup(Cause::ControlSocket, message, mend)
     })
 }

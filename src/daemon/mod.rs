@@ -29,7 +29,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::Restart;
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
-use crate::sys::notify::Notify;
+use crate::sys::notify::SystemdNotifier;
 use crate::sys::stop::Stop;
 use dedup::Repeats;
 use pool::Pool;
@@ -125,7 +125,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         books: Books::begin(since),
         board,
         repeats: Repeats::default(),
-        notify: Notify::find(),
+        notify: SystemdNotifier::find(),
         status: String::new(),
         told_alive: None,
         resumed: BTreeMap::new(),
@@ -145,7 +145,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         daemon.hurry();
         daemon.show();
     }
-    daemon.notify.tell("STOPPING=1\nSTATUS=stopped");
+    daemon.notify.send("STOPPING=1\nSTATUS=stopped");
     log::info!("stopped");
     Ok(())
 }
@@ -187,7 +187,7 @@ struct Daemon<'a> {
     books: Books,
     board: Arc<Board>,
     repeats: Repeats,
-    notify: Notify,
+    notify: SystemdNotifier,
     /// What systemd was told last.
     status: String,
     /// When it was told that we are alive, on the monotonic clock.
@@ -216,7 +216,7 @@ impl Daemon<'_> {
             self.config.workers
         );
         self.show();
-        self.notify.tell("READY=1");
+        self.notify.send("READY=1");
         Ok(())
     }
 

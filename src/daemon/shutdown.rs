@@ -29,7 +29,7 @@ impl Daemon<'_> {
             Some(stopping) => stopping,
         };
         self.stopping = Some((until, drain));
-        self.notify.tell("STOPPING=1");
+        self.notify.send("STOPPING=1");
         for job in self.jobs.values() {
             match drain {
                 Drain::Gently => drop(job.stop.ask()),

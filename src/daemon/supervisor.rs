@@ -15,13 +15,13 @@ use crate::problem::{Cause, Problem};
 use crate::state::history::Complaint;
 use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
-use crate::sys::stoppable_wait::{End, Ending, Woken, ending};
+use crate::sys::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
 
 /// How long the daemon waits for an internal service before it goes on without it.
 const FIRST_TRY: Duration = Duration::from_secs(5);
 
 /// An internal service: works until it is to end, and calls the second once it is ready.
-pub type Component = dyn Fn(&Ending, &dyn Fn()) -> Result<(), Problem> + Send;
+pub type Component = dyn Fn(&StoppableWait, &dyn Fn()) -> Result<(), Problem> + Send;
 
 /// How long the daemon waits for an internal service to end.
 const LAST_WAIT: Duration = Duration::from_secs(2);
@@ -32,7 +32,7 @@ pub struct Supervisor {
     pauses: Pauses,
     known: Arc<Mutex<Vec<Known>>>,
     /// What ends each of them, and a channel that closes once it has.
-    threads: Vec<(End, Receiver<()>)>,
+    threads: Vec<(WaitStopper, Receiver<()>)>,
 }
 
 /// The list that is read by others.
@@ -141,7 +141,7 @@ fn attend(
     all: &Components,
     at: usize,
     serve: &Component,
-    ending: &Ending,
+    ending: &StoppableWait,
     tell: &Sender<Option<Problem>>,
 ) {
     let name = lock(&all.known).get(at).map_or("", |known| known.name);
@@ -188,7 +188,7 @@ mod tests {
     use crate::decide::supervisor::Pauses;
     use crate::problem::{Cause, Problem};
     use crate::sys::clock::{Clock, SystemClock};
-    use crate::sys::stoppable_wait::Ending;
+    use crate::sys::stoppable_wait::StoppableWait;
 
     const SHORT: Pauses = Pauses {
         first: Duration::from_millis(1),
@@ -234,7 +234,7 @@ mod tests {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
         let (free, held) = channel::<()>();
         let held = Mutex::new(held);
-        let deaf = move |_: &Ending, ready: &dyn Fn()| {
+        let deaf = move |_: &StoppableWait, ready: &dyn Fn()| {
             ready();
             let _ = held.lock().map(|held| held.recv());
             Ok(())

@@ -60,13 +60,13 @@ impl Daemon<'_> {
             status.push_str("; renew.json does not load");
         }
         if status != self.status {
-            self.notify.tell(&format!("STATUS={status}"));
+            self.notify.send(&format!("STATUS={status}"));
             self.status = status;
         }
         // A worker that is stuck keeps its service waiting; when all are, only a new start helps.
         let now = self.clock.monotonic();
         if self.alive_in().is_some_and(|left| left.is_zero()) && !self.board.all_stuck() {
-            self.notify.tell("WATCHDOG=1");
+            self.notify.send("WATCHDOG=1");
             self.told_alive = Some(now);
         }
     }

@@ -5,7 +5,7 @@ mod options;
 mod unresolved;
 mod up;
 
-pub use options::{Below, Existing, Scope, Up};
+pub use options::{DependencyScales, Existing, Scope, Up};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -162,7 +162,7 @@ impl Git<'_> {
     fn open_to_others(&self, path: &Path, distrust: &Distrust) -> Problem {
         let (top, common) = (self.top.display(), self.common_dir());
         let mut way_out = distrust.way_out();
-        if path.starts_with(&common) && distrust.mend.is_some() {
+        if path.starts_with(&common) && distrust.fix.is_some() {
             way_out += &format!(", and the same for all that is in {}", common.display());
         }
         Problem::setup(

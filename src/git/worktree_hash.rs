@@ -67,7 +67,7 @@ impl Git<'_> {
             let path = self.top.join(name);
             match path.symlink_metadata() {
                 Ok(meta) if meta.is_file() => {
-                    files.push((*name, *expected, Stamp::of_rested(&path)));
+                    files.push((*name, *expected, Stamp::unless_racy(&path)));
                 }
                 Ok(meta) if meta.is_symlink() => links.push((*name, *expected)),
                 Ok(_) | Err(_) => {}

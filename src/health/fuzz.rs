@@ -2,7 +2,7 @@
 
 use ureq::http::Uri;
 
-use super::Target;
+use super::HealthUrl;
 use crate::fuzz::{Parser, seen, text};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
@@ -18,7 +18,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
 fn health_address(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let is_checked = text.starts_with("http://") || text.starts_with("https://");
-    let target = Target::new(&text);
+    let target = HealthUrl::new(&text);
     let uri: Uri = target.url().parse().ok().filter(|_| is_checked)?;
     let host = uri.host().unwrap_or_default().to_ascii_lowercase();
     let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.');

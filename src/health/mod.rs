@@ -8,7 +8,7 @@ use crate::decide::gate::{
 };
 use crate::problem::Problem;
 use crate::sys::clock::Clock;
-use crate::sys::dns::Names;
+use crate::sys::dns::NameResolver;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Http, Method, Request};
 
@@ -21,9 +21,9 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-pub use own::{Identity, Own, OwnBy};
-pub use probe::{Peers, Probe, Verdict, Why};
-pub use target::Target;
+pub use own::{HostIdentity, Own, OwnBy};
+pub use probe::{Peers, Probe, ProbeFailure, ProbeResult};
+pub use target::HealthUrl;
 
 /// So often must the own address fail in a row before the service counts as down.
 const LOCAL_PROBES: usize = 3;
@@ -36,18 +36,18 @@ pub struct Prober<'a> {
     /// Sends the requests: over TCP, straight to the host.
     pub http: &'a dyn Http,
     /// Looks names up.
-    pub names: &'a dyn Names,
+    pub names: &'a dyn NameResolver,
     /// Waits between two probes.
     pub clock: &'a dyn Clock,
     /// Set when we are asked to stop: no probe begins after that.
     pub cancel: &'a Cancel,
     /// Who this host is.
-    pub identity: &'a Identity,
+    pub identity: &'a HostIdentity,
 }
 
 /// Whether the own address has ever answered 2xx, as remembered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum History {
+pub enum UrlHistory {
     /// It has: its silence means something.
     Answered,
     /// Not that anybody knows.
@@ -56,15 +56,15 @@ pub enum History {
 
 /// What the gate is asked.
 #[derive(Debug, Clone, Copy)]
-pub struct Question<'a> {
+pub struct GateQuery<'a> {
     /// `health.peers_required`.
     pub required: usize,
     /// `health.peer_urls`, this host perhaps among them.
-    pub peers: &'a [Target],
+    pub peers: &'a [HealthUrl],
     /// `health.local_url`.
-    pub local: Option<&'a Target>,
+    pub local: Option<&'a HealthUrl>,
     /// Whether `local` is known to have answered.
-    pub history: History,
+    pub history: UrlHistory,
     /// The containers that would be stopped.
     pub stopping: &'a [Stopping],
     /// `health.timeout`: for one answer, from the look-up of the name to the head of the answer.
@@ -74,7 +74,7 @@ pub struct Question<'a> {
 /// What the gate says, and what it saw.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
-pub struct Opinion {
+pub struct GateReport {
     /// The decision.
     pub judgement: Judgement,
     /// What the own address said, if it was asked; [`LocalUrl::Answers`] is to be remembered.
@@ -89,10 +89,10 @@ impl Prober<'_> {
     ///
     /// # Errors
     /// We were asked to stop.
-    pub fn ask(&self, question: &Question) -> Result<Opinion, Problem> {
+    pub fn ask(&self, question: &GateQuery) -> Result<GateReport, Problem> {
         if question.required == 0 {
             let judgement = judge(question, Standing::Up, &[]);
-            return Ok(Opinion { judgement, local: None, peers: None });
+            return Ok(GateReport { judgement, local: None, peers: None });
         }
         let mut local = None;
         let mut stands = standing(question.stopping, &LocalUrl::NotSet);
@@ -102,11 +102,11 @@ impl Prober<'_> {
             local = Some(said);
         }
         if matches!(stands, Standing::Down { .. }) {
-            return Ok(Opinion { judgement: judge(question, stands, &[]), local, peers: None });
+            return Ok(GateReport { judgement: judge(question, stands, &[]), local, peers: None });
         }
         let peers = self.peers(question.peers, question.timeout)?;
         let said: Vec<Peer> = peers.probes.iter().map(Peer::from).collect();
-        Ok(Opinion { judgement: judge(question, stands, &said), local, peers: Some(peers) })
+        Ok(GateReport { judgement: judge(question, stands, &said), local, peers: Some(peers) })
     }
 
     /// Asks the own address: once, and if it has answered before, three times before it counts as
@@ -116,8 +116,8 @@ impl Prober<'_> {
     /// We were asked to stop.
     pub fn local(
         &self,
-        target: &Target,
-        history: History,
+        target: &HealthUrl,
+        history: UrlHistory,
         timeout: Duration,
     ) -> Result<LocalUrl, Problem> {
         let mut failures = Vec::new();
@@ -127,11 +127,13 @@ impl Prober<'_> {
             }
             self.go_on()?;
             match (self.probe(target, timeout).verdict, history) {
-                (Verdict::Healthy(_), _) => return Ok(LocalUrl::Answers),
-                (Verdict::Unhealthy(_), History::NeverAnswered) => {
+                (ProbeResult::Healthy(_), _) => return Ok(LocalUrl::Answers),
+                (ProbeResult::Unhealthy(_), UrlHistory::NeverAnswered) => {
                     return Ok(LocalUrl::NeverAnswered);
                 }
-                (Verdict::Unhealthy(why), History::Answered) => failures.push(why.to_string()),
+                (ProbeResult::Unhealthy(why), UrlHistory::Answered) => {
+                    failures.push(why.to_string())
+                }
             }
         }
         self.go_on()?;
@@ -142,19 +144,25 @@ impl Prober<'_> {
 
     /// Asks one address once, whoever it is.
     #[must_use]
-    pub fn probe(&self, target: &Target, timeout: Duration) -> Probe {
+    pub fn probe(&self, target: &HealthUrl, timeout: Duration) -> Probe {
         let start = self.clock.monotonic();
         match self.names.addresses(target.host(), timeout) {
             Ok(_) => self.send(target, timeout, start),
-            Err(cause) => self.seen(target, Verdict::Unhealthy(Why::Name(cause)), start),
+            Err(cause) => {
+                self.seen(target, ProbeResult::Unhealthy(ProbeFailure::Name(cause)), start)
+            }
         }
     }
 
     /// Sends the request with what is left of `timeout` since `start`.
-    fn send(&self, target: &Target, timeout: Duration, start: Duration) -> Probe {
+    fn send(&self, target: &HealthUrl, timeout: Duration, start: Duration) -> Probe {
         let left = timeout.saturating_sub(self.clock.monotonic().saturating_sub(start));
         if left.is_zero() {
-            return self.seen(target, Verdict::Unhealthy(Why::Timeout(timeout)), start);
+            return self.seen(
+                target,
+                ProbeResult::Unhealthy(ProbeFailure::Timeout(timeout)),
+                start,
+            );
         }
         // A connection kept from the last probe would say nothing about a new one.
         let mut request =
@@ -162,11 +170,11 @@ impl Prober<'_> {
         if let Some(authorization) = target.authorization() {
             request = request.header("Authorization", authorization);
         }
-        let verdict = Verdict::of(self.http.head(&request), left, timeout);
+        let verdict = ProbeResult::of(self.http.head(&request), left, timeout);
         self.seen(target, verdict, start)
     }
 
-    fn seen(&self, target: &Target, verdict: Verdict, start: Duration) -> Probe {
+    fn seen(&self, target: &HealthUrl, verdict: ProbeResult, start: Duration) -> Probe {
         let elapsed = self.clock.monotonic().saturating_sub(start);
         Probe { url: target.to_string(), verdict, elapsed }
     }
@@ -176,6 +184,6 @@ impl Prober<'_> {
     }
 }
 
-fn judge(question: &Question, local: Standing, peers: &[Peer]) -> Judgement {
+fn judge(question: &GateQuery, local: Standing, peers: &[Peer]) -> Judgement {
     decide(&GateFacts { required: question.required, peers: peers.to_vec(), local })
 }

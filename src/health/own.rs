@@ -7,11 +7,11 @@ use std::net::IpAddr;
 use crate::sys::dns;
 use crate::sys::interfaces::OwnAddresses;
 
-use super::target::Target;
+use super::target::HealthUrl;
 
 /// Who this host is, on the network.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct HostIdentity {
     /// Its names besides `localhost`, lower case.
     pub names: Vec<String>,
     /// Its addresses, or why they could not be read. Then any address might be its own.
@@ -46,7 +46,7 @@ impl fmt::Display for Own {
 }
 
 /// What the addresses of a peer say about who it is.
-pub(super) enum Who {
+pub(super) enum PeerIdentity {
     /// This host.
     Own(Own),
     /// Another.
@@ -55,32 +55,32 @@ pub(super) enum Who {
     Unknown(String),
 }
 
-impl Identity {
+impl HostIdentity {
     /// Reads it now: interfaces come and go.
     #[must_use]
-    pub fn read() -> Identity {
+    pub fn read() -> HostIdentity {
         let addresses = OwnAddresses::read().map_err(|cause| cause.to_string());
-        Identity { names: dns::own_names(), addresses }
+        HostIdentity { names: dns::own_names(), addresses }
     }
 
     /// Whether the name alone shows that it is this host.
-    pub(super) fn by_name(&self, target: &Target) -> Option<Own> {
+    pub(super) fn by_name(&self, target: &HealthUrl) -> Option<Own> {
         let host = target.host();
         let own = host == "localhost" || self.names.iter().any(|name| name == host);
         own.then(|| Own { url: target.to_string(), by: OwnBy::Name })
     }
 
     /// Who it is by the addresses of its name: one of ours is enough.
-    pub(super) fn by_address(&self, target: &Target, found: &[IpAddr]) -> Who {
+    pub(super) fn by_address(&self, target: &HealthUrl, found: &[IpAddr]) -> PeerIdentity {
         let known = match &self.addresses {
             Ok(known) => known,
-            Err(why) => return Who::Unknown(why.clone()),
+            Err(why) => return PeerIdentity::Unknown(why.clone()),
         };
         match found.iter().find(|address| known.contains(**address)) {
             Some(address) => {
-                Who::Own(Own { url: target.to_string(), by: OwnBy::Address(*address) })
+                PeerIdentity::Own(Own { url: target.to_string(), by: OwnBy::Address(*address) })
             }
-            None => Who::Other,
+            None => PeerIdentity::Other,
         }
     }
 }

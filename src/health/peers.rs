@@ -8,9 +8,9 @@ use std::time::Duration;
 use crate::problem::Problem;
 
 use super::Prober;
-use super::own::{Own, Who};
-use super::probe::{Peers, Probe, Verdict, Why};
-use super::target::Target;
+use super::own::{Own, PeerIdentity};
+use super::probe::{Peers, Probe, ProbeFailure, ProbeResult};
+use super::target::HealthUrl;
 
 /// Peers asked at the same time. A fleet of 50 hosts takes two rounds at worst.
 pub(super) const PARALLEL_MAX: usize = 32;
@@ -26,7 +26,7 @@ impl Prober<'_> {
     ///
     /// # Errors
     /// We were asked to stop.
-    pub fn peers(&self, targets: &[Target], timeout: Duration) -> Result<Peers, Problem> {
+    pub fn peers(&self, targets: &[HealthUrl], timeout: Duration) -> Result<Peers, Problem> {
         self.go_on()?;
         let next = AtomicUsize::new(0);
         let mut seen = thread::scope(|scope| {
@@ -64,7 +64,7 @@ impl Prober<'_> {
     }
 
     /// Takes entries until there are none left.
-    fn work(&self, all: &[Target], timeout: Duration, next: &AtomicUsize) -> Vec<(usize, Seen)> {
+    fn work(&self, all: &[HealthUrl], timeout: Duration, next: &AtomicUsize) -> Vec<(usize, Seen)> {
         let mut seen = Vec::new();
         while !self.cancel.is_set() {
             let number = next.fetch_add(1, Ordering::Relaxed);
@@ -74,20 +74,20 @@ impl Prober<'_> {
         seen
     }
 
-    fn peer(&self, target: &Target, timeout: Duration) -> Seen {
+    fn peer(&self, target: &HealthUrl, timeout: Duration) -> Seen {
         if let Some(own) = self.identity.by_name(target) {
             return Seen::Own(own);
         }
         let start = self.clock.monotonic();
-        let unhealthy = |why| Seen::Asked(self.seen(target, Verdict::Unhealthy(why), start));
+        let unhealthy = |why| Seen::Asked(self.seen(target, ProbeResult::Unhealthy(why), start));
         let found = match self.names.addresses(target.host(), timeout) {
             Ok(found) => found,
-            Err(cause) => return unhealthy(Why::Name(cause)),
+            Err(cause) => return unhealthy(ProbeFailure::Name(cause)),
         };
         match self.identity.by_address(target, &found) {
-            Who::Own(own) => Seen::Own(own),
-            Who::Unknown(why) => unhealthy(Why::PerhapsOwn(why)),
-            Who::Other => Seen::Asked(self.send(target, timeout, start)),
+            PeerIdentity::Own(own) => Seen::Own(own),
+            PeerIdentity::Unknown(why) => unhealthy(ProbeFailure::PerhapsOwn(why)),
+            PeerIdentity::Other => Seen::Asked(self.send(target, timeout, start)),
         }
     }
 }

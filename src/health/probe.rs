@@ -22,7 +22,7 @@ impl Peers {
     /// How many are healthy.
     #[must_use]
     pub fn healthy(&self) -> usize {
-        self.probes.iter().filter(|probe| matches!(probe.verdict, Verdict::Healthy(_))).count()
+        self.probes.iter().filter(|probe| matches!(probe.verdict, ProbeResult::Healthy(_))).count()
     }
 }
 
@@ -32,23 +32,23 @@ pub struct Probe {
     /// Where, fit to be shown.
     pub url: String,
     /// What came.
-    pub verdict: Verdict,
+    pub verdict: ProbeResult,
     /// How long it took.
     pub elapsed: Duration,
 }
 
 /// What came of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ProbeResult {
     /// An answer with this 2xx status, in time.
     Healthy(u16),
     /// Anything else.
-    Unhealthy(Why),
+    Unhealthy(ProbeFailure),
 }
 
 /// Why an address does not count as healthy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Why {
+pub enum ProbeFailure {
     /// No answer within this time.
     Timeout(Duration),
     /// Nobody listens there.
@@ -69,44 +69,52 @@ pub enum Why {
     PerhapsOwn(String),
 }
 
-impl Verdict {
+impl ProbeResult {
     /// What an answer means to a request that had `left` of the `limit` of its probe.
-    pub(super) fn of(answer: Result<Head, HttpError>, left: Duration, limit: Duration) -> Verdict {
+    pub(super) fn of(
+        answer: Result<Head, HttpError>,
+        left: Duration,
+        limit: Duration,
+    ) -> ProbeResult {
         let why = match answer {
-            Ok(head) if head.ok() => return Verdict::Healthy(head.status),
-            Ok(head) if (300..400).contains(&head.status) => Why::Redirect(head.status),
-            Ok(head) => Why::Status(head.status),
+            Ok(head) if head.ok() => return ProbeResult::Healthy(head.status),
+            Ok(head) if (300..400).contains(&head.status) => ProbeFailure::Redirect(head.status),
+            Ok(head) => ProbeFailure::Status(head.status),
             // A connection has a limit of its own.
-            Err(HttpError::Timeout(spent)) if spent < left => Why::Timeout(spent),
-            Err(HttpError::Timeout(_)) => Why::Timeout(limit),
+            Err(HttpError::Timeout(spent)) if spent < left => ProbeFailure::Timeout(spent),
+            Err(HttpError::Timeout(_)) => ProbeFailure::Timeout(limit),
             Err(HttpError::Io(cause)) => match cause.kind() {
-                io::ErrorKind::ConnectionRefused => Why::Refused,
-                io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => Why::Timeout(limit),
-                _ => Why::Broken(cause.to_string()),
+                io::ErrorKind::ConnectionRefused => ProbeFailure::Refused,
+                io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => ProbeFailure::Timeout(limit),
+                _ => ProbeFailure::Broken(cause.to_string()),
             },
-            Err(HttpError::HostNotFound) => Why::Name(NameError::Unknown("no address".to_owned())),
-            Err(HttpError::Tls(why)) => Why::Tls(why),
-            Err(HttpError::Protocol(why)) => Why::NotHttp(why),
+            Err(HttpError::HostNotFound) => {
+                ProbeFailure::Name(NameError::Unknown("no address".to_owned()))
+            }
+            Err(HttpError::Tls(why)) => ProbeFailure::Tls(why),
+            Err(HttpError::Protocol(why)) => ProbeFailure::NotHttp(why),
             Err(cause @ (HttpError::TooLarge(_) | HttpError::Cancelled)) => {
-                Why::Broken(cause.to_string())
+                ProbeFailure::Broken(cause.to_string())
             }
         };
-        Verdict::Unhealthy(why)
+        ProbeResult::Unhealthy(why)
     }
 }
 
-impl fmt::Display for Why {
+impl fmt::Display for ProbeFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Why::Timeout(limit) => write!(f, "no answer within {} s", limit.as_secs_f64()),
-            Why::Refused => write!(f, "connection refused"),
-            Why::Status(status) => write!(f, "status {status}"),
-            Why::Redirect(status) => write!(f, "status {status}, and redirects are not followed"),
-            Why::Tls(why) => write!(f, "TLS: {why}"),
-            Why::Name(cause) => write!(f, "{cause}"),
-            Why::Broken(why) => write!(f, "the connection failed: {why}"),
-            Why::NotHttp(why) => write!(f, "the answer is not HTTP: {why}"),
-            Why::PerhapsOwn(why) => {
+            ProbeFailure::Timeout(limit) => write!(f, "no answer within {} s", limit.as_secs_f64()),
+            ProbeFailure::Refused => write!(f, "connection refused"),
+            ProbeFailure::Status(status) => write!(f, "status {status}"),
+            ProbeFailure::Redirect(status) => {
+                write!(f, "status {status}, and redirects are not followed")
+            }
+            ProbeFailure::Tls(why) => write!(f, "TLS: {why}"),
+            ProbeFailure::Name(cause) => write!(f, "{cause}"),
+            ProbeFailure::Broken(why) => write!(f, "the connection failed: {why}"),
+            ProbeFailure::NotHttp(why) => write!(f, "the answer is not HTTP: {why}"),
+            ProbeFailure::PerhapsOwn(why) => {
                 write!(f, "not asked: it might be this host, whose addresses are unknown: {why}")
             }
         }
@@ -117,8 +125,8 @@ impl fmt::Display for Probe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let url = &self.url;
         match &self.verdict {
-            Verdict::Healthy(status) => write!(f, "{url}: healthy, status {status}")?,
-            Verdict::Unhealthy(why) => write!(f, "{url}: {why}")?,
+            ProbeResult::Healthy(status) => write!(f, "{url}: healthy, status {status}")?,
+            ProbeResult::Unhealthy(why) => write!(f, "{url}: {why}")?,
         }
         write!(f, " ({} ms)", self.elapsed.as_millis())
     }
@@ -128,8 +136,8 @@ impl fmt::Display for Probe {
 impl From<&Probe> for Peer {
     fn from(probe: &Probe) -> Peer {
         let answer = match &probe.verdict {
-            Verdict::Healthy(_) => Answer::Healthy,
-            Verdict::Unhealthy(why) => Answer::Unhealthy(why.to_string()),
+            ProbeResult::Healthy(_) => Answer::Healthy,
+            ProbeResult::Unhealthy(why) => Answer::Unhealthy(why.to_string()),
         };
         Peer { name: probe.url.clone(), answer }
     }

@@ -8,17 +8,17 @@ use base64::engine::general_purpose::STANDARD;
 /// A health address that has been checked as such by whoever read it. One that is none after all
 /// is simply never healthy.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct HealthUrl {
     url: String,
     host: String,
     shown: String,
     authorization: Option<String>,
 }
 
-impl Target {
+impl HealthUrl {
     /// Takes an address apart. `user:password@` in it is sent as Basic authorization (RFC 7617).
     #[must_use]
-    pub fn new(url: &str) -> Target {
+    pub fn new(url: &str) -> HealthUrl {
         let url = url.split('#').next().unwrap_or_default();
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
         let end = rest.find(['/', '?']).unwrap_or(rest.len());
@@ -31,7 +31,7 @@ impl Target {
             Some((path, _)) => format!("{scheme}://{place}{path}?…"),
             None => format!("{scheme}://{place}{tail}"),
         };
-        Target {
+        HealthUrl {
             url: format!("{scheme}://{place}{tail}"),
             host: host_of(place).trim_end_matches('.').to_ascii_lowercase(),
             shown,
@@ -59,13 +59,13 @@ impl Target {
 }
 
 /// Fit to be shown to anybody: without credentials and query.
-impl fmt::Display for Target {
+impl fmt::Display for HealthUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.shown)
     }
 }
 
-impl fmt::Debug for Target {
+impl fmt::Debug for HealthUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.shown)
     }
@@ -102,7 +102,7 @@ fn unescape(text: &str) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::Target;
+    use super::HealthUrl;
 
     #[test]
     fn taken_apart() {
@@ -117,7 +117,7 @@ mod tests {
             ("a:1/h", "http://a:1/h", "a", "http://a:1/h"),
             ("", "http://", "", "http://"),
         ] {
-            let target = Target::new(text);
+            let target = HealthUrl::new(text);
             assert_eq!((target.url(), target.host()), (url, host), "{text}");
             assert_eq!((target.to_string(), format!("{target:?}")), (shown.into(), shown.into()));
         }
@@ -131,10 +131,10 @@ mod tests {
             ("a:%+1", "Basic YTolKzE="),
             ("a%40b:c@d", "Basic YUBiOmNAZA=="),
         ] {
-            let target = Target::new(&format!("https://{user}@h/health"));
+            let target = HealthUrl::new(&format!("https://{user}@h/health"));
             assert_eq!(target.authorization(), Some(header), "{user}");
             assert_eq!(format!("{target} {target:?}"), "https://h/health https://h/health");
         }
-        assert_eq!(Target::new("http://h/").authorization(), None);
+        assert_eq!(HealthUrl::new("http://h/").authorization(), None);
     }
 }

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use self::world::{FakeClock, Host, PATIENCE};
-use super::{History, Own, OwnBy, Prober, Question, Target, Verdict, Why};
+use super::{GateQuery, HealthUrl, Own, OwnBy, ProbeFailure, ProbeResult, Prober, UrlHistory};
 use crate::decide::gate::{Judgement, LocalUrl, Works};
 use crate::problem::Trouble;
 use crate::sys::clock::Clock;
-use crate::sys::dns::{NameError, Names};
+use crate::sys::dns::{NameError, NameResolver};
 use crate::sys::exec::Cancel;
 use crate::sys::http::HttpError;
 
@@ -26,12 +26,12 @@ fn refused() -> HttpError {
 fn the_own_address_is_down_after_three_failures_in_a_row_and_not_before() {
     let seconds = Duration::from_secs;
     for (answers, history, expected, probes) in [
-        ("+", History::Answered, "answers", 1),
-        ("+", History::NeverAnswered, "answers", 1),
-        ("-+", History::Answered, "answers", 2),
-        ("--+", History::Answered, "answers", 3),
-        ("---+", History::Answered, "fails", 3),
-        ("-+++", History::NeverAnswered, "never", 1),
+        ("+", UrlHistory::Answered, "answers", 1),
+        ("+", UrlHistory::NeverAnswered, "answers", 1),
+        ("-+", UrlHistory::Answered, "answers", 2),
+        ("--+", UrlHistory::Answered, "answers", 3),
+        ("---+", UrlHistory::Answered, "fails", 3),
+        ("-+++", UrlHistory::NeverAnswered, "never", 1),
     ] {
         let mut host = Host::new(|_, count| match answers.as_bytes()[count] {
             b'+' => Ok(204),
@@ -54,7 +54,9 @@ fn the_own_address_is_down_after_three_failures_in_a_row_and_not_before() {
 fn what_failed_is_said_once() {
     let mut host = Host::new(|_, count| if count == 1 { Ok(500) } else { Err(refused()) });
     host.zone.0.insert("localhost.lan.test", "192.0.2.1");
-    let LocalUrl::Fails(why) = host.local(History::Answered) else { panic!("it does not answer") };
+    let LocalUrl::Fails(why) = host.local(UrlHistory::Answered) else {
+        panic!("it does not answer")
+    };
     let expected = "http://localhost.lan.test/ failed 3 probes in a row: connection refused, \
                     then status 500, then connection refused";
     assert_eq!(why, expected);
@@ -78,7 +80,7 @@ fn this_host_drops_itself() {
         "http://192.0.2.3/",
         "http://web2/",
     ];
-    let targets: Vec<Target> = listed.iter().map(|url| Target::new(url)).collect();
+    let targets: Vec<HealthUrl> = listed.iter().map(|url| HealthUrl::new(url)).collect();
     let peers = host.prober().peers(&targets, PATIENCE).unwrap();
     let asked: Vec<&str> = peers.probes.iter().map(|probe| probe.url.as_str()).collect();
     assert_eq!(asked, ["http://127.0.0.2:1/", "http://192.0.2.3/", "http://web2/"]);
@@ -96,8 +98,11 @@ fn this_host_drops_itself() {
 fn who_cannot_be_told_from_this_host_is_not_asked() {
     let mut host = Host::new(|_, _| Ok(200));
     host.identity.addresses = Err("no /proc".into());
-    let peers = host.prober().peers(&[Target::new("http://web2/")], PATIENCE).unwrap();
-    assert_eq!(peers.probes[0].verdict, Verdict::Unhealthy(Why::PerhapsOwn("no /proc".into())));
+    let peers = host.prober().peers(&[HealthUrl::new("http://web2/")], PATIENCE).unwrap();
+    assert_eq!(
+        peers.probes[0].verdict,
+        ProbeResult::Unhealthy(ProbeFailure::PerhapsOwn("no /proc".into()))
+    );
     assert_eq!(host.net.urls(), Vec::<String>::new());
 }
 
@@ -108,8 +113,8 @@ fn a_name_without_an_address_is_not_a_healthy_peer() {
         ("http://dead-dns/", NameError::Timeout(PATIENCE)),
         ("http://nobody/", NameError::Unknown("no such host".into())),
     ] {
-        let probe = host.prober().probe(&Target::new(url), PATIENCE);
-        assert_eq!(probe.verdict, Verdict::Unhealthy(Why::Name(cause)));
+        let probe = host.prober().probe(&HealthUrl::new(url), PATIENCE);
+        assert_eq!(probe.verdict, ProbeResult::Unhealthy(ProbeFailure::Name(cause)));
     }
     assert_eq!(host.net.urls(), Vec::<String>::new());
 }
@@ -117,7 +122,7 @@ fn a_name_without_an_address_is_not_a_healthy_peer() {
 /// Names that take a while.
 struct SlowNames<'a>(&'a FakeClock, Duration);
 
-impl Names for SlowNames<'_> {
+impl NameResolver for SlowNames<'_> {
     fn addresses(&self, _: &str, _: Duration) -> Result<Vec<IpAddr>, NameError> {
         self.0.pass(self.1);
         Ok(vec!["192.0.2.2".parse().unwrap()])
@@ -130,7 +135,7 @@ fn look_up_and_request_share_one_deadline() {
         let host = Host::new(|_, _| Ok(200));
         let names = SlowNames(&host.clock, Duration::from_secs(look_up));
         let prober = Prober { names: &names, ..host.prober() };
-        let peers = prober.peers(&[Target::new("http://u:p@web2/")], PATIENCE).unwrap();
+        let peers = prober.peers(&[HealthUrl::new("http://u:p@web2/")], PATIENCE).unwrap();
         let asked = host.net.asked.lock().unwrap();
         let timeouts: Vec<Duration> = asked.iter().map(|request| request.timeout).collect();
         let expected: Vec<Duration> = left.map(Duration::from_secs).into_iter().collect();
@@ -158,7 +163,7 @@ fn peers_are_asked_side_by_side_and_told_in_order() {
     });
     let urls = (0..super::peers::PARALLEL_MAX * 2).map(|n| format!("http://192.0.2.2:{n}/"));
     let urls: Vec<String> = urls.collect();
-    let targets: Vec<Target> = urls.iter().map(|url| Target::new(url)).collect();
+    let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();
     let peers = host.prober().peers(&targets, PATIENCE).unwrap();
     let told: Vec<String> = peers.probes.iter().map(|probe| probe.url.clone()).collect();
     assert_eq!(told, urls);
@@ -201,12 +206,12 @@ fn only_what_the_decision_takes_is_asked() {
 #[test]
 fn without_a_quorum_nobody_is_asked() {
     let host = Host::new(|_, _| Ok(200));
-    let targets = [Target::new("http://web2/")];
-    let question = Question {
+    let targets = [HealthUrl::new("http://web2/")];
+    let question = GateQuery {
         required: 0,
         peers: &targets,
         local: Some(&targets[0]),
-        history: History::NeverAnswered,
+        history: UrlHistory::NeverAnswered,
         stopping: &[],
         timeout: PATIENCE,
     };
@@ -223,8 +228,8 @@ fn a_request_to_stop_is_no_evidence() {
         Err(refused())
     });
     host.cancel = stop;
-    let target = Target::new("http://192.0.2.2/");
-    let local = host.prober().local(&target, History::Answered, PATIENCE);
+    let target = HealthUrl::new("http://192.0.2.2/");
+    let local = host.prober().local(&target, UrlHistory::Answered, PATIENCE);
     assert_eq!(local.unwrap_err().trouble, Trouble::Interrupted);
     assert_eq!(host.net.urls().len(), 1);
     let peers = host.prober().peers(&[target], PATIENCE);
@@ -239,7 +244,11 @@ fn a_timeout_says_how_long_it_was() {
         let host = Host::new(|_, _| Err(HttpError::Timeout(seconds(spent))));
         let names = SlowNames(&host.clock, seconds(look_up));
         let prober = Prober { names: &names, ..host.prober() };
-        let probe = prober.probe(&Target::new("http://web2/"), seconds(30));
-        assert_eq!(probe.verdict, Verdict::Unhealthy(Why::Timeout(seconds(said))), "{spent} s");
+        let probe = prober.probe(&HealthUrl::new("http://web2/"), seconds(30));
+        assert_eq!(
+            probe.verdict,
+            ProbeResult::Unhealthy(ProbeFailure::Timeout(seconds(said))),
+            "{spent} s"
+        );
     }
 }

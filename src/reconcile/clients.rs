@@ -4,7 +4,7 @@
 pub mod process_cache;
 mod registries;
 
-pub use registries::Unknown;
+pub use registries::LookupFailure;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -111,7 +111,7 @@ pub struct Clients<'a> {
     registry: OnceCell<RegistryClient>,
     /// Registries that were silent; with others in this process it is theirs that count.
     silences: RefCell<Silences>,
-    digests: RefCell<BTreeMap<Named, Result<Digest, Unknown>>>,
+    digests: RefCell<BTreeMap<Named, Result<Digest, LookupFailure>>>,
     sizes: RefCell<BTreeMap<String, Option<u64>>>,
     /// Images that are not made for this host, as their registries say.
     unfit: RefCell<BTreeMap<String, String>>,
@@ -149,14 +149,14 @@ impl<'a> Clients<'a> {
     /// # Errors
     /// When it cannot be reached; asked once, the answer holds for the pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
-        self.engine.get_or_init(|| self.call_engine()).as_ref().map_err(Problem::clone)
+        self.engine.get_or_init(|| self.connect_engine()).as_ref().map_err(Problem::clone)
     }
 
     /// The engine over a connection of its own: one that is about to end takes no new ones.
     ///
     /// # Errors
     /// When it cannot be reached now.
-    pub fn call_engine(&self) -> Result<Engine, Problem> {
+    pub fn connect_engine(&self) -> Result<Engine, Problem> {
         let address = &self.place.host;
         if let EngineAddress::Lost(problem) = address {
             return Err(problem.clone());
@@ -175,7 +175,7 @@ impl<'a> Clients<'a> {
 
     /// Does some work that waits for others, and has the engine say meanwhile what it says of itself,
     /// which takes it some milliseconds and will be asked for.
-    pub fn learning<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub fn while_prefetching_info<T>(&self, work: impl FnOnce() -> T) -> T {
         let (Ok(engine), None) = (self.engine(), self.info.get()) else { return work() };
         thread::scope(|threads| {
             let asked = thread::Builder::new().spawn_scoped(threads, || engine.info().ok());
@@ -206,7 +206,7 @@ impl<'a> Clients<'a> {
     }
 
     /// A fetch has ended just now.
-    pub fn has_fetched(&self, config: &Config, outcome: Result<(), Problem>) {
+    pub fn note_fetch(&self, config: &Config, outcome: Result<(), Problem>) {
         if let Some((fetches, _)) = &self.shared {
             fetches.ended(config, self.clock.monotonic(), outcome);
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::decide::plan::{Action, ImagePair};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
-use crate::reconcile::clients::Unknown;
+use crate::reconcile::clients::LookupFailure;
 use crate::reconcile::preflight::obstacles::Key;
 use crate::secrets::hide;
 use crate::state::history::Evidence;
@@ -87,7 +87,7 @@ pub struct Story {
 #[derive(Debug, Default)]
 pub struct Seen {
     /// Images whose registries could not be asked, and why.
-    pub unasked: Vec<(String, Unknown)>,
+    pub unasked: Vec<(String, LookupFailure)>,
     /// Who runs and is not active, since its profile is off.
     pub inactive: BTreeSet<Key>,
     /// A warning for each compose service and directory of renew that it mounts.
@@ -206,8 +206,8 @@ impl ServiceReport {
         let say_all = |actions: Vec<Action>| actions.into_iter().map(say).collect();
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let seen = seen.map(|Seen { unasked, inactive, exposures }| {
-            let unasked = unasked.into_iter().map(|(image, Unknown { why, resolution })| {
-                (hide(&image), Unknown { why: hide(&why), resolution })
+            let unasked = unasked.into_iter().map(|(image, LookupFailure { why, resolution })| {
+                (hide(&image), LookupFailure { why: hide(&why), resolution })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
             Seen { unasked: unasked.collect(), inactive, exposures }

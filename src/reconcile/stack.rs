@@ -143,7 +143,7 @@ impl Stacks {
                     None => Ok(resolved),
                 }
             };
-            let fresh = || host.learning(look);
+            let fresh = || host.while_prefetching_info(look);
             let resolve = || lost.clone().map_or_else(fresh, Err);
             let resolved = match held {
                 Some(kept) => kept.clone(),

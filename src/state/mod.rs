@@ -262,7 +262,7 @@ impl StateDir {
 
 fn open_to_others(dir: &Path, distrust: Distrust) -> Problem {
     let elsewhere = "set state_dir to a place that only root can write, such as /var/lib/renew";
-    let resolution = match distrust.mend {
+    let resolution = match distrust.fix {
         Some(command) => format!("run `{command}`, or {elsewhere}"),
         None => elsewhere.to_owned(),
     };

@@ -46,7 +46,7 @@ impl fmt::Display for NameError {
 impl std::error::Error for NameError {}
 
 /// Looks names up. Tests have their own.
-pub trait Names: Send + Sync {
+pub trait NameResolver: Send + Sync {
     /// The addresses of `host`, which may be an address itself, without brackets.
     ///
     /// # Errors
@@ -58,25 +58,25 @@ type Lookup = dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync;
 
 /// Asks a resolver that may block, each time in a thread of its own.
 #[derive(Clone)]
-pub struct BoundedNames {
+pub struct BoundedResolver {
     lookup: Arc<Lookup>,
     slots: Arc<Slots>,
 }
 
-impl fmt::Debug for BoundedNames {
+impl fmt::Debug for BoundedResolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "names, {} of {} slots free", self.slots.free(), self.slots.most)
     }
 }
 
-impl BoundedNames {
+impl BoundedResolver {
     /// The system's resolver. All values of this process share one limit.
     #[must_use]
-    pub fn system() -> BoundedNames {
+    pub fn system() -> BoundedResolver {
         static SLOTS: Mutex<Option<Arc<Slots>>> = Mutex::new(None);
         let mut shared = SLOTS.lock().unwrap_or_else(PoisonError::into_inner);
         let slots = shared.get_or_insert_with(|| Arc::new(Slots::new(LOOKUPS_MAX))).clone();
-        BoundedNames { lookup: Arc::new(ask_system), slots }
+        BoundedResolver { lookup: Arc::new(ask_system), slots }
     }
 
     /// Another resolver, with at most `most` look-ups in flight.
@@ -84,12 +84,12 @@ impl BoundedNames {
     pub fn new(
         lookup: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static,
         most: usize,
-    ) -> BoundedNames {
-        BoundedNames { lookup: Arc::new(lookup), slots: Arc::new(Slots::new(most)) }
+    ) -> BoundedResolver {
+        BoundedResolver { lookup: Arc::new(lookup), slots: Arc::new(Slots::new(most)) }
     }
 }
 
-impl Names for BoundedNames {
+impl NameResolver for BoundedResolver {
     fn addresses(&self, host: &str, limit: Duration) -> Result<Vec<IpAddr>, NameError> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);

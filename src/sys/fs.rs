@@ -208,7 +208,7 @@ impl Stamp {
     /// The stamp of a file, unless it was written so lately that it could be written again and keep it
     /// (what git calls racy: Documentation/technical/racy-git.txt).
     #[must_use]
-    pub fn of_rested(path: &Path) -> Option<Stamp> {
+    pub fn unless_racy(path: &Path) -> Option<Stamp> {
         let before =
             SystemClock::default().now().checked_sub_signed(COARSEST)?.timestamp_nanos_opt()?;
         match Stamp::of(path) {

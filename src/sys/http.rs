@@ -16,10 +16,10 @@ mod proxy;
 mod unix_transport;
 
 pub use cidr::Cidr;
-pub use client::{Client, Http, SYSTEM_ROOTS, Trust, Via};
+pub use client::{Client, Http, SYSTEM_ROOTS, TlsTrust, Via};
 pub use error::HttpError;
-pub use line::Line;
-pub use lines::Lines;
+pub use line::OpenConnection;
+pub use lines::LineStream;
 pub use message::{Head, Method, Request, Response, escape, escape_path};
 
 #[cfg(test)]

@@ -9,24 +9,24 @@ use super::env;
 
 /// The way to systemd, if there is one.
 #[derive(Debug, Default)]
-pub struct Notify {
+pub struct SystemdNotifier {
     to: Option<(UnixDatagram, SocketAddr)>,
 }
 
-impl Notify {
+impl SystemdNotifier {
     /// As the environment says: `NOTIFY_SOCKET` is a path, or with `@` a name of its own.
     #[must_use]
-    pub fn find() -> Notify {
+    pub fn find() -> SystemdNotifier {
         let address = env::text("NOTIFY_SOCKET").and_then(|name| match name.strip_prefix('@') {
             Some(name) => SocketAddr::from_abstract_name(name).ok(),
             None => SocketAddr::from_pathname(name).ok(),
         });
         let socket = || UnixDatagram::unbound().ok();
-        Notify { to: address.and_then(|address| Some((socket()?, address))) }
+        SystemdNotifier { to: address.and_then(|address| Some((socket()?, address))) }
     }
 
     /// Tells; lines such as `READY=1`. Whoever does not listen misses it.
-    pub fn tell(&self, state: &str) {
+    pub fn send(&self, state: &str) {
         if let Some((socket, address)) = &self.to
             && let Err(cause) = socket.send_to_addr(state.as_bytes(), address)
         {

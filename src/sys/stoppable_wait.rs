@@ -11,14 +11,14 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Held by whoever decides. Dropping it ends all waits.
 #[derive(Debug)]
-pub struct End {
+pub struct WaitStopper {
     #[expect(dead_code, reason = "closing it is the message")]
     stream: UnixStream,
 }
 
 /// Held by whoever waits.
 #[derive(Debug, Clone)]
-pub struct Ending(Arc<UnixStream>);
+pub struct StoppableWait(Arc<UnixStream>);
 
 /// Why a wait is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,12 +35,12 @@ pub enum Woken {
 ///
 /// # Errors
 /// When the system has no descriptors for us.
-pub fn ending() -> io::Result<(End, Ending)> {
+pub fn ending() -> io::Result<(WaitStopper, StoppableWait)> {
     let (stream, other) = UnixStream::pair()?;
-    Ok((End { stream }, Ending(Arc::new(other))))
+    Ok((WaitStopper { stream }, StoppableWait(Arc::new(other))))
 }
 
-impl Ending {
+impl StoppableWait {
     /// Waits for the end, for `other` to have something, and at most `limit`.
     ///
     /// # Errors

@@ -42,14 +42,14 @@ pub struct Distrust {
     /// Who else could change it; reads on from the path.
     pub why: String,
     /// The command that mends it, if there is one.
-    pub mend: Option<String>,
+    pub fix: Option<String>,
 }
 
 impl Distrust {
     /// Says what to do about it.
     #[must_use]
     pub fn way_out(&self) -> String {
-        match &self.mend {
+        match &self.fix {
             Some(command) => format!("run `{command}`"),
             None => "keep it where nobody but root can write, such as in /srv or /etc".to_owned(),
         }
@@ -87,7 +87,7 @@ impl From<ReadError> for Distrust {
         match error {
             ReadError::Distrusted(distrust) => distrust,
             ReadError::Io(cause) => {
-                Distrust { why: format!("cannot be looked at: {cause}"), mend: None }
+                Distrust { why: format!("cannot be looked at: {cause}"), fix: None }
             }
         }
     }
@@ -245,8 +245,8 @@ impl Walk {
         };
         if meta.uid() != 0 && meta.uid() != also {
             // A folder above may be somebody's home, which nobody should be told to take.
-            let mend = (at == self.whole).then(|| format!("chown -h root {}", at.display()));
-            return Err(self.distrust(at, &format!("belongs to user {}", meta.uid()), mend));
+            let fix = (at == self.whole).then(|| format!("chown -h root {}", at.display()));
+            return Err(self.distrust(at, &format!("belongs to user {}", meta.uid()), fix));
         }
         let is_sticky = meta.is_dir() && meta.mode() & STICKY != 0;
         if meta.is_symlink() || is_sticky { Ok(()) } else { self.judge_mode(meta, at) }
@@ -255,7 +255,7 @@ impl Walk {
     /// The last part must be closed even if it is sticky: else anybody could add to it.
     fn judge_end(&self) -> Result<(), Distrust> {
         // Only a sticky folder fails here, and nobody should be told to close `/tmp`.
-        self.judge_mode(&self.meta, &self.at).map_err(|no| Distrust { mend: None, ..no })
+        self.judge_mode(&self.meta, &self.at).map_err(|no| Distrust { fix: None, ..no })
     }
 
     fn judge_mode(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
@@ -265,18 +265,18 @@ impl Walk {
         if meta.mode() & forbidden == 0 || at == Path::new("/dev/null") {
             return Ok(());
         }
-        let mend = format!("chmod go-w {}", at.display());
-        Err(self.distrust(at, "can be written by its group or by others", Some(mend)))
+        let fix = format!("chmod go-w {}", at.display());
+        Err(self.distrust(at, "can be written by its group or by others", Some(fix)))
     }
 
-    fn distrust(&self, at: &Path, flaw: &str, mend: Option<String>) -> Distrust {
+    fn distrust(&self, at: &Path, flaw: &str, fix: Option<String>) -> Distrust {
         let why = match at == self.whole {
             true => format!("{flaw}, and renew runs as root"),
             false => {
                 format!("is reached by {}, which {flaw}, and renew runs as root", at.display())
             }
         };
-        Distrust { why, mend }
+        Distrust { why, fix }
     }
 }
 

@@ -16,9 +16,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use renew::decide::gate::{Judgement, LocalUrl, Stopping, Works};
-use renew::health::{History, Identity, OwnBy, Peers, Prober, Question, Target, Verdict, Why};
+use renew::health::{
+    GateQuery, HealthUrl, HostIdentity, OwnBy, Peers, ProbeFailure, ProbeResult, Prober, UrlHistory,
+};
 use renew::sys::clock::SystemClock;
-use renew::sys::dns::{BoundedNames, NameError};
+use renew::sys::dns::{BoundedResolver, NameError};
 use renew::sys::env;
 use renew::sys::exec::Cancel;
 use renew::sys::http::{Client, Via};
@@ -29,44 +31,44 @@ const SHORT: Duration = Duration::from_millis(400);
 const LONG: Duration = Duration::from_secs(20);
 
 /// Calls `work` with a prober that trusts the authorities in `roots`.
-fn with_prober<T>(roots: &str, names: &BoundedNames, work: impl FnOnce(Prober) -> T) -> T {
+fn with_prober<T>(roots: &str, names: &BoundedResolver, work: impl FnOnce(Prober) -> T) -> T {
     let http = Client::tcp_with_roots(Path::new(roots), Via::Direct).unwrap();
     work(Prober {
         http: &http,
         names,
         clock: &SystemClock::default(),
         cancel: &Cancel::default(),
-        identity: &Identity::read(),
+        identity: &HostIdentity::read(),
     })
 }
 
-fn probe_with(roots: &str, url: &str, timeout: Duration) -> Verdict {
-    let names = BoundedNames::system();
-    with_prober(roots, &names, |prober| prober.probe(&Target::new(url), timeout)).verdict
+fn probe_with(roots: &str, url: &str, timeout: Duration) -> ProbeResult {
+    let names = BoundedResolver::system();
+    with_prober(roots, &names, |prober| prober.probe(&HealthUrl::new(url), timeout)).verdict
 }
 
-fn probe(url: &str, timeout: Duration) -> Verdict {
+fn probe(url: &str, timeout: Duration) -> ProbeResult {
     probe_with("/nonexistent", url, timeout)
 }
 
 fn peers(urls: &[String], timeout: Duration) -> Peers {
-    let targets: Vec<Target> = urls.iter().map(|url| Target::new(url)).collect();
-    let names = BoundedNames::system();
+    let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();
+    let names = BoundedResolver::system();
     with_prober("/nonexistent", &names, |prober| prober.peers(&targets, timeout)).unwrap()
 }
 
-fn judge(required: usize, urls: &[String], local: Option<(&str, History)>) -> Judgement {
-    let targets: Vec<Target> = urls.iter().map(|url| Target::new(url)).collect();
-    let own = local.map(|(url, _)| Target::new(url));
-    let question = Question {
+fn judge(required: usize, urls: &[String], local: Option<(&str, UrlHistory)>) -> Judgement {
+    let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();
+    let own = local.map(|(url, _)| HealthUrl::new(url));
+    let question = GateQuery {
         required,
         peers: &targets,
         local: own.as_ref(),
-        history: local.map_or(History::NeverAnswered, |(_, history)| history),
+        history: local.map_or(UrlHistory::NeverAnswered, |(_, history)| history),
         stopping: &[Stopping { name: "web-1".into(), works: Works::Yes }],
         timeout: SHORT,
     };
-    let names = BoundedNames::system();
+    let names = BoundedResolver::system();
     with_prober("/nonexistent", &names, |prober| prober.ask(&question)).unwrap().judgement
 }
 
@@ -82,11 +84,11 @@ fn answers_that_are_healthy() {
     ] {
         let endpoint = Endpoint::start(PEER, Manner::Says(text));
         let verdict = probe(&endpoint.url("http"), LONG);
-        assert!(matches!(verdict, Verdict::Healthy(200..=299)), "{text:?}: {verdict:?}");
+        assert!(matches!(verdict, ProbeResult::Healthy(200..=299)), "{text:?}: {verdict:?}");
     }
     let drips = Manner::Drips("HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n");
     let verdict = probe(&Endpoint::start(PEER, drips).url("http"), LONG);
-    assert_eq!(verdict, Verdict::Healthy(200), "a body without end");
+    assert_eq!(verdict, ProbeResult::Healthy(200), "a body without end");
 }
 
 #[test]
@@ -107,7 +109,7 @@ fn answers_that_are_not() {
         (Manner::Closes, "the connection failed: "),
     ] {
         let endpoint = Endpoint::start(PEER, manner);
-        let Verdict::Unhealthy(why) = probe(&endpoint.url("http"), LONG) else {
+        let ProbeResult::Unhealthy(why) = probe(&endpoint.url("http"), LONG) else {
             panic!("healthy: {manner:?}")
         };
         assert!(why.to_string().starts_with(expected), "{manner:?}: {why}");
@@ -115,7 +117,7 @@ fn answers_that_are_not() {
     }
     assert_eq!(elsewhere.asked(), 0, "a redirect was followed");
     let refused = probe(&format!("http://{}/", nobody(PEER)), LONG);
-    assert_eq!(refused, Verdict::Unhealthy(Why::Refused));
+    assert_eq!(refused, ProbeResult::Unhealthy(ProbeFailure::Refused));
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn nothing_takes_longer_than_the_timeout() {
         let start = Instant::now();
         let verdict = probe(&url, SHORT);
         let took = start.elapsed();
-        assert_eq!(verdict, Verdict::Unhealthy(Why::Timeout(SHORT)), "{what}");
+        assert_eq!(verdict, ProbeResult::Unhealthy(ProbeFailure::Timeout(SHORT)), "{what}");
         assert!(took < SHORT + Duration::from_secs(3), "{what}: {took:?}");
     }
     let mut urls: Vec<String> = slow.into_iter().map(|(_, url)| url).collect();
@@ -177,12 +179,12 @@ fn the_own_address_decides_about_the_bypass() {
     let shaky = Endpoint::start("127.0.0.1", Manner::LosesOne);
     let dead = format!("http://{}/", nobody("127.0.0.1"));
     let refused = |judgement| matches!(judgement, Judgement::Refused { .. });
-    assert!(refused(judge(1, &peer, Some((&good, History::Answered)))));
-    assert!(refused(judge(1, &peer, Some((&shaky.url("http"), History::Answered)))));
+    assert!(refused(judge(1, &peer, Some((&good, UrlHistory::Answered)))));
+    assert!(refused(judge(1, &peer, Some((&shaky.url("http"), UrlHistory::Answered)))));
     assert_eq!(shaky.asked(), 2, "one lost probe is not down");
-    assert!(refused(judge(1, &peer, Some((&dead, History::NeverAnswered)))));
+    assert!(refused(judge(1, &peer, Some((&dead, UrlHistory::NeverAnswered)))));
     let start = Instant::now();
-    let Judgement::Bypassed { why } = judge(1, &peer, Some((&dead, History::Answered))) else {
+    let Judgement::Bypassed { why } = judge(1, &peer, Some((&dead, UrlHistory::Answered))) else {
         panic!("it answered before and does not any more")
     };
     assert_eq!(why, format!("{dead} failed 3 probes in a row: connection refused"));
@@ -219,7 +221,7 @@ fn this_host_is_no_peer_of_itself() {
 
 #[test]
 fn a_resolver_that_never_answers_costs_no_more_than_the_timeout() {
-    let names = BoundedNames::new(
+    let names = BoundedResolver::new(
         |_| {
             std::thread::sleep(LONG * 3);
             Ok(Vec::new())
@@ -227,13 +229,13 @@ fn a_resolver_that_never_answers_costs_no_more_than_the_timeout() {
         3,
     );
     let urls = ["http://a.test/", "http://b.test/", "http://c.test/", "http://d.test/"];
-    let targets: Vec<Target> = urls.iter().map(|url| Target::new(url)).collect();
+    let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();
     let start = Instant::now();
     let seen = with_prober("/nonexistent", &names, |prober| prober.peers(&targets, SHORT));
     assert!(start.elapsed() < SHORT * 3, "{:?}", start.elapsed());
     let seen = seen.unwrap().probes;
     let with = |cause: NameError| {
-        let verdict = Verdict::Unhealthy(Why::Name(cause));
+        let verdict = ProbeResult::Unhealthy(ProbeFailure::Name(cause));
         seen.iter().filter(|probe| probe.verdict == verdict).count()
     };
     assert_eq!((with(NameError::Timeout(SHORT)), with(NameError::Busy(3))), (3, 1), "{seen:?}");
@@ -244,7 +246,7 @@ fn a_resolver_that_never_answers_costs_no_more_than_the_timeout() {
 fn https_needs_an_authority_that_this_host_trusts() {
     let roots = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/health/tls/authority.pem");
     let good = Endpoint::start_tls(PEER, OK);
-    assert_eq!(probe_with(roots, &good.url("https"), LONG), Verdict::Healthy(200));
+    assert_eq!(probe_with(roots, &good.url("https"), LONG), ProbeResult::Healthy(200));
     let other_name = Endpoint::start_tls("127.0.0.3", OK);
     let plain = Endpoint::start(PEER, OK);
     for (what, roots, url) in [
@@ -253,28 +255,39 @@ fn https_needs_an_authority_that_this_host_trusts() {
         ("no TLS at all", roots, plain.url("https")),
     ] {
         let verdict = probe_with(roots, &url, LONG);
-        assert!(matches!(verdict, Verdict::Unhealthy(Why::Tls(_))), "{what}: {verdict:?}");
+        assert!(
+            matches!(verdict, ProbeResult::Unhealthy(ProbeFailure::Tls(_))),
+            "{what}: {verdict:?}"
+        );
     }
     let silent = Endpoint::start_tls(PEER, Manner::Drips("HTTP/1.1 200 OK\r\nA: "));
     let verdict = probe_with(roots, &silent.url("https"), SHORT);
-    assert_eq!(verdict, Verdict::Unhealthy(Why::Timeout(SHORT)), "a header without end");
+    assert_eq!(
+        verdict,
+        ProbeResult::Unhealthy(ProbeFailure::Timeout(SHORT)),
+        "a header without end"
+    );
     // Greeting and answer are each in time, and together they are not.
     let late = Endpoint::start_tls(PEER, Manner::LateTwice(SHORT * 3 / 4)).url("https");
     let verdict = probe_with(roots, &late, SHORT);
-    assert_eq!(verdict, Verdict::Unhealthy(Why::Timeout(SHORT)), "one deadline for all of it");
-    assert_eq!(probe_with(roots, &late, LONG), Verdict::Healthy(200));
+    assert_eq!(
+        verdict,
+        ProbeResult::Unhealthy(ProbeFailure::Timeout(SHORT)),
+        "one deadline for all of it"
+    );
+    assert_eq!(probe_with(roots, &late, LONG), ProbeResult::Healthy(200));
     // What is in the file is no certificate: the built-in authorities count, and do not know it.
     let broken = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let verdict = probe_with(broken, &good.url("https"), LONG);
-    assert!(matches!(verdict, Verdict::Unhealthy(Why::Tls(_))), "{verdict:?}");
+    assert!(matches!(verdict, ProbeResult::Unhealthy(ProbeFailure::Tls(_))), "{verdict:?}");
 }
 
 #[test]
 fn a_local_url_that_answers_is_news() {
     let good = Endpoint::start("127.0.0.1", OK);
-    let names = BoundedNames::system();
+    let names = BoundedResolver::system();
     let said = with_prober("/nonexistent", &names, |prober| {
-        prober.local(&Target::new(&good.url("http")), History::NeverAnswered, LONG)
+        prober.local(&HealthUrl::new(&good.url("http")), UrlHistory::NeverAnswered, LONG)
     });
     assert_eq!(said.unwrap(), LocalUrl::Answers);
 }

@@ -39,7 +39,7 @@ pub struct Up<'u> {
 }
 
 /// How many containers there are of each service that others depend on.
-pub type Below = BTreeMap<String, usize>;
+pub type DependencyScales = BTreeMap<String, usize>;
 
 /// How `up` treats containers that exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,7 +1,7 @@
 //! The `up` of compose: who is made, what becomes of what exists, and what is known of everybody else.
 
 use super::Compose;
-use super::options::{Below, Existing, Up};
+use super::options::{DependencyScales, Existing, Up};
 use crate::problem::Problem;
 use crate::sys::exec::{Done, Job};
 
@@ -23,7 +23,7 @@ impl Compose<'_> {
     ///
     /// # Errors
     /// As [`Compose::up`].
-    pub fn create(&self, up: &Up<'_>, below: &Below) -> Result<Done, Problem> {
+    pub fn create(&self, up: &Up<'_>, below: &DependencyScales) -> Result<Done, Problem> {
         let job = self.scoped(up.scope, up.deadline);
         self.run_up(job.args(["up", "--no-start"]).args(scales(below)), up)
     }
@@ -36,7 +36,7 @@ impl Compose<'_> {
     pub fn leaves_others_alone(
         &self,
         up: &Up<'_>,
-        below: &Below,
+        below: &DependencyScales,
         own: &[&str],
         others: &[&str],
     ) -> Result<bool, Problem> {
@@ -62,7 +62,7 @@ impl Compose<'_> {
     }
 }
 
-fn scales(below: &Below) -> Vec<String> {
+fn scales(below: &DependencyScales) -> Vec<String> {
     below.iter().flat_map(|(name, n)| ["--scale".to_owned(), format!("{name}={n}")]).collect()
 }
 

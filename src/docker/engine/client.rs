@@ -9,7 +9,9 @@ use super::error::EngineError;
 use super::types::Info;
 use super::wire;
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, HttpError, Line, Method, Request, Response, escape};
+use crate::sys::http::{
+    Client, Http, HttpError, Method, OpenConnection, Request, Response, escape,
+};
 
 /// Where the engine listens unless somebody says otherwise.
 pub const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
@@ -22,16 +24,16 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// How long requests may take.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct EngineTimeouts {
     /// One that only reads.
     pub read: Duration,
     /// One that changes something; for a stop, on top of the grace period.
     pub change: Duration,
 }
 
-impl Default for Limits {
-    pub(super) fn default() -> Limits {
-        Limits { read: Duration::from_secs(30), change: Duration::from_secs(120) }
+impl Default for EngineTimeouts {
+    fn default() -> EngineTimeouts {
+        EngineTimeouts { read: Duration::from_secs(30), change: Duration::from_secs(120) }
     }
 }
 
@@ -40,7 +42,7 @@ impl Default for Limits {
 pub struct Engine {
     http: Client,
     pub(super) socket: PathBuf,
-    pub(super) limits: Limits,
+    pub(super) limits: EngineTimeouts,
     /// As in a path: `v1.41`.
     version: String,
 }
@@ -51,14 +53,17 @@ impl Engine {
     /// # Errors
     /// A host that is no Unix socket, an engine that is not there, refuses us or is too old.
     pub fn connect(host: Option<&str>) -> Result<Engine, EngineError> {
-        Engine::connect_within(host, Limits::default())
+        Engine::connect_within(host, EngineTimeouts::default())
     }
 
     /// Like [`Engine::connect`], with other limits than the usual ones.
     ///
     /// # Errors
     /// See [`Engine::connect`].
-    pub fn connect_within(host: Option<&str>, limits: Limits) -> Result<Engine, EngineError> {
+    pub fn connect_within(
+        host: Option<&str>,
+        limits: EngineTimeouts,
+    ) -> Result<Engine, EngineError> {
         let socket = socket_of(host.unwrap_or(DEFAULT_HOST))?;
         let http = Client::unix(&socket, &Cancel::default());
         let ping = Request::new(Method::Get, "http://engine/_ping", limits.read);
@@ -96,10 +101,10 @@ impl Engine {
     ///
     /// # Errors
     /// See [`EngineError`].
-    pub fn hold_the_line(&self) -> Result<Line, EngineError> {
+    pub fn watch_liveness(&self) -> Result<OpenConnection, EngineError> {
         let filters = escape(r#"{"type":["daemon"]}"#);
         let path = format!("/{}/events?filters={filters}", self.version);
-        Line::open(&self.socket, &path, self.limits.read)
+        OpenConnection::open(&self.socket, &path, self.limits.read)
             .map_err(|cause| EngineError::from_http(&self.socket, HttpError::Io(cause)))
     }
 

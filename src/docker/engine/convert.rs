@@ -61,7 +61,7 @@ impl From<Listed> for types::Container {
             image_manifest_digest: Digest::parse(&raw.image_manifest_descriptor.digest),
             created: seconds(raw.created),
             labels: raw.labels,
-            mounts: raw.mounts.into_iter().map(types::Mount::from).collect(),
+            mounts: raw.mounts.into_iter().map(types::ContainerMount::from).collect(),
             networks: raw.network_settings.into(),
             ports: raw.ports.iter().filter_map(published).collect(),
         }
@@ -119,7 +119,7 @@ impl From<Inspected> for types::Inspected {
             restart_policy: raw.host_config.restart_policy.into(),
             env: types::Environment(raw.config.env),
             labels: raw.config.labels,
-            mounts: raw.mounts.into_iter().map(types::Mount::from).collect(),
+            mounts: raw.mounts.into_iter().map(types::ContainerMount::from).collect(),
             networks: raw.network_settings.into(),
             ports: bound(&raw.host_config.port_bindings),
             network_mode: raw.host_config.network_mode,
@@ -146,7 +146,7 @@ impl From<&str> for types::State {
 }
 
 impl Health {
-    fn known(self) -> Option<types::Health> {
+    fn known(self) -> Option<types::ContainerHealth> {
         let status = match self.status.as_str() {
             "" | "none" => return None,
             "starting" => types::HealthStatus::Starting,
@@ -154,7 +154,7 @@ impl Health {
             "unhealthy" => types::HealthStatus::Unhealthy,
             other => types::HealthStatus::Unknown(other.to_owned()),
         };
-        Some(types::Health { status, failing_streak: self.failing_streak })
+        Some(types::ContainerHealth { status, failing_streak: self.failing_streak })
     }
 }
 
@@ -189,10 +189,10 @@ impl From<RestartPolicy> for types::RestartPolicy {
     }
 }
 
-impl From<Mount> for types::Mount {
-    fn from(raw: Mount) -> types::Mount {
+impl From<Mount> for types::ContainerMount {
+    fn from(raw: Mount) -> types::ContainerMount {
         let Mount { kind, name, source, destination, rw: writable } = raw;
-        types::Mount { kind, name, source, destination, writable }
+        types::ContainerMount { kind, name, source, destination, writable }
     }
 }
 
@@ -226,7 +226,7 @@ impl From<Network> for types::NetworkInspected {
         let pool = |pool: &wire::Pool| {
             let set_aside = pool.auxiliary_addresses.values().map(String::as_str);
             let words = (&*pool.subnet, &*pool.ip_range, &*pool.gateway);
-            types::Pool::declared(words, set_aside, raw.driver == "bridge")
+            types::AddressPool::declared(words, set_aside, raw.driver == "bridge")
         };
         types::NetworkInspected {
             id: raw.id,

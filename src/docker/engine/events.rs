@@ -15,7 +15,7 @@ const SERVICE: &str = "com.docker.compose.service";
 
 /// Something that happened to a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Event {
+pub struct ContainerEvent {
     /// Its compose service.
     pub compose_service: String,
     /// What.
@@ -42,14 +42,14 @@ pub fn project_events(
     project: &str,
     since: DateTime<Utc>,
     until: DateTime<Utc>,
-) -> Result<Vec<Event>, EngineError> {
+) -> Result<Vec<ContainerEvent>, EngineError> {
     let filters = serde_json::json!({
         "type": ["container"],
         "event": ["die", "start"],
         "label": [format!("{PROJECT}={project}")],
     });
     let body = fetch(engine, &filtered_path(&filters, since, until))?;
-    let mut events: Vec<Event> = parse_events(&body).filter_map(event).collect();
+    let mut events: Vec<ContainerEvent> = parse_events(&body).filter_map(event).collect();
     events.sort_by_key(|event| event.at);
     Ok(events)
 }
@@ -108,21 +108,25 @@ pub(super) fn parse_events(body: &[u8]) -> impl Iterator<Item = wire::Event> {
     serde_json::Deserializer::from_slice(body).into_iter().map_while(Result::ok)
 }
 
-pub(super) fn event(raw: wire::Event) -> Option<Event> {
+pub(super) fn event(raw: wire::Event) -> Option<ContainerEvent> {
     let kind = match raw.action.as_str() {
         "die" => EventKind::Died,
         "start" => EventKind::Started,
         _ => return None,
     };
     let compose_service = raw.actor.attributes.get(SERVICE)?.clone();
-    Some(Event { compose_service, kind, at: DateTime::from_timestamp_nanos(raw.time_nano) })
+    Some(ContainerEvent {
+        compose_service,
+        kind,
+        at: DateTime::from_timestamp_nanos(raw.time_nano),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use chrono::{DateTime, TimeDelta};
 
-    use super::{Event, EventKind};
+    use super::{ContainerEvent, EventKind};
     use crate::docker::engine::tests::engine;
     use crate::sys::http::fake::answer;
 
@@ -137,8 +141,9 @@ mod tests {
     fn ends_and_starts_are_read_in_their_order() {
         let (_dir, log, engine) = engine("1.41", |_, out| answer(out, 200, &[], TOLD));
         let at = |ns| DateTime::UNIX_EPOCH + TimeDelta::nanoseconds(ns);
-        let found = engine.unwrap().events("shop", at(0), at(3_000_000_000)).unwrap();
-        let web = |kind, ns| Event { compose_service: "web".to_owned(), kind, at: at(ns) };
+        let found =
+            super::project_events(&engine.unwrap(), "shop", at(0), at(3_000_000_000)).unwrap();
+        let web = |kind, ns| ContainerEvent { compose_service: "web".to_owned(), kind, at: at(ns) };
         let expected =
             [web(EventKind::Died, 1_000_000_000), web(EventKind::Started, 2_000_000_005)];
         assert_eq!(found, expected);

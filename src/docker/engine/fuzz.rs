@@ -9,14 +9,14 @@ use serde::de::DeserializeOwned;
 use super::client::parse_version;
 use super::events::{event, parse_events};
 use super::logs::unframed;
-use super::pull::{End, Patience, classify, follow};
+use super::pull::{PullAbort, PullBounds, classify, follow};
 use super::types::{Container, Image, Info, Inspected, NetworkInspected};
 use super::wire;
 use crate::docker::error_hints::way_out;
 use crate::docker::reference::Reference;
 use crate::fuzz::{Parser, seen};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Head, Lines};
+use crate::sys::http::{Head, LineStream};
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
@@ -83,16 +83,18 @@ fn stream(input: &[u8]) -> Option<u64> {
     assert!(unframed(input).len() <= input.len(), "frames have what was in them");
     let events: Vec<_> = parse_events(input).filter_map(event).collect();
     let body = Box::new(Cursor::new(input.to_vec()));
-    let lines = Lines::new(Head::default(), body, Duration::ZERO);
-    let patience = Patience { stall: Duration::MAX, cancel: &Cancel::default() };
+    let lines = LineStream::new(Head::default(), body, Duration::ZERO);
+    let patience = PullBounds { stall: Duration::MAX, cancel: &Cancel::default() };
     let mut steps = Vec::new();
     let end = follow(lines, patience, &mut |progress| steps.push(progress.clone()));
     let image = Reference::parse("registry.example/web:1").unwrap();
     let end = match end {
         Ok(()) => "the end".to_owned(),
-        Err(End::Said(message)) => format!("{:?}", classify(&message, image.named().unwrap())),
-        Err(End::Http(error)) => error.to_string(),
-        Err(End::Failure(failure)) => format!("{failure:?}"),
+        Err(PullAbort::Said(message)) => {
+            format!("{:?}", classify(&message, image.named().unwrap()))
+        }
+        Err(PullAbort::Http(error)) => error.to_string(),
+        Err(PullAbort::Failure(failure)) => format!("{failure:?}"),
     };
     if events.is_empty() && steps.is_empty() { None } else { seen(&(events, steps, end)) }
 }

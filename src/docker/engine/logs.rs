@@ -16,18 +16,18 @@ const FRAME_HEAD_BYTES: usize = 8;
 
 /// What was last heard of a container. Its `Debug` form hides it: it may hold secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct LastWords {
+pub struct LogTail {
     /// The last lines of both streams.
     pub output: String,
     /// The log driver, where it keeps nothing that can be read.
-    pub mute_driver: Option<String>,
+    pub unreadable_driver: Option<String>,
     /// What the health check printed the last time.
     pub check: String,
     /// What it was given, beside the environment of its image: values that it may have repeated.
     pub given: Environment,
 }
 
-impl fmt::Debug for LastWords {
+impl fmt::Debug for LogTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes, {} of a check", self.output.len(), self.check.len())
     }
@@ -90,7 +90,7 @@ pub fn log_tail(
     engine: &Engine,
     id: &ContainerId,
     lines: usize,
-) -> Result<Option<LastWords>, EngineError> {
+) -> Result<Option<LogTail>, EngineError> {
     let path = format!("/containers/{}", escape(id.as_str()));
     let Some(about) = engine.read_optional::<About>(&format!("{path}/json"))? else {
         return Ok(None);
@@ -100,7 +100,7 @@ pub fn log_tail(
     let check = check.unwrap_or_default();
     let config = about.config.unwrap_or_default();
     let given = beside_image(engine, config.env.unwrap_or_default(), &about.image)?;
-    let mut words = LastWords { check, given, ..LastWords::default() };
+    let mut words = LogTail { check, given, ..LogTail::default() };
     let path = format!("{path}/logs?stdout=1&stderr=1&tail={lines}");
     let answer = engine.get(&path)?;
     match answer.head.status {
@@ -112,7 +112,7 @@ pub fn log_tail(
         // "configured logging driver does not support reading" (moby `daemon/logs.go`).
         500 | 501 => {
             let driver = about.host_config.and_then(|host| host.log_config);
-            words.mute_driver = Some(driver.unwrap_or_default().r#type);
+            words.unreadable_driver = Some(driver.unwrap_or_default().r#type);
         }
         _ => return Err(refusal(&path, &answer)),
     }
@@ -166,7 +166,8 @@ mod tests {
             };
             answer(out, 200, &[], body);
         });
-        let words = engine.unwrap().last_words(&ContainerId("c".to_owned()), 9).unwrap().unwrap();
+        let words =
+            super::log_tail(&engine.unwrap(), &ContainerId("c".to_owned()), 9).unwrap().unwrap();
         assert_eq!(words.output, "no entry for old-password");
         assert_eq!(words.given.0, ["PASS=old-password"]);
     }

@@ -14,15 +14,15 @@ mod resources;
 mod types;
 mod wire;
 
-pub use client::{DEFAULT_HOST, Engine, Limits};
+pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub use error::EngineError;
-pub use events::{Event, EventKind, first_event_time, project_events, has_stop_event};
-pub use logs::{LastWords, log_tail};
+pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
+pub use logs::{LogTail, log_tail};
 pub use pull::{PullError, PullFailure, PullProgress, pull_image};
 pub use types::{
-    Container, ContainerId, Environment, Health, HealthStatus, Healthcheck, Image, ImageId, Info,
-    InsecureRegistries, Inspected, Mount, Network, NetworkInspected, Platform, Pool, RestartPolicy,
-    State,
+    AddressPool, Container, ContainerHealth, ContainerId, ContainerMount, Environment,
+    HealthStatus, Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network,
+    NetworkInspected, Platform, RestartPolicy, State,
 };
 
 #[cfg(test)]

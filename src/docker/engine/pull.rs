@@ -12,7 +12,7 @@ use crate::docker::credentials::RegistryAuth;
 use crate::docker::reference::Named;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, HttpError, Lines, Method, escape};
+use crate::sys::http::{Client, Http, HttpError, LineStream, Method, escape};
 
 /// How far a pull is, over all layers that were mentioned so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,7 +89,7 @@ impl std::error::Error for PullError {}
 
 /// When a pull is given up.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Patience<'a> {
+pub(super) struct PullBounds<'a> {
     /// Without any progress for this long.
     pub(super) stall: Duration,
     /// When this is set.
@@ -109,7 +109,7 @@ pub fn pull_image(
     cancel: &Cancel,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullError> {
-    let patience = Patience { stall, cancel };
+    let patience = PullBounds { stall, cancel };
     pull_stream(engine, reference, auth, patience, progress)
         .map_err(|failure| PullError { reference: reference.to_string(), failure })
 }
@@ -118,7 +118,7 @@ fn pull_stream(
     engine: &Engine,
     reference: &Named,
     auth: Option<&RegistryAuth>,
-    patience: Patience<'_>,
+    patience: PullBounds<'_>,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullFailure> {
     // Without a tag the engine would pull all tags there are.
@@ -141,9 +141,9 @@ fn pull_stream(
         return Err(classify(&format!("{said} (status {status})"), reference));
     }
     follow(lines, patience, progress).map_err(|end| match end {
-        End::Http(cause) => fail(cause),
-        End::Said(message) => classify(&message, reference),
-        End::Failure(failure) => failure,
+        PullAbort::Http(cause) => fail(cause),
+        PullAbort::Said(message) => classify(&message, reference),
+        PullAbort::Failure(failure) => failure,
     })
 }
 
@@ -156,7 +156,7 @@ fn http_failure(engine: &Engine, cause: HttpError, stall: Duration) -> PullFailu
 }
 
 /// Why the stream is not read any further.
-pub(super) enum End {
+pub(super) enum PullAbort {
     Http(HttpError),
     /// The engine said so.
     Said(String),
@@ -164,31 +164,31 @@ pub(super) enum End {
 }
 
 pub(super) fn follow(
-    mut lines: Lines,
-    patience: Patience<'_>,
+    mut lines: LineStream,
+    patience: PullBounds<'_>,
     progress: &mut dyn FnMut(&PullProgress),
-) -> Result<(), End> {
+) -> Result<(), PullAbort> {
     let clock = SystemClock::default();
     let mut layers = Layers::default();
     let mut moved_at = clock.monotonic();
-    while let Some(text) = lines.next_line().map_err(End::Http)? {
+    while let Some(text) = lines.next_line().map_err(PullAbort::Http)? {
         if patience.cancel.is_set() {
-            return Err(End::Failure(PullFailure::Cancelled));
+            return Err(PullAbort::Failure(PullFailure::Cancelled));
         }
         let line: wire::PullLine = serde_json::from_slice(&text).map_err(|cause| {
             let error = EngineError::unexpected("/images/create", &cause.to_string());
-            End::Failure(PullFailure::Engine(error))
+            PullAbort::Failure(PullFailure::Engine(error))
         })?;
         let detail = line.error_detail.as_ref().map(|detail| detail.message.as_str());
         if let Some(message) = detail.filter(|m| !m.is_empty()).or(some(&line.error)) {
-            return Err(End::Said(message.to_owned()));
+            return Err(PullAbort::Said(message.to_owned()));
         }
         // The engine also counts down to its next attempt: that is talk, not progress.
         if layers.note(&line) {
             moved_at = clock.monotonic();
             progress(&layers.sum());
         } else if clock.monotonic().saturating_sub(moved_at) > patience.stall {
-            return Err(End::Failure(PullFailure::Stalled(patience.stall)));
+            return Err(PullAbort::Failure(PullFailure::Stalled(patience.stall)));
         }
     }
     Ok(())

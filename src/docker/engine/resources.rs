@@ -123,7 +123,7 @@ impl Engine {
     ///
     /// # Errors
     /// See [`EngineError`]; a name in use is a conflict.
-    pub fn hold(&self, image: &Image, name: &str) -> Result<(), EngineError> {
+    pub fn retain_image(&self, image: &Image, name: &str) -> Result<(), EngineError> {
         let path = format!("/containers/create?name={}", escape(name));
         // What compose built is labelled with a project, and so would be its containers.
         let foreign = image.labels.keys().filter(|label| label.starts_with("com.docker.compose."));
@@ -181,7 +181,7 @@ impl Engine {
     ///
     /// # Errors
     /// See [`EngineError`].
-    pub fn began(&self) -> Result<Option<DateTime<Utc>>, EngineError> {
+    pub fn started_at(&self) -> Result<Option<DateTime<Utc>>, EngineError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct Made {

@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{
-    ContainerId, Engine, EngineError, HealthStatus, Limits, Platform, RestartPolicy, State,
+    ContainerId, Engine, EngineError, EngineTimeouts, HealthStatus, Platform, RestartPolicy, State,
 };
 use crate::docker::digest::Digest;
 use crate::docker::reference::Reference;
 use crate::sys::http::fake::{self, Asked, Log, answer};
 
-const SHORT: Limits =
-    Limits { read: Duration::from_millis(400), change: Duration::from_millis(400) };
+const SHORT: EngineTimeouts =
+    EngineTimeouts { read: Duration::from_millis(400), change: Duration::from_millis(400) };
 
 /// An engine whose answers `script` gives; `/_ping` says `version`.
 pub(super) fn engine(
@@ -93,7 +93,7 @@ fn trouble_says_what_to_do() {
 
     let denied = EngineError::from_http(
         &PathBuf::from("/s"),
-        super::HttpError::Io(std::io::ErrorKind::PermissionDenied.into()),
+        crate::sys::http::HttpError::Io(std::io::ErrorKind::PermissionDenied.into()),
     );
     assert!(denied.way_out().contains("group docker"), "{denied}");
 

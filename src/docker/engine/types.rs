@@ -14,9 +14,9 @@ mod health;
 mod id;
 mod network;
 
-pub use health::{Health, HealthStatus, Healthcheck};
+pub use health::{ContainerHealth, HealthStatus, Healthcheck};
 pub use id::{ContainerId, ImageId};
-pub use network::{Network, NetworkInspected, Pool};
+pub use network::{AddressPool, Network, NetworkInspected};
 
 /// The engine and its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -181,7 +181,7 @@ pub struct Container {
     /// All labels.
     pub labels: BTreeMap<String, String>,
     /// What is mounted.
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<ContainerMount>,
     /// The networks it is in.
     pub networks: Vec<Network>,
     /// The ports of this host that lead to it, as long as it runs; those that it will have again if it
@@ -201,7 +201,7 @@ impl Container {
 
 /// Something mounted into a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mount {
+pub struct ContainerMount {
     /// `bind`, `volume`, `tmpfs`, …
     pub kind: String,
     /// The name of the volume; empty for others.
@@ -244,7 +244,7 @@ pub struct Inspected {
     /// Starts by the restart policy since the container was made or started by hand.
     pub restart_count: u64,
     /// What its health check says; none without a check.
-    pub health: Option<Health>,
+    pub health: Option<ContainerHealth>,
     /// What its health check does; none without a check.
     pub healthcheck: Option<Healthcheck>,
     /// What happens when it ends.
@@ -254,7 +254,7 @@ pub struct Inspected {
     /// All labels.
     pub labels: BTreeMap<String, String>,
     /// What is mounted.
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<ContainerMount>,
     /// The networks it is in.
     pub networks: Vec<Network>,
     /// The ports of this host that lead to it whenever it runs: all of a range that it takes one of.

@@ -75,7 +75,7 @@ pub(super) fn authorize(
             )),
         },
         Some(Challenge::Bearer { realm, service, scope }) => {
-            let mut desk = Desk::from_realm(routes, name, endpoint, &realm)?;
+            let mut desk = TokenServer::from_realm(routes, name, endpoint, &realm)?;
             desk.own = desk.own || desk.has_the_same(keychain, credentials.as_ref());
             let scope = scope.unwrap_or_else(|| format!("repository:{}:pull", name.repository()));
             let request = desk.request(routes, credentials.as_ref(), service.as_deref(), &scope);
@@ -85,7 +85,7 @@ pub(super) fn authorize(
 }
 
 /// A token server.
-pub(super) struct Desk {
+pub(super) struct TokenServer {
     pub(super) site: Site,
     path: String,
     /// The place whose tokens it gives.
@@ -94,7 +94,7 @@ pub(super) struct Desk {
     own: bool,
 }
 
-impl Desk {
+impl TokenServer {
     /// The token server a realm names. Plain http only beside an insecure registry on the same
     /// host; strangers only over https, and without credentials.
     pub(super) fn from_realm(
@@ -102,7 +102,7 @@ impl Desk {
         name: &Named,
         endpoint: &Endpoint,
         realm: &str,
-    ) -> Result<Desk, RegistryError> {
+    ) -> Result<TokenServer, RegistryError> {
         let registry = &endpoint.site;
         let refuse = |why: &str| {
             let why = format!("its token server {realm:?} {why}");
@@ -117,7 +117,7 @@ impl Desk {
             _ => return refuse("would be asked without encryption, which is not permitted"),
         }
         let own = same_host || is_own(&registry.host(), &site.host());
-        Ok(Desk { site, path, endpoint: endpoint.clone(), own })
+        Ok(TokenServer { site, path, endpoint: endpoint.clone(), own })
     }
 
     /// Whether docker keeps the very same credentials for the token server: an operator's word that

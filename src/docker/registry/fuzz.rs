@@ -2,7 +2,7 @@
 
 use ureq::http::Uri;
 
-use super::auth::Desk;
+use super::auth::TokenServer;
 use super::challenge::Challenge;
 use super::endpoint::endpoints;
 use super::error::{RegistryError, check};
@@ -91,7 +91,7 @@ fn registry_head(input: &[u8]) -> Option<u64> {
     if let Some(Challenge::Bearer { realm, service, .. }) = &challenge {
         let (client, wallet) = (client(with_password()), with_password().0);
         let endpoint = &endpoints(name.registry(), &[])[0];
-        if let Ok(desk) = Desk::from_realm(&client.routes, &name, endpoint, realm) {
+        if let Ok(desk) = TokenServer::from_realm(&client.routes, &name, endpoint, realm) {
             let request = desk.request(&client.routes, wallet.as_ref(), service.as_deref(), "x");
             let address = format!("https://{}{}", desk.site.authority, request.url);
             let uri: Option<Uri> = address.parse().ok();

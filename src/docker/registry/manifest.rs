@@ -19,7 +19,7 @@ pub(super) const ACCEPTED: [&str; 4] = [
 #[derive(Debug)]
 pub(super) enum Manifest {
     Image(ImageManifest),
-    Index(Index),
+    Index(ImageIndex),
 }
 
 /// The parts of one image.
@@ -31,7 +31,7 @@ pub(super) struct ImageManifest {
 
 /// Images for several platforms.
 #[derive(Debug)]
-pub(super) struct Index {
+pub(super) struct ImageIndex {
     manifests: Vec<Choice>,
 }
 
@@ -67,7 +67,7 @@ impl Manifest {
         let raw: Raw = serde_json::from_slice(text)
             .map_err(|cause| format!("the manifest is not readable: {cause}"))?;
         match raw {
-            Raw { manifests: Some(manifests), .. } => Ok(Manifest::Index(Index { manifests })),
+            Raw { manifests: Some(manifests), .. } => Ok(Manifest::Index(ImageIndex { manifests })),
             Raw { config: Some(config), layers: Some(layers), .. } => {
                 Ok(Manifest::Image(ImageManifest { config, layers }))
             }
@@ -95,7 +95,7 @@ impl ImageManifest {
     }
 }
 
-impl Index {
+impl ImageIndex {
     /// Whether an engine finds nothing in it that this platform can run.
     pub(super) fn suits_none(&self, wanted: &Platform) -> bool {
         self.manifests.iter().all(|choice| {

@@ -42,13 +42,13 @@ pub struct RegistryClient {
     /// Registries that are not asked again in this conversation, and why.
     resting: Mutex<BTreeMap<String, Rest>>,
     /// Who answered in this conversation, and who let us wait in vain.
-    heard: Mutex<Vec<Heard>>,
+    heard: Mutex<Vec<RegistryContact>>,
     mirrors: Vec<String>,
 }
 
 /// What became of a question.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Heard {
+pub struct RegistryContact {
     /// The registry, or the mirror.
     pub registry: String,
     /// Why there was no answer, where we waited for one until our time was over.
@@ -100,7 +100,7 @@ impl RegistryClient {
     }
 
     /// Who was asked since the last time that this was called.
-    pub fn heard(&self) -> Vec<Heard> {
+    pub fn heard(&self) -> Vec<RegistryContact> {
         std::mem::take(&mut locked(&self.heard))
     }
 
@@ -206,7 +206,7 @@ impl RegistryClient {
             None => {}
         }
         let answer = self.ask_for_manifest(method, name, endpoint);
-        let mut contact = Heard { registry: registry.clone(), silent: None, rest: None };
+        let mut contact = RegistryContact { registry: registry.clone(), silent: None, rest: None };
         match &answer {
             Err(RegistryError::RateLimited { retry_after, .. }) => {
                 contact.rest = *retry_after;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::docker::engine::InsecureRegistries;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::read_bounded;
-use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, Trust, Via};
+use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, TlsTrust, Via};
 use crate::sys::trust::{self, Owners};
 
 /// No bundle of certificate authorities comes near this.
@@ -228,26 +228,26 @@ impl Routes {
 
     /// The permitted ways, the best first. As docker does: with certificates from its own folder
     /// and the system's, and for insecure registries without any, then over plain http.
-    fn ways(&self, site: &Site, proof: Proof) -> Vec<Result<(Scheme, Trust), HttpError>> {
+    fn ways(&self, site: &Site, proof: Proof) -> Vec<Result<(Scheme, TlsTrust), HttpError>> {
         let mut ways = Vec::new();
         if site.scheme == Some(Scheme::Http) && self.mirrors.contains(site) {
             // So the engine was told.
-            ways.push(Ok((Scheme::Http, Trust::Public)));
+            ways.push(Ok((Scheme::Http, TlsTrust::Public)));
         } else if proof == Proof::Waived {
-            ways.push(Ok((Scheme::Https, Trust::Anyone)));
-            ways.push(Ok((Scheme::Http, Trust::Public)));
+            ways.push(Ok((Scheme::Https, TlsTrust::Anyone)));
+            ways.push(Ok((Scheme::Http, TlsTrust::Public)));
         } else {
             let own = self.own_certificates(&site.authority);
             let system = read_bounded(&self.config.system_roots, CERTIFICATES_BYTES_MAX).ok();
             match own {
                 Ok(files) if files.is_empty() => {
-                    ways.push(Ok((Scheme::Https, Trust::Public)));
-                    ways.extend(system.map(|file| Ok((Scheme::Https, Trust::Only(vec![file])))));
+                    ways.push(Ok((Scheme::Https, TlsTrust::Public)));
+                    ways.extend(system.map(|file| Ok((Scheme::Https, TlsTrust::Only(vec![file])))));
                 }
                 Ok(mut files) => {
                     files.extend(system);
-                    ways.push(Ok((Scheme::Https, Trust::Only(files))));
-                    ways.push(Ok((Scheme::Https, Trust::Public)));
+                    ways.push(Ok((Scheme::Https, TlsTrust::Only(files))));
+                    ways.push(Ok((Scheme::Https, TlsTrust::Public)));
                 }
                 Err(cause) => ways.push(Err(cause)),
             }
@@ -301,7 +301,7 @@ impl Route {
 mod tests {
     use super::super::tests::{Wallet, client};
     use super::{Scheme, Site};
-    use crate::sys::http::Trust;
+    use crate::sys::http::TlsTrust;
 
     #[test]
     fn a_name_that_is_not_loopback_by_its_letters_gets_verified_https_only() {
@@ -311,7 +311,7 @@ mod tests {
         {
             let site = Site::of(name);
             let ways = routes.ways(&site, routes.proof_of(&site));
-            assert!(matches!(ways.as_slice(), [Ok((Scheme::Https, Trust::Public))]), "{name}");
+            assert!(matches!(ways.as_slice(), [Ok((Scheme::Https, TlsTrust::Public))]), "{name}");
         }
     }
 }

@@ -9,11 +9,11 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::decide::gate::{LocalUrl, Stopping, Works};
-use crate::health::{History, Identity, Opinion, Prober, Question, Target};
+use crate::health::{GateQuery, GateReport, HealthUrl, HostIdentity, Prober, UrlHistory};
 use crate::sys::clock::Clock;
-use crate::sys::dns::{NameError, Names};
+use crate::sys::dns::{NameError, NameResolver};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Head, Http, HttpError, Lines, Request, Response};
+use crate::sys::http::{Head, Http, HttpError, LineStream, Request, Response};
 use crate::sys::interfaces::OwnAddresses;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -73,7 +73,7 @@ impl Http for Net<'_> {
         let status = (self.script)(request, count)?;
         Ok(Head { status, headers: Vec::new() })
     }
-    fn open(&self, _: &Request) -> Result<Lines, HttpError> {
+    fn open(&self, _: &Request) -> Result<LineStream, HttpError> {
         panic!("a probe reads no stream");
     }
 }
@@ -81,7 +81,7 @@ impl Http for Net<'_> {
 /// Names and their addresses; any other name is unknown.
 pub(super) struct Zone(pub(super) BTreeMap<&'static str, &'static str>);
 
-impl Names for Zone {
+impl NameResolver for Zone {
     fn addresses(&self, host: &str, limit: Duration) -> Result<Vec<IpAddr>, NameError> {
         match (host.parse(), self.0.get(host)) {
             (Ok(address), _) => Ok(vec![address]),
@@ -98,7 +98,7 @@ pub(super) struct Host<'a> {
     pub(super) zone: Zone,
     pub(super) clock: FakeClock,
     pub(super) cancel: Cancel,
-    pub(super) identity: Identity,
+    pub(super) identity: HostIdentity,
 }
 
 impl<'a> Host<'a> {
@@ -117,7 +117,7 @@ impl<'a> Host<'a> {
             ])),
             clock: FakeClock::default(),
             cancel: Cancel::default(),
-            identity: Identity {
+            identity: HostIdentity {
                 names: vec!["web1".into(), "web1.lan".into()],
                 addresses: Ok(OwnAddresses::of(vec![
                     "192.0.2.1".parse().unwrap(),
@@ -137,20 +137,22 @@ impl<'a> Host<'a> {
         }
     }
 
-    pub(super) fn local(&self, history: History) -> LocalUrl {
-        self.prober().local(&Target::new("http://localhost.lan.test/"), history, PATIENCE).unwrap()
+    pub(super) fn local(&self, history: UrlHistory) -> LocalUrl {
+        self.prober()
+            .local(&HealthUrl::new("http://localhost.lan.test/"), history, PATIENCE)
+            .unwrap()
     }
 
-    pub(super) fn ask(&self, peers: &[&str], local: Option<&str>, works: &[Works]) -> Opinion {
-        let targets: Vec<Target> = peers.iter().map(|url| Target::new(url)).collect();
-        let local = local.map(Target::new);
+    pub(super) fn ask(&self, peers: &[&str], local: Option<&str>, works: &[Works]) -> GateReport {
+        let targets: Vec<HealthUrl> = peers.iter().map(|url| HealthUrl::new(url)).collect();
+        let local = local.map(HealthUrl::new);
         let stopping =
             works.iter().map(|works| Stopping { name: "c".into(), works: works.clone() });
-        let question = Question {
+        let question = GateQuery {
             required: 1,
             peers: &targets,
             local: local.as_ref(),
-            history: History::Answered,
+            history: UrlHistory::Answered,
             stopping: &stopping.collect::<Vec<_>>(),
             timeout: PATIENCE,
         };

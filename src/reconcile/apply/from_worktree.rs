@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::{Apply, Work};
-use crate::docker::compose::{Below, Existing, Scope, Up};
+use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
@@ -197,7 +197,8 @@ impl Apply<'_> {
         let others: Vec<&str> = there.iter().filter(other).map(|one| one.name.as_str()).collect();
         let own: Vec<&str> = there.iter().filter(own).map(|one| one.name.as_str()).collect();
         let count = |name: &String| there.iter().filter(|one| one.compose_service == *name).count();
-        let below: Below = names.iter().map(|name| (name.clone(), count(name))).collect();
+        let below: DependencyScales =
+            names.iter().map(|name| (name.clone(), count(name))).collect();
         let keeps = up.existing == Existing::Keep || own.is_empty();
         if !keeps && !compose.leaves_others_alone(up, &below, &own, &others)? {
             return compose.up(up);

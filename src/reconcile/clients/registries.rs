@@ -22,16 +22,16 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why it is not known what a tag means.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unknown {
+pub struct LookupFailure {
     /// What happened.
     pub why: String,
     /// What a person can do about it.
     pub resolution: &'static str,
 }
 
-impl From<RegistryError> for Unknown {
-    fn from(error: RegistryError) -> Unknown {
-        Unknown { why: error.to_string(), resolution: error.way_out() }
+impl From<RegistryError> for LookupFailure {
+    fn from(error: RegistryError) -> LookupFailure {
+        LookupFailure { why: error.to_string(), resolution: error.way_out() }
     }
 }
 
@@ -50,7 +50,7 @@ impl Clients<'_> {
         image: &Named,
         here: Option<&str>,
         every: Duration,
-    ) -> Result<Digest, Unknown> {
+    ) -> Result<Digest, LookupFailure> {
         if let Some(known) = self.digests.borrow().get(image) {
             return known.clone();
         }
@@ -60,7 +60,7 @@ impl Clients<'_> {
             shared.and_then(|(shared, _)| shared.answer(&image.to_string(), here, now, every));
         let answer = match known {
             Some(digest) => Ok(digest),
-            None => self.ask_for_digest(image, here).map_err(Unknown::from),
+            None => self.ask_for_digest(image, here).map_err(LookupFailure::from),
         };
         if let Err(unknown) = &answer {
             log::debug!("cannot ask the registry for {image}: {}", unknown.why);
@@ -71,7 +71,7 @@ impl Clients<'_> {
 
     /// An image was pulled. What is known of its tag may be from long before that, where runs share
     /// what they learn.
-    pub fn has_pulled(&self, image: &str) {
+    pub fn note_pull(&self, image: &str) {
         let named = Reference::parse(image).ok().and_then(|image| image.named().cloned());
         if let (Some(named), Some((shared, _))) = (named, &self.shared) {
             shared.forget_answer(&named.to_string());
@@ -92,7 +92,7 @@ impl Clients<'_> {
 
     /// Why it is not known what an image means, if it was asked for in vain.
     #[must_use]
-    pub fn why_unknown(&self, image: &str) -> Option<Unknown> {
+    pub fn lookup_failure(&self, image: &str) -> Option<LookupFailure> {
         let reference = Reference::parse(image).ok()?;
         self.digests.borrow().get(reference.named()?)?.clone().err()
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::disk_space::{name_the_disk, room_for};
 use crate::decide::plan::Action;
-use crate::docker::engine::PullProgress;
+use crate::docker::engine::{PullProgress, pull_image};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
@@ -65,7 +65,7 @@ fn pull_one(host: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), 
     let start = host.clock.monotonic();
     let engine = host.engine()?;
     let mut last_said = start;
-    let pulled = engine.pull(image, auth.as_ref(), stall, &host.cancel, &mut |progress| {
+    let pulled = pull_image(engine, image, auth.as_ref(), stall, &host.cancel, &mut |progress| {
         let now = host.clock.monotonic();
         if now - last_said >= Duration::from_secs(10) {
             last_said = now;
@@ -73,7 +73,7 @@ fn pull_one(host: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), 
         }
     });
     pulled.map_err(|error| name_the_disk(host, reference, error.into()))?;
-    host.has_pulled(reference);
+    host.note_pull(reference);
     let took = host.clock.monotonic() - start;
     log::info!("pulled {reference} in {:.1} s", took.as_secs_f64());
     Ok(())

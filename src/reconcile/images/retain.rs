@@ -60,7 +60,7 @@ pub fn hold(engine: &Engine, holders: &Holders) -> Vec<String> {
 fn make(engine: &Engine, id: &str, name: &str) -> Result<bool, EngineError> {
     let Ok(reference) = Reference::parse(id) else { return Ok(false) };
     let Some(image) = engine.image(&reference)? else { return Ok(false) };
-    match engine.hold(&image, name) {
+    match engine.retain_image(&image, name) {
         // It was made by a run that was cut off.
         Ok(()) | Err(EngineError::Refused { status: 409, .. }) => Ok(true),
         Err(error) => Err(error),

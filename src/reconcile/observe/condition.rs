@@ -8,7 +8,9 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::engine_outage::{SETTLING, was_there_since};
 use super::incidents::was_stopped;
 use crate::decide::plan::{ContainerState, Desired, DesiredService, Heal};
-use crate::docker::engine::{Container, Engine, EventKind, HealthStatus, Inspected, State};
+use crate::docker::engine::{
+    Container, Engine, EventKind, HealthStatus, Inspected, State, first_event_time, project_events,
+};
 use crate::problem::Problem;
 use crate::reconcile::Clients;
 use crate::reconcile::preflight::obstacles::Key;
@@ -137,11 +139,11 @@ pub fn looping<'c>(
 /// well. Where the engine does not remember that long, the count is all there is.
 fn ends_often(engine: &Engine, container: &Container, now: DateTime<Utc>) -> Result<bool, Problem> {
     let since = now - LATELY;
-    let events = engine.events(&container.project, since, now)?.into_iter();
+    let events = project_events(engine, &container.project, since, now)?.into_iter();
     let ends = events.filter(|event| {
         event.kind == EventKind::Died && event.compose_service == container.compose_service
     });
-    Ok(ends.count() > 1 || engine.first_event(now)?.is_none_or(|first| first > since))
+    Ok(ends.count() > 1 || first_event_time(engine, now)?.is_none_or(|first| first > since))
 }
 
 fn declared<'d>(desired: &'d Desired, container: &Container) -> Option<&'d DesiredService> {

@@ -4,10 +4,10 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::docker::engine::Engine;
+use crate::docker::engine::{Engine, first_event_time};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Clients;
-use crate::sys::http::Line;
+use crate::sys::http::OpenConnection;
 
 /// How long after the start of an engine containers may fail for want of each other: it heeds no order.
 pub const SETTLING: TimeDelta = TimeDelta::minutes(2);
@@ -15,7 +15,7 @@ pub const SETTLING: TimeDelta = TimeDelta::minutes(2);
 /// The engine while something is changed.
 pub struct Witness {
     /// It breaks when the engine ends. Nothing where it could not be had: then it proves nothing.
-    line: Option<Line>,
+    line: Option<OpenConnection>,
 }
 
 impl Witness {
@@ -24,7 +24,7 @@ impl Witness {
     /// # Errors
     /// When it cannot be reached.
     pub fn call(host: &Clients<'_>) -> Result<Witness, Problem> {
-        let line = host.engine()?.hold_the_line();
+        let line = host.engine()?.watch_liveness();
         Ok(Witness { line: line.inspect_err(|error| log::debug!("{error}")).ok() })
     }
 
@@ -34,10 +34,10 @@ impl Witness {
     /// the socket, the next engine answers it.
     #[must_use]
     pub fn gone(&self, host: &Clients<'_>) -> Option<Problem> {
-        match host.call_engine() {
+        match host.connect_engine() {
             Err(problem) if problem.trouble == Trouble::Interrupted => None,
             Err(problem) => Some(problem),
-            Ok(_) if self.line.as_ref().is_none_or(Line::stands) => None,
+            Ok(_) if self.line.as_ref().is_none_or(OpenConnection::is_alive) => None,
             Ok(_) => Some(Problem::engine(
                 Cause::EngineInterrupted,
                 "the docker engine was stopped while something was changed, so nothing that was seen \
@@ -66,7 +66,7 @@ pub fn was_there_since(
     at: DateTime<Utc>,
     now: DateTime<Utc>,
 ) -> Result<bool, Problem> {
-    if let Some(began) = engine.began()? {
+    if let Some(began) = engine.started_at()? {
         return Ok(began <= at);
     }
     let is_older = |created: Option<DateTime<Utc>>| created.is_none_or(|created| created <= at);
@@ -76,5 +76,5 @@ pub fn was_there_since(
             return Ok(true);
         }
     }
-    Ok(engine.first_event(now)?.is_some_and(|first| first <= at))
+    Ok(first_event_time(engine, now)?.is_some_and(|first| first <= at))
 }

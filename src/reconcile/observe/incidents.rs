@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::docker::engine::{Container, HealthStatus, Inspected, RestartPolicy, State};
+use crate::docker::engine::{
+    Container, HealthStatus, Inspected, RestartPolicy, State, has_stop_event,
+};
 use crate::problem::Problem;
 use crate::reconcile::Clients;
 use crate::state::{Record, ServiceRecord};
@@ -124,5 +126,5 @@ pub fn was_stopped(host: &Clients<'_>, seen: &Inspected) -> Result<bool, Problem
     };
     // The event follows the end by an instant; one in the future would be waited for.
     let until = (finished + STOP_EVENT_DELAY).min(host.clock.now());
-    Ok(host.engine()?.was_stopped(&seen.id, started, until)?)
+    Ok(has_stop_event(host.engine()?, &seen.id, started, until)?)
 }

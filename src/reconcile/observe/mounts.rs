@@ -102,11 +102,11 @@ fn clean(target: &str) -> String {
 /// at `top`.
 #[must_use]
 pub fn observed(
-    mounts: &[engine::Mount],
+    mounts: &[engine::ContainerMount],
     top: &Path,
     files: &BTreeMap<String, String>,
 ) -> Vec<Mount> {
-    let of = |mount: &engine::Mount| {
+    let of = |mount: &engine::ContainerMount| {
         let source = match mount.kind.as_str() {
             "volume" if is_id(&mount.name) => Source::Anonymous(mount.name.clone()),
             "volume" => Source::Volume(mount.name.clone()),
@@ -251,7 +251,7 @@ mod tests {
         let files = files.into_iter().map(|(path, id)| (path.to_owned(), id.to_owned())).collect();
         let id = "0123456789abcdef".repeat(4);
         let bind = |name: &str| ("bind", String::new(), top.join(name).display().to_string(), true);
-        let mounts: Vec<engine::Mount> = [
+        let mounts: Vec<engine::ContainerMount> = [
             bind("link/data"),
             bind("site.conf"),
             bind("own.db"),
@@ -263,7 +263,7 @@ mod tests {
             ("tmpfs", String::new(), String::new(), true),
         ]
         .into_iter()
-        .map(|(kind, name, source, writable)| engine::Mount {
+        .map(|(kind, name, source, writable)| engine::ContainerMount {
             kind: kind.to_owned(),
             name,
             source,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::plain;
-use crate::docker::engine::{Container, Mount};
+use crate::docker::engine::{Container, ContainerMount};
 use crate::reconcile::model::Model;
 use crate::sys::fs::real;
 
@@ -24,7 +24,7 @@ pub enum Data {
 impl Data {
     /// Whether a container writes it by this mount.
     #[must_use]
-    pub fn is_written_by(&self, mount: &Mount) -> bool {
+    pub fn is_written_by(&self, mount: &ContainerMount) -> bool {
         written(mount).as_ref() == Some(self)
     }
 }
@@ -59,7 +59,7 @@ pub fn written_by(container: &Container) -> Vec<Data> {
     container.mounts.iter().filter_map(written).collect()
 }
 
-fn written(mount: &Mount) -> Option<Data> {
+fn written(mount: &ContainerMount) -> Option<Data> {
     match mount.kind.as_str() {
         _ if !mount.writable => None,
         "volume" => Some(Data::Volume(mount.name.clone())),

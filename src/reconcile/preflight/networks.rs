@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{Candidate, Preflight, plain};
 use crate::decide::plan::{Action, Step, makes};
-use crate::docker::engine::{NetworkInspected, Pool};
+use crate::docker::engine::{AddressPool, NetworkInspected};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::referred;
 use crate::sys::http::Cidr;
@@ -184,14 +184,14 @@ fn named_in_mode(declared: &Value) -> Option<String> {
 }
 
 /// The blocks of addresses that a definition names.
-pub(super) fn pools(definition: &Value) -> Vec<Pool> {
+pub(super) fn pools(definition: &Value) -> Vec<AddressPool> {
     let is_bridge = definition["driver"].as_str().is_none_or(|driver| driver == "bridge");
     let one = |block: &Value| {
         let [subnet, range, gateway] = ["subnet", "ip_range", "gateway"]
             .map(|key| block[key].as_str().map(plain).unwrap_or_default());
         let set_aside = block["aux_addresses"].as_object().into_iter().flatten();
         let set_aside = set_aside.filter_map(|(_, address)| address.as_str());
-        Pool::declared((&subnet, &range, &gateway), set_aside, is_bridge)
+        AddressPool::declared((&subnet, &range, &gateway), set_aside, is_bridge)
     };
     definition["ipam"]["config"].as_array().into_iter().flatten().map(one).collect()
 }

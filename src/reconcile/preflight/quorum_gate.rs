@@ -10,13 +10,13 @@ use crate::config::Service;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use crate::decide::plan::{Action, Join, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
-use crate::health::{History, Identity, Prober, Question, Target};
+use crate::health::{GateQuery, HealthUrl, HostIdentity, Prober, UrlHistory};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
-use crate::sys::dns::BoundedNames;
+use crate::sys::dns::BoundedResolver;
 use crate::sys::http::{Client, SYSTEM_ROOTS, Via};
 
 /// Between two questions to the own address after a change.
@@ -152,15 +152,15 @@ impl<'a> QuorumGate<'a> {
 
     fn ask(&self, stopping: &[Stopping]) -> Result<Judgement, Problem> {
         let health = &self.service.health;
-        let peers: Vec<Target> =
-            health.peer_urls.iter().map(|url| Target::new(url.as_str())).collect();
-        let local = health.local_url.as_ref().map(|url| Target::new(url.as_str()));
+        let peers: Vec<HealthUrl> =
+            health.peer_urls.iter().map(|url| HealthUrl::new(url.as_str())).collect();
+        let local = health.local_url.as_ref().map(|url| HealthUrl::new(url.as_str()));
         let history = match self.answered() {
-            Some(_) => History::Answered,
-            None => History::NeverAnswered,
+            Some(_) => UrlHistory::Answered,
+            None => UrlHistory::NeverAnswered,
         };
         let opinion = self.with_prober(|prober| {
-            prober.ask(&Question {
+            prober.ask(&GateQuery {
                 required: health.peers_required,
                 peers: &peers,
                 local: local.as_ref(),
@@ -186,9 +186,10 @@ impl<'a> QuorumGate<'a> {
             return Ok(());
         };
         if self.said.get() == Gate::Unasked {
-            let target = Target::new(url.as_str());
-            let said = self
-                .with_prober(|prober| prober.local(&target, History::Answered, health.timeout))?;
+            let target = HealthUrl::new(url.as_str());
+            let said = self.with_prober(|prober| {
+                prober.local(&target, UrlHistory::Answered, health.timeout)
+            })?;
             self.own_url_silent.set(said != LocalUrl::Answers);
         }
         Ok(())
@@ -201,14 +202,14 @@ impl<'a> QuorumGate<'a> {
     pub fn own_url(&self, patience: Duration) -> Result<OwnUrl, Problem> {
         let health = &self.service.health;
         let Some(url) = &health.local_url else { return Ok(OwnUrl::Unknown) };
-        let target = Target::new(url.as_str());
+        let target = HealthUrl::new(url.as_str());
         // What was silent before the change says nothing about it by staying so.
         let silent = self.own_url_silent.get() || self.said.get() == Gate::Bypassed;
         let known = self.answered().is_some() && !silent;
         let end = self.host.clock.monotonic() + patience;
         self.with_prober(|prober| {
             loop {
-                let said = prober.local(&target, History::NeverAnswered, health.timeout)?;
+                let said = prober.local(&target, UrlHistory::NeverAnswered, health.timeout)?;
                 if said == LocalUrl::Answers {
                     self.has_answered();
                     return Ok(OwnUrl::Answers);
@@ -244,8 +245,8 @@ impl<'a> QuorumGate<'a> {
                     "check /etc/ssl/certs/ca-certificates.crt",
                 )
             })?;
-        let names = BoundedNames::system();
-        let identity = Identity::read();
+        let names = BoundedResolver::system();
+        let identity = HostIdentity::read();
         ask(&Prober {
             http: &http,
             names: &names,

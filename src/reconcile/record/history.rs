@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use super::explanation::causes;
 use crate::config::Config;
 use crate::decide::plan::{Action, Reason, Step};
-use crate::docker::engine::{Event, EventKind};
+use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::pass::Pass;
@@ -236,7 +236,7 @@ impl World {
     ) -> Result<(), Problem> {
         let engine = host.engine()?;
         let containers = engine.containers(project)?;
-        let events = engine.events(project, began, now)?;
+        let events = project_events(engine, project, began, now)?;
         for action in tried.iter().filter(|action| action.project == project) {
             let mine = |name: &str| name == action.compose_service;
             let own: Vec<_> = containers.iter().filter(|c| mine(&c.compose_service)).collect();
@@ -245,7 +245,8 @@ impl World {
             if own.len() > 1 {
                 continue;
             }
-            let own: Vec<&Event> = events.iter().filter(|e| mine(&e.compose_service)).collect();
+            let own: Vec<&ContainerEvent> =
+                events.iter().filter(|e| mine(&e.compose_service)).collect();
             let started = own.iter().rev().find(|event| event.kind == EventKind::Started);
             let died = own.iter().find(|event| event.kind == EventKind::Died);
             let down = match (died, started) {

@@ -3,7 +3,7 @@
 
 use super::{Deeds, Run};
 use crate::decide::plan::{Action, ContainerState, Reason, Step, Wait};
-use crate::docker::engine::{Container, LastWords, State};
+use crate::docker::engine::{Container, LogTail, State, log_tail};
 use crate::harmless::{one_line, uncoloured};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
@@ -87,8 +87,8 @@ impl Run<'_> {
         heard
     }
 
-    fn ask(&self, container: &Container) -> Result<Option<LastWords>, Problem> {
-        Ok(self.host.engine()?.last_words(&container.id, LINES_MAX)?)
+    fn ask(&self, container: &Container) -> Result<Option<LogTail>, Problem> {
+        Ok(log_tail(self.host.engine()?, &container.id, LINES_MAX)?)
     }
 }
 
@@ -118,7 +118,7 @@ fn end_of(text: &str) -> &str {
 
 /// What was heard, with the secrets hidden before anything is cut: also those that the container was given, for it
 /// may be older than what is declared, and know a password that has been changed since.
-fn evidence(container: &Container, words: &LastWords) -> Evidence {
+fn evidence(container: &Container, words: &LogTail) -> Evidence {
     let mut given = Secrets::default();
     let variables = words.given.0.iter().filter_map(|one| one.split_once('='));
     variables.for_each(|(name, value)| given.add_variable(name, value));
@@ -128,7 +128,7 @@ fn evidence(container: &Container, words: &LastWords) -> Evidence {
         last_lines(&text, |line| one_line(&line.replace('\t', " ")))
     };
     let output = said(&words.output);
-    let silent = match &words.mute_driver {
+    let silent = match &words.unreadable_driver {
         Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
         None => output.is_empty().then(|| "it wrote nothing".to_owned()),
     };
@@ -148,7 +148,7 @@ mod tests {
 
     use super::{evidence, went_bad};
     use crate::decide::plan::ContainerState;
-    use crate::docker::engine::{Container, ContainerId, Environment, ImageId, LastWords, State};
+    use crate::docker::engine::{Container, ContainerId, Environment, ImageId, LogTail, State};
     use crate::secrets::{self, Secrets};
 
     fn container(state: State, status: &str) -> Container {
@@ -201,10 +201,10 @@ mod tests {
         let _run = secrets::Scope::open();
         secrets::know(declared);
         let given = ["DB_PASSWORD=old-password", "LEVEL=debug"].map(str::to_owned).to_vec();
-        let words = LastWords {
+        let words = LogTail {
             output: "debug: new-password, not old-password".to_owned(),
             given: Environment(given),
-            ..LastWords::default()
+            ..LogTail::default()
         };
         let heard = evidence(&container(State::Exited, ""), &words);
         assert_eq!(heard.output, ["debug: ***, not ***"]);

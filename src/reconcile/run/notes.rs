@@ -20,7 +20,7 @@ impl Run<'_> {
             .iter()
             .filter(|(_, fact)| matches!(fact.registry, Registry::Unknown(_)));
         let unasked =
-            unknown.filter_map(|(name, _)| Some((name.clone(), self.host.why_unknown(name)?)));
+            unknown.filter_map(|(name, _)| Some((name.clone(), self.host.lookup_failure(name)?)));
         let mut inactive = BTreeSet::new();
         for stack in &self.stacks.list {
             let (project, active) = (stack.project(), stack.model());

@@ -63,7 +63,7 @@ impl Run<'_> {
         refused.extend(unasked.clone());
         deeds.unasked = unasked;
         deeds.failed = pull(self.host, &wanted, refused, limits);
-        self.note_fetched(&wanted, &deeds)?;
+        self.has_fetcheded(&wanted, &deeds)?;
         self.ask_again()?;
         deeds.sight = self.look()?;
         here.note(&mut self.record.images, &wanted, &deeds.failed, &deeds.sight);
@@ -79,7 +79,7 @@ impl Run<'_> {
 
     /// Takes down what pulls have brought, where that says when the next one may be: git wants one only
     /// every so often, or it did not bring what the registry had said.
-    fn note_fetched(&mut self, wanted: &[Action], deeds: &Deeds) -> Result<(), Problem> {
+    fn has_fetcheded(&mut self, wanted: &[Action], deeds: &Deeds) -> Result<(), Problem> {
         let now = self.host.clock.now();
         for action in wanted {
             let Some(name) = action.image.declared.as_ref() else { continue };

@@ -127,7 +127,7 @@ fn is_its_own(company: &Company<'_>, seen: &Inspected) -> Result<bool, Problem> 
         return Ok(false);
     }
     // Not the engine of the pass: one that is about to end would still answer there.
-    let engine = pass.clients.call_engine()?;
+    let engine = pass.clients.connect_engine()?;
     let started = seen.started_at.unwrap_or(now) - SETTLING;
     let since = if has_ended { seen.finished_at } else { None };
     was_there_since(&engine, since.unwrap_or(changed.max(started)), now)

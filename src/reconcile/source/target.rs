@@ -81,7 +81,7 @@ pub fn arrive(
         return Err(Problem::interrupted());
     }
     if !is_shared {
-        host.has_fetched(config, news.as_ref().map(|_| ()).map_err(Problem::clone));
+        host.note_fetch(config, news.as_ref().map(|_| ()).map_err(Problem::clone));
     }
     if news == Ok(News::Fetched) {
         standing = stands()?;

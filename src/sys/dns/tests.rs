@@ -7,7 +7,7 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{BoundedNames, NameError, Names, names_of};
+use super::{BoundedResolver, NameError, NameResolver, names_of};
 
 const SHORT: Duration = Duration::from_millis(50);
 const LONG: Duration = Duration::from_secs(20);
@@ -18,7 +18,7 @@ fn address(text: &str) -> Vec<IpAddr> {
 
 #[test]
 fn an_address_is_its_own_answer() {
-    let names = BoundedNames::new(|_| panic!("a resolver was asked for an address"), 1);
+    let names = BoundedResolver::new(|_| panic!("a resolver was asked for an address"), 1);
     for text in ["127.0.0.2", "::1", "2001:db8::1"] {
         assert_eq!(names.addresses(text, SHORT), Ok(address(text)));
     }
@@ -26,7 +26,7 @@ fn an_address_is_its_own_answer() {
 
 #[test]
 fn the_system_knows_localhost_and_no_such_name() {
-    let names = BoundedNames::system();
+    let names = BoundedResolver::system();
     let own = names.addresses("localhost", LONG).unwrap();
     assert!(own.iter().all(|address| address.is_loopback()), "{own:?}");
     let none = names.addresses("no such name", LONG);
@@ -35,7 +35,7 @@ fn the_system_knows_localhost_and_no_such_name() {
 
 #[test]
 fn what_the_resolver_says_is_handed_on() {
-    let names = BoundedNames::new(
+    let names = BoundedResolver::new(
         |name| match name {
             "a" => Ok(address("192.0.2.1")),
             "empty" => Ok(Vec::new()),
@@ -59,7 +59,7 @@ fn a_resolver_that_never_answers_costs_a_bounded_number_of_threads() {
     let (release, gate) = channel::<()>();
     let (gate, asked) = (Mutex::new(gate), Arc::new(AtomicUsize::new(0)));
     let count = asked.clone();
-    let names = BoundedNames::new(
+    let names = BoundedResolver::new(
         move |_| {
             count.fetch_add(1, Ordering::SeqCst);
             let _ = gate.lock().unwrap().recv();

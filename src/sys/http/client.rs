@@ -11,9 +11,9 @@ use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
 use super::error::{CONNECT_MAX, HttpError, error_from};
-use super::lines::Lines;
+use super::lines::LineStream;
 use super::message::{Head, Method, Request, Response};
-use super::names::Names;
+use super::names::CachingResolver;
 use super::proxy::proxy_for;
 use super::unix_transport::{BUFFER_BYTES, NoNames, UnixConnector};
 use crate::sys::env;
@@ -45,12 +45,12 @@ pub trait Http: Send + Sync {
     ///
     /// # Errors
     /// See [`HttpError`].
-    fn open(&self, request: &Request) -> Result<Lines, HttpError>;
+    fn open(&self, request: &Request) -> Result<LineStream, HttpError>;
 }
 
 /// Whose certificate is good enough.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Trust {
+pub enum TlsTrust {
     /// What Mozilla's list of authorities signed; the list is built in.
     Public,
     /// What one of these authorities signed, and nobody else: PEM, each any number of certificates.
@@ -80,9 +80,10 @@ impl Client {
     ///
     /// # Errors
     /// [`HttpError::Tls`] if a certificate of `trust` cannot be read.
-    pub fn tcp(trust: &Trust, via: Via) -> Result<Client, HttpError> {
+    pub fn tcp(trust: &TlsTrust, via: Via) -> Result<Client, HttpError> {
         let config = tls::configure(common(), trust)?.build();
-        let agent = Agent::with_parts(config, DefaultConnector::default(), Names::default());
+        let agent =
+            Agent::with_parts(config, DefaultConnector::default(), CachingResolver::default());
         Ok(Client { agent, via })
     }
 
@@ -93,11 +94,11 @@ impl Client {
     /// None in practice; see [`Client::tcp`].
     pub fn tcp_with_roots(roots: &Path, via: Via) -> Result<Client, HttpError> {
         if let Ok(file) = read_bounded(roots, ROOTS_BYTES_MAX)
-            && let Ok(client) = Client::tcp(&Trust::Only(vec![file]), via)
+            && let Ok(client) = Client::tcp(&TlsTrust::Only(vec![file]), via)
         {
             return Ok(client);
         }
-        Client::tcp(&Trust::Public, via)
+        Client::tcp(&TlsTrust::Public, via)
     }
 
     /// A client over the Unix socket at `path`; all its requests end when `cancel` is set.
@@ -192,11 +193,11 @@ impl Http for Client {
         Ok(head_of(&answer))
     }
 
-    fn open(&self, request: &Request) -> Result<Lines, HttpError> {
+    fn open(&self, request: &Request) -> Result<LineStream, HttpError> {
         let answer = self.run(request, Life::Stream)?;
         let head = head_of(&answer);
         let body = answer.into_body().into_reader();
-        Ok(Lines::new(head, Box::new(body), request.timeout))
+        Ok(LineStream::new(head, Box::new(body), request.timeout))
     }
 }
 
@@ -235,17 +236,17 @@ mod tls {
     use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
     use ureq::typestate::AgentScope;
 
-    use super::{HttpError, Trust};
+    use super::{HttpError, TlsTrust};
 
     pub(super) fn configure(
         config: ConfigBuilder<AgentScope>,
-        trust: &Trust,
+        trust: &TlsTrust,
     ) -> Result<ConfigBuilder<AgentScope>, HttpError> {
         let tls = TlsConfig::builder();
         let tls = match trust {
-            Trust::Public => tls.root_certs(RootCerts::WebPki),
-            Trust::Only(files) => tls.root_certs(roots(files)?),
-            Trust::Anyone => tls.disable_verification(true),
+            TlsTrust::Public => tls.root_certs(RootCerts::WebPki),
+            TlsTrust::Only(files) => tls.root_certs(roots(files)?),
+            TlsTrust::Anyone => tls.disable_verification(true),
         };
         Ok(config.tls_config(tls.build()))
     }
@@ -273,11 +274,11 @@ mod tls {
     use ureq::config::ConfigBuilder;
     use ureq::typestate::AgentScope;
 
-    use super::{HttpError, Trust};
+    use super::{HttpError, TlsTrust};
 
     pub(super) fn configure(
         config: ConfigBuilder<AgentScope>,
-        _: &Trust,
+        _: &TlsTrust,
     ) -> Result<ConfigBuilder<AgentScope>, HttpError> {
         Ok(config)
     }

@@ -10,26 +10,26 @@ use super::unix_transport::connect;
 
 /// A connection that is left open.
 #[derive(Debug)]
-pub struct Line {
+pub struct OpenConnection {
     stream: UnixStream,
 }
 
-impl Line {
+impl OpenConnection {
     /// Asks for `path` and leaves the answer where it is.
     ///
     /// # Errors
     /// When nobody listens, or takes the question within the limit.
-    pub fn open(socket: &Path, path: &str, limit: Duration) -> io::Result<Line> {
+    pub fn open(socket: &Path, path: &str, limit: Duration) -> io::Result<OpenConnection> {
         let mut stream = connect(socket, limit)?;
         stream.set_write_timeout(Some(limit))?;
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: engine\r\n\r\n").as_bytes())?;
         stream.set_nonblocking(true)?;
-        Ok(Line { stream })
+        Ok(OpenConnection { stream })
     }
 
     /// Whether the other side has neither hung up nor died since.
     #[must_use]
-    pub fn stands(&self) -> bool {
+    pub fn is_alive(&self) -> bool {
         let mut answer = [0; 4096];
         loop {
             match (&self.stream).read(&mut answer) {
@@ -48,24 +48,24 @@ mod tests {
     use std::os::unix::net::UnixListener;
     use std::time::Duration;
 
-    use super::Line;
+    use super::OpenConnection;
 
     #[test]
     fn it_stands_until_the_other_side_ends() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let listener = UnixListener::bind(&path).unwrap();
-        let line = Line::open(&path, "/events", Duration::from_secs(10)).unwrap();
+        let line = OpenConnection::open(&path, "/events", Duration::from_secs(10)).unwrap();
         let (mut other, _) = listener.accept().unwrap();
-        assert!(line.stands(), "nobody has said anything yet");
+        assert!(line.is_alive(), "nobody has said anything yet");
         let mut asked = [0; 20];
         other.read_exact(&mut asked).unwrap();
         assert_eq!(&asked, b"GET /events HTTP/1.1");
         other.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
-        assert!(line.stands(), "an answer is no end");
+        assert!(line.is_alive(), "an answer is no end");
         drop(other);
-        assert!(!line.stands());
+        assert!(!line.is_alive());
         drop(listener);
-        assert!(Line::open(&path, "/events", Duration::from_secs(10)).is_err());
+        assert!(OpenConnection::open(&path, "/events", Duration::from_secs(10)).is_err());
     }
 }

@@ -11,18 +11,18 @@ use super::message::Head;
 const LINE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The head of an answer and the lines of its body.
-pub struct Lines {
+pub struct LineStream {
     /// Status and headers.
     pub head: Head,
     reader: BufReader<Box<dyn Read + Send>>,
     stall: Duration,
 }
 
-impl Lines {
+impl LineStream {
     /// Reads lines from `body`; `stall` is only what a timeout message says.
     #[must_use]
-    pub fn new(head: Head, body: Box<dyn Read + Send>, stall: Duration) -> Lines {
-        Lines { head, reader: BufReader::new(body), stall }
+    pub fn new(head: Head, body: Box<dyn Read + Send>, stall: Duration) -> LineStream {
+        LineStream { head, reader: BufReader::new(body), stall }
     }
 
     /// The next line that is not blank, without its end; `None` at the end of the answer.
@@ -63,7 +63,7 @@ impl Lines {
     }
 }
 
-impl fmt::Debug for Lines {
+impl fmt::Debug for LineStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "lines of an answer with status {}", self.head.status)
     }

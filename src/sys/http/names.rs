@@ -21,12 +21,12 @@ const GOOD_FOR: Duration = Duration::from_secs(10);
 
 /// What was found so far, and when. What was not found is asked for again.
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(super) struct CachingResolver {
     clock: SystemClock,
     found: Mutex<Vec<(Place, Duration, ResolvedSocketAddrs)>>,
 }
 
-impl Resolver for Names {
+impl Resolver for CachingResolver {
     fn resolve(
         &self,
         uri: &Uri,

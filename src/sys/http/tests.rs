@@ -4,14 +4,14 @@ use std::os::unix::net::UnixListener;
 use std::time::{Duration, Instant};
 
 use super::fake::{self, answer};
-use super::{Client, Http, HttpError, Method, Request, Trust, Via, escape, escape_path};
+use super::{Client, Http, HttpError, Method, Request, TlsTrust, Via, escape, escape_path};
 use crate::sys::exec::Cancel;
 
 const SHORT: Duration = Duration::from_millis(300);
 const LONG: Duration = Duration::from_secs(20);
 
 fn direct() -> Client {
-    Client::tcp(&Trust::Public, Via::Direct).unwrap()
+    Client::tcp(&TlsTrust::Public, Via::Direct).unwrap()
 }
 
 fn get(port: u16, path: &str, timeout: Duration) -> Request {

@@ -25,9 +25,10 @@ fn pull(
     let reference = Reference::parse(reference).unwrap();
     let named = reference.named().unwrap();
     let mut last = PullProgress::default();
-    let result = engine.unwrap().pull(named, auth, STALL, &Cancel::default(), &mut |now| {
-        last = now.clone();
-    });
+    let result =
+        super::pull_image(&engine.unwrap(), named, auth, STALL, &Cancel::default(), &mut |now| {
+            last = now.clone();
+        });
     (log, result.map(|()| last).map_err(|error| error.failure))
 }
 
@@ -150,7 +151,8 @@ fn a_request_to_stop_ends_it() {
     let reference = Reference::parse("a").unwrap();
     let named = reference.named().unwrap();
     let long = Duration::from_secs(600);
-    let error = engine.unwrap().pull(named, None, long, &cancel, &mut |_| {}).unwrap_err();
+    let error =
+        super::pull_image(&engine.unwrap(), named, None, long, &cancel, &mut |_| {}).unwrap_err();
     assert!(matches!(error.failure, PullFailure::Cancelled), "{error}");
 }
 

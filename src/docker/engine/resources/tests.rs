@@ -20,7 +20,7 @@ fn a_holder_has_nothing_of_its_own() {
     });
     let engine = engine.unwrap();
     let image = engine.image(&Reference::parse("web:1").unwrap()).unwrap().unwrap();
-    engine.hold(&image, "shop-web-kept-1").unwrap();
+    engine.retain_image(&image, "shop-web-kept-1").unwrap();
     let asked = log.all().pop().unwrap();
     assert_eq!(asked.line, "POST /v1.41/containers/create?name=shop-web-kept-1");
     let body: serde_json::Value = serde_json::from_slice(&asked.body).unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// The state of a health check. What the check printed is not kept: it may hold secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Health {
+pub struct ContainerHealth {
     /// The verdict.
     pub status: HealthStatus,
     /// Failures in a row.

@@ -44,21 +44,21 @@ pub struct NetworkInspected {
     /// All labels.
     pub labels: BTreeMap<String, String>,
     /// Where its addresses come from.
-    pub pools: Vec<Pool>,
+    pub pools: Vec<AddressPool>,
     /// The running containers in it, by id, with their names.
     pub containers: BTreeMap<ContainerId, String>,
 }
 
 /// A block of addresses of a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pool {
+pub struct AddressPool {
     /// Which addresses; none where the engine did not say.
     pub subnet: Option<Cidr>,
     /// Those of them that no container gets: the gateway's, and what was set aside.
     pub reserved: Vec<IpAddr>,
 }
 
-impl Pool {
+impl AddressPool {
     /// A block as it was declared, each in its own words. The gateway of a bridge that names none gets the
     /// first address that the engine may give away, and the engine does not say so (libnetwork `ipam`).
     #[must_use]
@@ -66,7 +66,7 @@ impl Pool {
         (subnet, range, gateway): (&str, &str, &'t str),
         set_aside: impl Iterator<Item = &'t str>,
         is_bridge: bool,
-    ) -> Pool {
+    ) -> AddressPool {
         let subnet: Option<Cidr> = subnet.parse().ok();
         // With engine 20.10 the gateway of an IPv6 network has its prefix behind it.
         let address = |text: &str| text.split('/').next()?.parse().ok();
@@ -75,13 +75,13 @@ impl Pool {
             if start == subnet.start() { subnet.first() } else { start }
         });
         let named = set_aside.chain([gateway]).filter_map(address);
-        Pool { subnet, reserved: named.chain(first).collect() }
+        AddressPool { subnet, reserved: named.chain(first).collect() }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Pool;
+    use super::AddressPool;
 
     #[test]
     fn who_has_an_address_that_no_container_gets() {
@@ -94,11 +94,11 @@ mod tests {
             ("fd00:1::/64", "", "fd00:1::9/64", "fd00:1::9"),
             ("", "", "", ""),
         ] {
-            let pool = Pool::declared((subnet, range, gateway), [].into_iter(), true);
+            let pool = AddressPool::declared((subnet, range, gateway), [].into_iter(), true);
             let found: Vec<String> = pool.reserved.iter().map(ToString::to_string).collect();
             assert_eq!(found.join(" "), reserved, "{subnet} {range} {gateway}");
         }
-        let apart = Pool::declared(("10.1.2.0/24", "", ""), ["10.1.2.9"].into_iter(), false);
+        let apart = AddressPool::declared(("10.1.2.0/24", "", ""), ["10.1.2.9"].into_iter(), false);
         assert_eq!(apart.reserved.len(), 1, "only a bridge is sure to have a gateway");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::super::endpoint::endpoints;
 use super::super::tests::{PASSWORD, Wallet, client, client_with, name};
-use super::{Desk, is_own};
+use super::{TokenServer, is_own};
 use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 
 #[test]
@@ -39,7 +39,7 @@ fn whose_token_server_it_is() {
 fn shown(at: &str, realm: &str, auth: &RegistryAuth) -> Result<String, String> {
     let client = client(Wallet(Some(auth.clone())));
     let name = name(&format!("{at}/a:t"));
-    let desk = Desk::from_realm(&client.routes, &name, &endpoints(at, &[])[0], realm)
+    let desk = TokenServer::from_realm(&client.routes, &name, &endpoints(at, &[])[0], realm)
         .map_err(|error| error.to_string())?;
     let request = desk.request(&client.routes, Some(auth), Some("s"), "x");
     let authorization = request.headers.iter().any(|(name, _)| name == "Authorization");
@@ -114,7 +114,7 @@ fn a_token_server_elsewhere_is_trusted_by_the_operators_word_only() {
         let client = client_with(Drawers(kept.clone()));
         let at = "r.example.com";
         let realm = "https://auth.example.com/token";
-        let desk = Desk::from_realm(
+        let desk = TokenServer::from_realm(
             &client.routes,
             &name("r.example.com/a:t"),
             &endpoints(at, &[])[0],
@@ -123,6 +123,10 @@ fn a_token_server_elsewhere_is_trusted_by_the_operators_word_only() {
         .unwrap();
         let credentials = client.credentials.find(at).unwrap();
         assert!(!desk.own);
-        assert_eq!(desk.has_the_same(&client.routes, credentials.as_ref()), trusted, "{kept:?}");
+        assert_eq!(
+            desk.has_the_same(&*client.credentials, credentials.as_ref()),
+            trusted,
+            "{kept:?}"
+        );
     }
 }
