@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::last_output;
 use super::table::Table;
 use super::untrusted_text::{self, one_line};
-use crate::decide::plan::{Action, Reason, Step, key};
+use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, Evidence};
@@ -226,7 +226,7 @@ pub fn sync(out: &mut impl Write, report: &Report, told: Told) -> io::Result<()>
 
 /// What was done, or that it was not.
 fn done(service: &ServiceReport, action: &Action) -> String {
-    let tried = service.story.tried.iter().any(|tried| key(tried) == key(action));
+    let tried = service.story.tried.iter().any(|tried| tried.key() == action.key());
     let what = match action.step {
         _ if tried => action.step.name(),
         Step::Nothing => action.step.name(),

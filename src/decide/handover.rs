@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::plan::Key;
+use crate::decide::plan::ServiceKey;
 
 /// One who has a half: a service of the configuration, and a compose service of it.
-pub type Side = (String, Key);
+pub type Side = (String, ServiceKey);
 
 /// One thing that a container has and another service wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,6 +67,7 @@ fn reaches<T>(all: &[&HandOver<T>], from: &str, to: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use crate::decide::plan::ServiceKey;
     use std::collections::BTreeSet;
 
     use super::{HandOver, Side, agree};
@@ -74,7 +75,7 @@ mod tests {
     /// `1a` is the compose service `a` of the service `1`.
     fn side(text: &str) -> Side {
         let (service, name) = text.split_at(1);
-        (service.to_owned(), ("p".to_owned(), name.to_owned()))
+        (service.to_owned(), ServiceKey::new("p", name))
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::plan::{Desired, DesiredService, ImageFact, Key, Registry, Wait};
+use super::plan::{Desired, DesiredService, ImageFact, Registry, ServiceKey, Wait};
 
 /// What would run of one compose service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Failed {
     /// What would have run.
     pub target: Target,
     /// It was good itself, and undone together with this one. It is free as soon as that one is.
-    pub with: Option<Key>,
+    pub with: Option<ServiceKey>,
     /// The cause may pass: from then on it is tried again.
     pub until: Option<DateTime<Utc>>,
     /// What happened, for the plan to say.
@@ -38,7 +38,7 @@ pub struct Failed {
 }
 
 /// All that failed, the oldest first.
-pub type AllFailed = BTreeMap<Key, Vec<Failed>>;
+pub type AllFailed = BTreeMap<ServiceKey, Vec<Failed>>;
 
 impl Target {
     /// Whether that is what git declares now. Without `images` all is compared but the image.
@@ -75,10 +75,10 @@ pub fn waits(
     desired: &Desired,
     images: Option<&BTreeMap<String, ImageFact>>,
     now: DateTime<Utc>,
-) -> BTreeMap<Key, Wait> {
-    let standing = |key: &Key, one: &Failed| {
+) -> BTreeMap<ServiceKey, Wait> {
+    let standing = |key: &ServiceKey, one: &Failed| {
         let waits = one.until.is_none_or(|until| now < until);
-        waits && one.target.is(desired.of(&key.0, &key.1), images)
+        waits && one.target.is(desired.service(key), images)
     };
     let mut waits = BTreeMap::new();
     for with_others in [false, true] {

@@ -14,8 +14,8 @@ use std::path::PathBuf;
 
 use crate::config::Service;
 use crate::decide::plan::{
-    Action, ContainerState, Desired, DesiredService, Lifetime, Sequence, Step, Ties, stack_order,
-    ties,
+    Action, ContainerState, Desired, DesiredService, Lifetime, Sequence, ServiceKey, Step, Ties,
+    stack_order, ties,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable, waves};
 use crate::docker::compose::{Existing, Scope};
@@ -24,7 +24,6 @@ use crate::git::Git;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::obstacles::{Key, key, restarts, starts_again};
 use crate::reconcile::preflight::turns::{Turn, in_turn};
 use crate::reconcile::preflight::{Preflight, fixes_an_address};
 use crate::reconcile::report::WHY;
@@ -36,7 +35,7 @@ use from_worktree::Tree;
 use order::order;
 
 /// The judgement on every compose service that was acted on or watched: project and name.
-pub type Verdicts = BTreeMap<Key, Verdict>;
+pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
 
 /// Carries out the plan of one service.
 pub struct Apply<'a> {
@@ -87,8 +86,8 @@ pub struct Work<'a> {
 impl Work<'_> {
     /// Project and name.
     #[must_use]
-    pub fn key(&self, name: &str) -> Key {
-        (self.stack.project().to_owned(), name.to_owned())
+    pub fn key(&self, name: &str) -> ServiceKey {
+        ServiceKey::new(self.stack.project(), name)
     }
 
     fn is_awaited(&self, name: &str) -> bool {
@@ -103,7 +102,11 @@ impl Apply<'_> {
     ///
     /// # Errors
     /// When we are asked to stop. Everything else is a verdict on a compose service.
-    pub fn run(&self, actions: &[Action], verdicts: &mut Verdicts) -> Result<Vec<Key>, Problem> {
+    pub fn run(
+        &self,
+        actions: &[Action],
+        verdicts: &mut Verdicts,
+    ) -> Result<Vec<ServiceKey>, Problem> {
         let removals = actions.iter().filter(|action| action.step == Step::Remove);
         let (first, last): (Vec<&Action>, Vec<&Action>) =
             removals.partition(|action| self.is_in_the_way(action, actions));
@@ -153,7 +156,7 @@ impl Apply<'_> {
         let (stay, go): (Vec<&Action>, Vec<&Action>) =
             last.into_iter().partition(|action| self.is_still_needed(action, verdicts));
         self.remove_all(&go, verdicts);
-        Ok(stay.into_iter().map(key).collect())
+        Ok(stay.into_iter().map(Action::key).collect())
     }
 
     /// The services that are acted on, and beside them those that must be good first: changes of a
@@ -169,11 +172,12 @@ impl Apply<'_> {
             acting.keys().flat_map(|name| reachable(name, &work.depends_on)).collect();
         let watched = |name: &String, declared: &DesiredService| {
             let key = work.key(name);
-            let still_runs = self.sight.observed.containers.iter().any(|c| {
-                c.project == key.0
-                    && c.compose_service == key.1
-                    && c.state == ContainerState::Running
-            });
+            let still_runs = self
+                .sight
+                .observed
+                .containers
+                .iter()
+                .any(|c| c.belongs_to(&key) && c.state == ContainerState::Running);
             let awaited = below.contains(name)
                 && work.is_awaited(name)
                 && declared.lifetime == Lifetime::OneShot
@@ -211,7 +215,7 @@ impl Apply<'_> {
                         verdict.map_or(changing.contains(other), |v| *v != Verdict::Good)
                     });
                     let waits = waits || work.waits_elsewhere(name, verdicts);
-                    !waits || action.is_some_and(|a| starts_again(a) && !restarts(a))
+                    !waits || action.is_some_and(|a| a.starts_again() && !a.restarts())
                 })
                 .collect();
             for (name, verdict) in self.run_wave(work, &reached)? {
@@ -238,7 +242,7 @@ impl Apply<'_> {
             self.announce(action);
             let done = match action.step {
                 Step::Signal => self.tell(work, action),
-                _ if starts_again(action) => self.start(work, action),
+                _ if action.starts_again() => self.start(work, action),
                 _ => {
                     by_compose.insert(name, (action, self.existing(work, action)));
                     continue;
@@ -296,7 +300,7 @@ impl Apply<'_> {
     fn start(&self, work: &Work<'_>, action: &Action) -> Result<(), Problem> {
         let engine = self.host.engine()?;
         for id in action.containers.iter().map(|id| ContainerId(id.clone())) {
-            if restarts(action) {
+            if action.restarts() {
                 let grace = work.stack.model().longest_stop(&[&action.compose_service]);
                 engine.restart(&id, grace)?;
             } else {
@@ -315,7 +319,7 @@ impl Apply<'_> {
         now: &[&Container],
     ) -> Option<Subject> {
         // The engine does not forget the restarts of a container that is restarted by hand.
-        let from_rest = action.filter(|a| a.step == Step::Start && !restarts(a));
+        let from_rest = action.filter(|a| a.step == Step::Start && !a.restarts());
         let started = |id: &ContainerId| from_rest.is_some_and(|a| a.containers.contains(&id.0));
         let ran = |c: &&Container| c.state == State::Running || c.state == State::Restarting;
         let before: BTreeSet<ContainerId> =

@@ -11,7 +11,7 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, is_name_of};
+use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
 use crate::reconcile::stack::policy;
 use variables::plain;
@@ -144,7 +144,11 @@ impl<'m> Model<'m> {
         let owner = |container: String| {
             let mut all = self.services();
             let owns = |name: &str, other: &Value| {
-                is_name_of(&container, self.project(), name, container_name(other))
+                is_name_of(
+                    &container,
+                    &ServiceKey::new(self.project(), name),
+                    container_name(other),
+                )
             };
             all.find(|(name, other)| owns(name, other)).map(|(name, _)| name.clone())
         };

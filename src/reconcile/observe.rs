@@ -14,7 +14,7 @@ use std::path::Path;
 use crate::config::Service;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, Fetch, ImageFact, Join, Mount, Observed,
-    Registry, Shared,
+    Registry, ServiceKey, Shared,
 };
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image, State};
@@ -22,7 +22,6 @@ use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::Clients;
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::record::attempt;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord};
@@ -38,21 +37,21 @@ pub struct Observation {
     /// The record, with the changes that the containers prove.
     pub record: Record,
     /// Those changes: nobody has seen yet whether they are good.
-    pub unproven: BTreeSet<Key>,
+    pub unproven: BTreeSet<ServiceKey>,
 }
 
 impl Observation {
     /// Whether a container of a compose service lost a network of its own.
     #[must_use]
-    pub fn has_lost_a_network(&self, key: &Key) -> bool {
+    pub fn has_lost_a_network(&self, key: &ServiceKey) -> bool {
         let mut all = self.observed.containers.iter();
-        let mine = |c: &ContainerFact| c.project == key.0 && c.compose_service == key.1;
+        let mine = |c: &ContainerFact| c.belongs_to(key);
         all.any(|c| mine(c) && !c.lost_networks.is_empty())
     }
 
     /// The containers of one compose service.
-    pub fn of<'s>(&'s self, key: &'s Key) -> impl Iterator<Item = &'s Container> {
-        let mine = |c: &&Container| c.project == key.0 && c.compose_service == key.1;
+    pub fn of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
+        let mine = |c: &&Container| c.belongs_to(key);
         self.containers
             .iter()
             .filter(mine)
@@ -61,22 +60,22 @@ impl Observation {
 
     /// Whether it has containers, and all of them ended well.
     #[must_use]
-    pub fn is_completed(&self, key: &Key) -> bool {
+    pub fn is_completed(&self, key: &ServiceKey) -> bool {
         let all = self.observed.containers.iter();
-        let mut mine = all.filter(|c| c.project == key.0 && c.compose_service == key.1).peekable();
+        let mut mine = all.filter(|c| c.belongs_to(key)).peekable();
         mine.peek().is_some() && mine.all(|c| c.state == ContainerState::Exited(0))
     }
 
     /// Whether one of them runs and has not passed its first health check yet.
     #[must_use]
-    pub fn is_starting(&self, key: &Key) -> bool {
+    pub fn is_starting(&self, key: &ServiceKey) -> bool {
         self.of(key)
             .any(|one| one.state == State::Running && one.status.contains("health: starting"))
     }
 
     /// Their ids.
     #[must_use]
-    pub fn ids_of(&self, key: &Key) -> BTreeSet<String> {
+    pub fn ids_of(&self, key: &ServiceKey) -> BTreeSet<String> {
         self.of(key).map(|container| container.id.0.clone()).collect()
     }
 }
@@ -107,7 +106,7 @@ pub fn look(
     let mut joins = Joins::new(host, desired, pass.replaced());
     // What was to become something that git does not declare any more is replaced anyway.
     let is_else = |container: &Container, goal: &ServiceRecord| {
-        let declared = desired.of(&container.project, &container.compose_service);
+        let declared = desired.service(&container.key());
         declared.is_some_and(|one| one.definition == goal.definition_sha256)
             && joins.of(container).is_ok_and(|joins| {
                 made_from(pass, stacks, container, &joins) == Definition::Foreign
@@ -156,17 +155,15 @@ pub fn look(
     record.stopped = stopped.found;
     let unhealthy = condition::failing(host, desired, &containers, &unproven)?;
     let begun = record.attempts.iter();
-    let begun = begun.flat_map(|(project, services)| {
-        services.keys().map(|name| (project.clone(), name.clone()))
-    });
+    let begun = begun
+        .flat_map(|(project, services)| services.keys().map(|name| ServiceKey::new(project, name)));
     let observed = Observed { containers: facts, images: known, unhealthy, begun: begun.collect() };
     Ok(Observation { observed, containers, record, unproven })
 }
 
 /// The mounts of a container that the data guard looks at.
 fn mounts_of(pass: &Pass<'_>, record: &Record, container: &Container) -> Vec<Mount> {
-    let project = record.projects.get(&container.project);
-    let known = project.and_then(|project| project.services.get(&container.compose_service));
+    let known = record.service(&container.key());
     let none = BTreeMap::new();
     mounts::observed(&container.mounts, pass.git.top(), known.map_or(&none, |known| &known.files))
 }
@@ -201,11 +198,7 @@ fn definition_of(
     container: &Container,
     joins: &[Join],
 ) -> Definition {
-    let Some(known) = record
-        .projects
-        .get(&container.project)
-        .and_then(|project| project.services.get(&container.compose_service))
-    else {
+    let Some(known) = record.service(&container.key()) else {
         return Definition::Known;
     };
     let label = container.config_hash.as_deref().unwrap_or_default();

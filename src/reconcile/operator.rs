@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 
 use crate::config::value::choice::FilesAction;
 use crate::config::{Config, tree_top};
+use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
 use crate::reconcile::stack::upgrade::{Known, complete};
@@ -159,7 +160,7 @@ fn left_bad(record: &Record) -> bool {
     let begun = record.attempts.iter();
     let mut begun = begun.flat_map(|(project, all)| all.iter().map(move |one| (project, one)));
     begun.any(|(project, (name, attempt))| {
-        record.service(project, name).is_none_or(|known| !is_for(attempt, known))
+        record.service(&ServiceKey::new(project, name)).is_none_or(|known| !is_for(attempt, known))
     })
 }
 
@@ -226,6 +227,7 @@ fn choose<'r>(releases: &'r [Release], record: &Record, to: Option<u64>) -> Opti
 
 #[cfg(test)]
 mod tests {
+    use crate::decide::plan::ServiceKey;
     use std::collections::{BTreeMap, BTreeSet};
 
     use chrono::DateTime;
@@ -255,8 +257,7 @@ mod tests {
             let good = ServiceRecord { image_id: "sha256:aa".to_owned(), ..of("good") };
             project.services.insert("web".to_owned(), good);
             record.quarantine(
-                "p",
-                "web",
+                &ServiceKey::new("p", "web"),
                 Quarantine {
                     target: of("failed"),
                     absent: false,

@@ -13,7 +13,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::decide::plan::{Action, Step};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, NetworkInspected, Platform};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
@@ -24,7 +24,6 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 use crate::sys;
-use obstacles::{Key, key, makes};
 
 mod addresses;
 mod claims;
@@ -44,7 +43,7 @@ pub use networks::is_own;
 pub use ports::published;
 
 /// Compose services that cannot be made now, and why.
-pub type Doomed = BTreeMap<Key, Problem>;
+pub type Doomed = BTreeMap<ServiceKey, Problem>;
 
 /// Everything a check may look at.
 pub struct Preflight<'a> {
@@ -66,7 +65,7 @@ pub struct Preflight<'a> {
 /// One compose service that is to be made.
 struct Candidate<'p> {
     action: &'p Action,
-    key: Key,
+    key: ServiceKey,
     stack: &'p Stack,
     declared: &'p Value,
 }
@@ -84,7 +83,9 @@ impl Candidate<'_> {
     fn owns(&self, labels: &BTreeMap<String, String>) -> bool {
         let label = |name: &str| labels.get(&format!("com.docker.compose.{name}"));
         let one_off = label("oneoff").is_some_and(|text| text.eq_ignore_ascii_case("true"));
-        label("project") == Some(&self.key.0) && label("service") == Some(&self.key.1) && !one_off
+        label("project") == Some(&self.key.project)
+            && label("service") == Some(&self.key.service)
+            && !one_off
     }
 }
 
@@ -129,14 +130,14 @@ impl<'a> Preflight<'a> {
 
     /// All that is to be made.
     fn candidates(&self) -> impl Iterator<Item = Candidate<'_>> {
-        self.actions.iter().filter(|action| makes(action)).filter_map(|action| {
-            let key = key(action);
+        self.actions.iter().filter(|action| action.makes()).filter_map(|action| {
+            let key = action.key();
             let (stack, declared) = self.declared(&key)?;
             Some(Candidate { action, key, stack, declared })
         })
     }
 
-    fn declared(&self, key: &Key) -> Option<(&Stack, &Value)> {
+    fn declared(&self, key: &ServiceKey) -> Option<(&Stack, &Value)> {
         declared(&self.stacks.list, key)
     }
 
@@ -239,7 +240,7 @@ impl<'a> Preflight<'a> {
         }
         match self.sight.of(&candidate.key).next() {
             Some(_) => Vec::new(),
-            None => vec![format!("{}-{}-1", candidate.key.0, candidate.key.1)],
+            None => vec![format!("{}-{}-1", candidate.key.project, candidate.key.service)],
         }
     }
 
@@ -262,9 +263,12 @@ impl<'a> Preflight<'a> {
     /// Whether a container is replaced in this run by one that does not want this any more.
     fn gives_up(&self, labels: &BTreeMap<String, String>, claim: &Claim) -> bool {
         let label = |name: &str| labels.get(&format!("com.docker.compose.{name}")).cloned();
-        let key = (label("project").unwrap_or_default(), label("service").unwrap_or_default());
+        let key = ServiceKey {
+            project: label("project").unwrap_or_default(),
+            service: label("service").unwrap_or_default(),
+        };
         let mut replaced = self.actions.iter().filter(|action| action.step == Step::Recreate);
-        replaced.any(|action| obstacles::key(action) == key)
+        replaced.any(|action| action.key() == key)
             && self
                 .declared(&key)
                 .is_some_and(|(stack, declared)| !keeps(stack.model(), declared, claim))

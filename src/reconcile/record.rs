@@ -10,13 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{
-    Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, Step,
+    Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, ServiceKey, Step,
 };
 use crate::reconcile::apply::Verdicts;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::renamed_projects::remember_renamed;
-use crate::reconcile::preflight::obstacles::{Key, key, starts_again};
 use crate::reconcile::resolve::spec::inputs;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
@@ -60,9 +59,9 @@ pub fn remember(old: &Record, facts: &Facts<'_>, now: DateTime<Utc>) -> Record {
         }
         for (name, service) in &desired.services {
             let past = before.and_then(|before| before.services.get(name));
-            let fresh = one(facts, stack, &desired.project, name, service);
+            let key = ServiceKey::new(&desired.project, name);
+            let fresh = one(facts, stack, &key, service);
             if fresh.is_none() {
-                let key = (desired.project.clone(), name.clone());
                 carry_over_attempt(&mut record, old, &key, facts.sight);
             }
             let project = record.projects.entry(desired.project.clone()).or_default();
@@ -103,15 +102,14 @@ pub fn remember(old: &Record, facts: &Facts<'_>, now: DateTime<Utc>) -> Record {
 fn carry_over_leaving(record: &mut Record, old: &Record, facts: &Facts<'_>) {
     let leaving = facts.actions.iter().filter(|action| {
         let reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
-        let declared = facts.desired.of(&action.project, &action.compose_service);
-        !reported && declared.is_none() && facts.sight.of(&key(action)).next().is_some()
+        let declared = facts.desired.service(&action.key());
+        !reported && declared.is_none() && facts.sight.of(&action.key()).next().is_some()
     });
     for action in leaving {
-        let (project, name) = key(action);
-        if let (Some(past), Some(now)) =
-            (old.service(&project, &name), record.projects.get_mut(&project))
+        let key = action.key();
+        if let (Some(past), Some(now)) = (old.service(&key), record.projects.get_mut(&key.project))
         {
-            now.services.insert(name, past.clone());
+            now.services.insert(key.service, past.clone());
         }
     }
 }
@@ -123,9 +121,9 @@ fn left(old: &Record, now: &Record, facts: &Facts<'_>) -> Projects {
     let mut left = Projects::new();
     for (project, past) in old.left.iter().chain(&old.projects) {
         for (name, one) in &past.services {
-            let key = (project.clone(), name.clone());
+            let key = ServiceKey::new(project, name);
             let is_there = !seen.contains(project) || facts.sight.of(&key).next().is_some();
-            if is_there && now.service(project, name).is_none() {
+            if is_there && now.service(&key).is_none() {
                 let of_project = left.entry(project.clone()).or_default();
                 of_project.services.insert(name.clone(), one.clone());
             }
@@ -136,17 +134,16 @@ fn left(old: &Record, now: &Record, facts: &Facts<'_>) -> Projects {
 
 /// A change that is not known to be good is remembered: the next run looks at it again, and does not
 /// make it again. The hash of containers that are known to be made for it tells them from others later.
-fn carry_over_attempt(record: &mut Record, old: &Record, key: &Key, sight: &Observation) {
-    let (project, name) = key;
-    if let Some(attempt) = old.attempts.get(project).and_then(|services| services.get(name)) {
-        let attempts = record.attempts.entry(project.clone()).or_default();
+fn carry_over_attempt(record: &mut Record, old: &Record, key: &ServiceKey, sight: &Observation) {
+    if let Some(attempt) = old.attempt(key) {
+        let attempts = record.attempts.entry(key.project.clone()).or_default();
         let mut attempt = Attempt { ended: true, ..attempt.clone() };
         if sight.unproven.contains(key) {
             attempt.goal.labels = sight.of(key).filter_map(|c| c.config_hash.clone()).collect();
             let made_from = sight.of(key).next().map(|c| c.image_id.0.clone());
             attempt.goal.image_id = made_from.unwrap_or_default();
         }
-        attempts.insert(name.clone(), attempt);
+        attempts.insert(key.service.clone(), attempt);
     }
 }
 
@@ -154,15 +151,12 @@ fn carry_over_attempt(record: &mut Record, old: &Record, key: &Key, sight: &Obse
 fn one(
     facts: &Facts<'_>,
     stack: &Stack,
-    project: &str,
-    name: &str,
+    key: &ServiceKey,
     declared: &DesiredService,
 ) -> Option<ServiceRecord> {
-    let key = (project.to_owned(), name.to_owned());
-    let action =
-        facts.actions.iter().find(|a| crate::reconcile::preflight::obstacles::key(a) == key)?;
-    let past = facts.sight.record.projects.get(project).and_then(|p| p.services.get(name));
-    let verdict = facts.verdicts.get(&key);
+    let action = facts.actions.iter().find(|a| a.belongs_to(key))?;
+    let past = facts.sight.record.service(key);
+    let verdict = facts.verdicts.get(key);
     if matches!(verdict, Some(Verdict::Bad(_))) {
         return None;
     }
@@ -172,45 +166,50 @@ fn one(
         (Step::Remove, Reason::Quarantined | Reason::Held | Reason::Deferred) => return None,
         (Step::Recreate | Step::Start | Step::Remove, _) if verdict.is_none() => return None,
         (Step::Recreate, _) => Standing::Applied,
-        (Step::Start, _) if saw_files(facts, &key, action, declared) => Standing::Told,
-        (Step::Start, _) if starts_again(action) || action.image.running.is_some() => {
+        (Step::Start, _) if saw_files(facts, key, action, declared) => Standing::Told,
+        (Step::Start, _) if action.starts_again() || action.image.running.is_some() => {
             Standing::Kept
         }
         (Step::Start, _) => Standing::Applied,
         (Step::Remove, _) => Standing::Kept,
         (Step::Signal, _) if verdict.is_none() => return None,
         (Step::Signal, _) => Standing::Told,
-        _ if facts.sight.unproven.contains(&key) && verdict.is_none() => return None,
+        _ if facts.sight.unproven.contains(key) && verdict.is_none() => return None,
         (_, Reason::Files) => Standing::Told,
         (_, Reason::Adopted | Reason::Settled | Reason::Completed | Reason::Unknown) => {
             Standing::Kept
         }
         _ => return None,
     };
-    let mut now = current(facts, stack, &key, declared, past)?;
+    let mut now = current(facts, stack, key, declared, past)?;
     now.apart = match (&standing, action.reason) {
         (_, Reason::Adopted) if past.is_none() => {
-            networks::apart(&now.definition, &facts.sight.of(&key).collect::<Vec<_>>())
+            networks::apart(&now.definition, &facts.sight.of(key).collect::<Vec<_>>())
         }
         (Standing::Applied, _) => BTreeSet::new(),
         (Standing::Kept | Standing::Told, _) => past.map(|p| p.apart.clone()).unwrap_or_default(),
     };
     Some(match (standing, past) {
         (Standing::Applied, _) | (Standing::Kept, None) => now,
-        (Standing::Kept, Some(past)) => keep(past, now, definition(facts.sight, &key)),
+        (Standing::Kept, Some(past)) => keep(past, now, definition(facts.sight, key)),
         (Standing::Told, past) => {
             let (files, whole) = (now.files.clone(), now.whole);
             let past = past.cloned().unwrap_or_else(|| now.clone());
-            ServiceRecord { files, whole, ..keep(&past, now, definition(facts.sight, &key)) }
+            ServiceRecord { files, whole, ..keep(&past, now, definition(facts.sight, key)) }
         }
     })
 }
 
 /// Whether every container was started just now, and so sees the files that no recreate is wanted
 /// for.
-fn saw_files(facts: &Facts<'_>, key: &Key, action: &Action, declared: &DesiredService) -> bool {
+fn saw_files(
+    facts: &Facts<'_>,
+    key: &ServiceKey,
+    action: &Action,
+    declared: &DesiredService,
+) -> bool {
     let started = facts.sight.ids_of(key).iter().all(|id| action.containers.contains(id));
-    declared.policy.files != FilesAction::Recreate && starts_again(action) && started
+    declared.policy.files != FilesAction::Recreate && action.starts_again() && started
 }
 
 /// Whether a service took on the declared definition in this run, or had it before.
@@ -222,9 +221,8 @@ enum Standing {
 }
 
 /// Where the definition of what runs comes from: that of the strangest of the containers.
-fn definition(sight: &Observation, key: &Key) -> Definition {
-    let mine =
-        |c: &&crate::decide::plan::ContainerFact| c.project == key.0 && c.compose_service == key.1;
+fn definition(sight: &Observation, key: &ServiceKey) -> Definition {
+    let mine = |c: &&crate::decide::plan::ContainerFact| c.belongs_to(key);
     let all: Vec<Definition> =
         sight.observed.containers.iter().filter(mine).map(|c| c.definition).collect();
     match () {
@@ -279,7 +277,7 @@ fn keep(past: &ServiceRecord, now: ServiceRecord, definition: Definition) -> Ser
 fn current(
     facts: &Facts<'_>,
     stack: &Stack,
-    key: &Key,
+    key: &ServiceKey,
     declared: &DesiredService,
     past: Option<&ServiceRecord>,
 ) -> Option<ServiceRecord> {
@@ -291,7 +289,7 @@ fn current(
         image_id,
         containers: containers.iter().map(|c| c.id.0.clone()).collect(),
         labels: containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
-        ..made_from(stack, &key.1, declared, past, facts.held)?
+        ..made_from(stack, &key.service, declared, past, facts.held)?
     })
 }
 
@@ -318,7 +316,7 @@ pub fn goal(
     held: &Unmoved,
 ) -> Option<ServiceRecord> {
     let name = &action.compose_service;
-    let past = record.projects.get(&action.project).and_then(|p| p.services.get(name));
+    let past = record.service(&action.key());
     let pairs = stacks.list.iter().zip(&desired.stacks);
     let (stack, declared) = pairs
         .filter(|(_, desired)| desired.project == action.project)

@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::decide::plan::{Action, ImagePair};
+use crate::decide::plan::{Action, ImagePair, ServiceKey};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::clients::LookupFailure;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::secrets::hide;
 use crate::state::history::Evidence;
 
@@ -76,9 +75,9 @@ pub struct Story {
     /// What was last heard of containers that went bad.
     pub heard: Vec<Evidence>,
     /// The image references that were declared before, by compose project and service.
-    pub images: BTreeMap<Key, String>,
+    pub images: BTreeMap<ServiceKey, String>,
     /// Compose services of which more containers are declared than before.
-    pub grown: BTreeSet<Key>,
+    pub grown: BTreeSet<ServiceKey>,
     /// What was seen beside that; nothing of a run that did not come to look.
     pub seen: Option<Seen>,
 }
@@ -89,7 +88,7 @@ pub struct Seen {
     /// Images whose registries could not be asked, and why.
     pub unasked: Vec<(String, LookupFailure)>,
     /// Who runs and is not active, since its profile is off.
-    pub inactive: BTreeSet<Key>,
+    pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
     pub exposures: Vec<String>,
 }

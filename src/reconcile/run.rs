@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use crate::config::Service;
 use crate::decide::plan::{
-    Action, Changes, Desired, ImageFact, Step, keep_whole, plan, settle, stay_as_one,
+    Action, Changes, Desired, ImageFact, ServiceKey, Step, keep_whole, plan, settle, stay_as_one,
 };
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
@@ -36,7 +36,6 @@ use crate::reconcile::observe::mounts::directories;
 use crate::reconcile::observe::{Observation, look};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::exposure::{self, Exposure};
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
 use crate::reconcile::preflight::unset::{Unset, refuse};
 use crate::reconcile::record::history;
@@ -136,7 +135,7 @@ pub struct Run<'a> {
     /// Until when all wait: for a window, or for a target that resolves.
     window: Option<String>,
     /// Who is down, and cannot be made as git declares it now.
-    unmade: BTreeSet<Key>,
+    unmade: BTreeSet<ServiceKey>,
     purpose: Purpose,
     gate: QuorumGate<'a>,
     /// Why it is not known whether a window is open.
@@ -281,7 +280,7 @@ impl<'a> Run<'a> {
         }
         if self.purpose == Purpose::Undo {
             // Whoever is to be put back does not wait for the images of others.
-            let others = |action: &&mut Action| action.pull && !self.restores(&key(action));
+            let others = |action: &&mut Action| action.pull && !self.restores(&action.key());
             for other in actions.iter_mut().filter(others) {
                 (other.step, other.pull) = (Step::Nothing, false);
             }
@@ -303,7 +302,7 @@ impl<'a> Run<'a> {
     /// where there are none.
     fn unset(&self, actions: &[Action]) -> Option<Unset> {
         let follows = |action: &&Action| {
-            self.in_force.as_ref().is_none_or(|kept| kept.waits.get(&key(action)).is_none())
+            self.in_force.as_ref().is_none_or(|kept| kept.waits.get(&action.key()).is_none())
         };
         let following: Vec<Action> = actions.iter().filter(follows).cloned().collect();
         refuse(&self.stacks, &self.desired, &self.stacks.memory(&self.record), &following)

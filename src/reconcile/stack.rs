@@ -17,13 +17,13 @@ use serde_json::Value;
 use crate::config::Service;
 use crate::decide::plan::{
     Changes, Desired, DesiredService, DesiredStack, FilesAction, Memory, Orphans, Policy, Renamed,
+    ServiceKey,
 };
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::model::{Model, difference, sha256};
-use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
@@ -94,9 +94,9 @@ pub struct Stacks {
 
 /// The compose service that stacks declare under a name, with the stack that does.
 #[must_use]
-pub fn declared<'s>(stacks: &'s [Stack], key: &Key) -> Option<(&'s Stack, &'s Value)> {
-    let mut of_project = stacks.iter().filter(|stack| stack.project() == key.0);
-    of_project.find_map(|stack| Some((stack, stack.model().service(&key.1)?)))
+pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, &'s Value)> {
+    let mut of_project = stacks.iter().filter(|stack| stack.project() == key.project);
+    of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))
 }
 
 impl Stacks {
@@ -270,15 +270,15 @@ impl Stacks {
     /// The hash of a recorded definition as compose reads it now: where only compose changed, what is
     /// declared is what was meant.
     #[must_use]
-    pub fn reading(&self, project: &str, name: &str, recorded: &ServiceRecord) -> String {
-        let stacks = self.list.iter().filter(|stack| stack.project() == project);
+    pub fn reading(&self, key: &ServiceKey, recorded: &ServiceRecord) -> String {
+        let stacks = self.list.iter().filter(|stack| stack.project() == key.project);
         let by_compose_alone = |stack: &&Stack| {
             recorded.unlike.is_none()
                 && recorded.inputs == inputs(&stack.resolved, &stack.spec)
                 && recorded.compose_version != stack.resolved.compose_version
         };
         let declared = stacks.filter(by_compose_alone).find_map(|stack| {
-            stack.model().service(name).map(|value| stack.model().definition(value))
+            stack.model().service(&key.service).map(|value| stack.model().definition(value))
         });
         let read = |definition: Value| sha256(&definition.to_string());
         declared.map_or_else(|| recorded.definition_sha256.clone(), read)
@@ -292,9 +292,9 @@ impl Stacks {
 
     /// The same in one project.
     #[must_use]
-    pub fn declare_in(&self, project: &str, name: &str) -> bool {
-        let mut of_project = self.list.iter().filter(|stack| stack.project() == project);
-        of_project.any(|stack| stack.resolved.services.contains(name))
+    pub fn declare_in(&self, key: &ServiceKey) -> bool {
+        let mut of_project = self.list.iter().filter(|stack| stack.project() == key.project);
+        of_project.any(|stack| stack.resolved.services.contains(&key.service))
     }
 
     /// The projects these stacks belong to.

@@ -9,7 +9,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::config::Service;
-use crate::decide::plan::{Desired, DesiredStack, Lifetime};
+use crate::decide::plan::{Desired, DesiredStack, Lifetime, ServiceKey};
 use crate::docker::engine::{Container, Inspected, State};
 use crate::docker::reference::Reference;
 use crate::git::Commit;
@@ -89,7 +89,7 @@ fn strangers(
 ) -> Result<Vec<Stranger>, Problem> {
     let (project, model) = (stack.project(), stack.model());
     let is_known = |name: &String| {
-        record.service(project, name).is_some()
+        record.service(&ServiceKey::new(project, name)).is_some()
             || record.attempts.get(project).is_some_and(|all| all.contains_key(name))
             || record.quarantine.get(project).is_some_and(|all| all.contains_key(name))
     };

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::newer_format;
 pub use super::unchecked_images::Unasked;
+use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::secrets::hide;
 
@@ -40,7 +41,7 @@ pub struct History {
     pub unasked_once: Vec<Unasked>,
     /// Who runs and is not active, since its profile is off: compose project and service.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub inactive: BTreeSet<(String, String)>,
+    pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposures: Vec<String>,

@@ -23,6 +23,7 @@ mod record;
 mod releases;
 pub mod reported;
 mod secrets;
+mod service_key;
 mod silent_registries;
 mod skipped;
 mod unchecked_images;

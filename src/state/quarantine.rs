@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::record::{Record, ServiceRecord};
+use crate::decide::plan::ServiceKey;
 
 /// So many failed targets of one compose service are remembered; the oldest is forgotten first.
 const REMEMBERED_MAX: usize = 10;
@@ -30,7 +31,7 @@ pub struct Quarantine {
     pub message: String,
     /// It did not fail itself and was undone together with this one: project and compose service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub with: Option<(String, String)>,
+    pub with: Option<ServiceKey>,
     /// The cause may pass: it is tried again then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<DateTime<Utc>>,
@@ -72,9 +73,9 @@ pub struct Hold {
 
 impl Record {
     /// Remembers a failed target in the place of what was known of the same one.
-    pub fn quarantine(&mut self, project: &str, compose_service: &str, failed: Quarantine) {
-        let services = self.quarantine.entry(project.to_owned()).or_default();
-        let all = services.entry(compose_service.to_owned()).or_default();
+    pub fn quarantine(&mut self, key: &ServiceKey, failed: Quarantine) {
+        let services = self.quarantine.entry(key.project.clone()).or_default();
+        let all = services.entry(key.service.clone()).or_default();
         let failed = Quarantine {
             target: ServiceRecord { definition: Value::Null, ..failed.target },
             ..failed

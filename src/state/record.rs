@@ -15,6 +15,7 @@ use super::origin::Unlike;
 use super::quarantine::{Hold, Probation, Quarantines};
 use super::secrets::Unsaid;
 use super::{checksum, newer_format};
+use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 
 /// The format this renew writes. It reads this one and all before.
@@ -239,8 +240,14 @@ impl Record {
 
     /// What is in force of one compose service.
     #[must_use]
-    pub fn service(&self, project: &str, name: &str) -> Option<&ServiceRecord> {
-        self.projects.get(project)?.services.get(name)
+    pub fn service(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
+        self.projects.get(&key.project)?.services.get(&key.service)
+    }
+
+    /// The unfinished attempt to change one compose service.
+    #[must_use]
+    pub fn attempt(&self, key: &ServiceKey) -> Option<&Attempt> {
+        self.attempts.get(&key.project)?.get(&key.service)
     }
 
     /// Name and id of the images in force.

@@ -276,7 +276,7 @@ impl Stand {
         });
         let inactive = self.history.inactive.iter();
         let inactive = inactive
-            .map(|(project, name)| InactivePart { project, compose_service: name.as_str() });
+            .map(|key| InactivePart { project: &key.project, compose_service: &key.service });
         ServicePart {
             name: &self.name,
             state: self.state(),

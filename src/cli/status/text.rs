@@ -25,7 +25,8 @@ pub fn text(seen: &Seen, now: DateTime<Utc>) -> String {
         }
     }
     for service in &seen.services {
-        for (_, name) in &service.history.inactive {
+        for key in &service.history.inactive {
+            let name = &key.service;
             let said =
                 format!("{}: {name} runs and is not active: no profile of it is on", service.name);
             folded(&said).into_iter().for_each(|line| text.push_str(&(line + "\n")));

@@ -1,6 +1,6 @@
 //! What a plan says: one action per compose service, with its reason. Plain values.
 
-use super::sharing::Key;
+use super::key::ServiceKey;
 
 /// One decision about one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,19 +25,47 @@ pub struct Action {
     pub containers: Vec<String>,
 }
 
-/// Whose action it is.
-#[must_use]
-pub fn key(action: &Action) -> Key {
-    (action.project.clone(), action.compose_service.clone())
-}
+impl Action {
+    /// The key of its compose service.
+    #[must_use]
+    pub fn key(&self) -> ServiceKey {
+        ServiceKey::new(&self.project, &self.compose_service)
+    }
 
-/// Whether compose makes containers for it.
-#[must_use]
-pub fn makes(action: &Action) -> bool {
-    match action.step {
-        Step::Recreate => true,
-        Step::Start => action.containers.is_empty(),
-        Step::Remove | Step::Signal | Step::Nothing => false,
+    /// Returns true if its compose service is `key`.
+    #[must_use]
+    pub fn belongs_to(&self, key: &ServiceKey) -> bool {
+        self.project == key.project && self.compose_service == key.service
+    }
+
+    /// Returns true if compose creates containers for this action.
+    #[must_use]
+    pub fn makes(&self) -> bool {
+        match self.step {
+            Step::Recreate => true,
+            Step::Start => self.containers.is_empty(),
+            Step::Remove | Step::Signal | Step::Nothing => false,
+        }
+    }
+
+    /// Returns true if it only starts existing containers, which no obstacle prevents.
+    #[must_use]
+    pub fn starts_again(&self) -> bool {
+        self.step == Step::Start && !self.containers.is_empty()
+    }
+
+    /// Returns true for a restart that rejoins the namespaces of a restarted parent. Such a restart
+    /// is useless until the parent is healthy.
+    #[must_use]
+    pub fn restarts(&self) -> bool {
+        self.starts_again() && self.reason == Reason::Dependent
+    }
+
+    /// Returns true if it recreates containers to follow git, not to repair them.
+    #[must_use]
+    pub fn follows(&self) -> bool {
+        let repairs = matches!(self.reason, Reason::Unhealthy | Reason::Dependent);
+        self.step == Step::Recreate && !repairs
     }
 }
 

@@ -4,9 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::action::{Action, Reason, Step, key};
+use super::action::{Action, Reason, Step};
+use super::key::ServiceKey;
 use super::policy::Heal;
-use super::sharing::{Join, Joined, Key, Shared, Ties, resolve};
+use super::sharing::{Join, Joined, Shared, Ties, resolve};
 use super::types::{ContainerFact, ContainerState, Desired, Observed};
 
 /// Turns the actions of dependents into what their parents' actions ask for. A parent that runs is
@@ -47,7 +48,7 @@ impl World<'_> {
     }
 
     /// What becomes of one action in view of all others, if it does not stay.
-    fn one(&self, action: &Action, all: &BTreeMap<Key, &Action>) -> Option<Action> {
+    fn one(&self, action: &Action, all: &BTreeMap<ServiceKey, &Action>) -> Option<Action> {
         let containers = self.containers(action);
         let running = containers.iter().any(|c| c.state == ContainerState::Running);
         if !may_follow(action, running) || containers.is_empty() {
@@ -62,7 +63,7 @@ impl World<'_> {
             Some(detail) => self.recreate(action, detail),
             None => self.restart(action, &containers, all)?,
         };
-        let declared = self.desired.of(&action.project, &action.compose_service);
+        let declared = self.desired.service(&action.key());
         if declared.is_some_and(|declared| declared.policy.heal == Heal::Nothing) {
             let detail = format!("{}; left alone: heal is none", repaired.detail);
             return Some(Action { detail, ..action.clone() });
@@ -75,9 +76,9 @@ impl World<'_> {
     fn cause<'t>(
         &'t self,
         action: &Action,
-        all: &BTreeMap<Key, &Action>,
+        all: &BTreeMap<ServiceKey, &Action>,
         running: bool,
-    ) -> Option<&'t (Shared, Key)> {
+    ) -> Option<&'t (Shared, ServiceKey)> {
         self.parents(action).iter().find(|(shared, parent)| {
             let Some(of_parent) = all.get(parent) else { return false };
             match shared {
@@ -92,12 +93,12 @@ impl World<'_> {
         &self,
         action: &Action,
         containers: &[&ContainerFact],
-        all: &BTreeMap<Key, &Action>,
+        all: &BTreeMap<ServiceKey, &Action>,
     ) -> Option<String> {
         let gone = |join: &&Join| join.state == Joined::ParentGone;
         let join = containers.iter().flat_map(|c| &c.joins).find(gone)?;
         let parent = self.parent_of(action, join);
-        let there = |key: &Key| {
+        let there = |key: &ServiceKey| {
             let made = all.get(key).is_some_and(|a| a.step == Step::Recreate || makes_first(a));
             made || self.observed.containers.iter().any(|c| is_of(c, key) && is_there(c))
         };
@@ -113,7 +114,7 @@ impl World<'_> {
         &self,
         action: &Action,
         containers: &[&ContainerFact],
-        all: &BTreeMap<Key, &Action>,
+        all: &BTreeMap<ServiceKey, &Action>,
     ) -> Option<Action> {
         let starts = |join: &Join| {
             all.values().any(|a| a.step == Step::Start && a.containers.contains(&join.with))
@@ -162,10 +163,10 @@ impl World<'_> {
     /// A parent whose running containers would be replaced, and the dependent that may not follow.
     fn first_blocked<'d>(&self, drafted: &'d [Action]) -> Option<(usize, (Shared, &'d Action))> {
         let replaced = |(_, action): &(usize, &Action)| {
-            action.step == Step::Recreate && self.runs(&key(action))
+            action.step == Step::Recreate && self.runs(&action.key())
         };
         drafted.iter().enumerate().filter(replaced).find_map(|(index, parent)| {
-            let stays = |dependent: &&Action| is_withheld(dependent) && self.runs(&key(dependent));
+            let stays = |dependent: &&Action| is_withheld(dependent) && self.runs(&dependent.key());
             let dependent = drafted.iter().filter(stays).find_map(|dependent| {
                 let tie = self.namespace(dependent, parent)?;
                 Some((tie, dependent))
@@ -176,27 +177,27 @@ impl World<'_> {
 
     /// The namespace that a dependent has of a parent.
     fn namespace(&self, dependent: &Action, parent: &Action) -> Option<Shared> {
-        let parent = key(parent);
+        let parent = parent.key();
         let ties = self.parents(dependent).iter();
         ties.filter(|(shared, key)| shared.is_namespace() && *key == parent).map(|(s, _)| *s).next()
     }
 
     /// The compose service that a container was joined to, if it is one of ours.
-    fn parent_of(&self, action: &Action, join: &Join) -> Option<&Key> {
+    fn parent_of(&self, action: &Action, join: &Join) -> Option<&ServiceKey> {
         let mut parents = self.parents(action).iter();
         parents.find(|(shared, _)| *shared == join.shared).map(|(_, key)| key)
     }
 
-    fn parents(&self, action: &Action) -> &[(Shared, Key)] {
-        self.ties.get(&key(action)).map_or(&[], Vec::as_slice)
+    fn parents(&self, action: &Action) -> &[(Shared, ServiceKey)] {
+        self.ties.get(&action.key()).map_or(&[], Vec::as_slice)
     }
 
     fn containers(&self, action: &Action) -> Vec<&ContainerFact> {
-        let key = key(action);
+        let key = action.key();
         self.observed.containers.iter().filter(|c| is_of(c, &key) && is_there(c)).collect()
     }
 
-    fn runs(&self, key: &Key) -> bool {
+    fn runs(&self, key: &ServiceKey) -> bool {
         let runs =
             |c: &ContainerFact| matches!(c.state, ContainerState::Running | ContainerState::Paused);
         self.observed.containers.iter().any(|c| is_of(c, key) && runs(c))
@@ -286,20 +287,20 @@ fn is_there(container: &ContainerFact) -> bool {
     container.state != ContainerState::Absent
 }
 
-fn is_of(container: &ContainerFact, key: &Key) -> bool {
-    container.project == key.0 && container.compose_service == key.1
+fn is_of(container: &ContainerFact, key: &ServiceKey) -> bool {
+    container.belongs_to(key)
 }
 
-fn by_key(actions: &[Action]) -> BTreeMap<Key, &Action> {
-    actions.iter().filter(|a| a.reason != Reason::Orphan).map(|a| (key(a), a)).collect()
+fn by_key(actions: &[Action]) -> BTreeMap<ServiceKey, &Action> {
+    actions.iter().filter(|a| a.reason != Reason::Orphan).map(|a| (a.key(), a)).collect()
 }
 
-fn whose(action: &Action, parent: Option<&Key>) -> String {
+fn whose(action: &Action, parent: Option<&ServiceKey>) -> String {
     parent.map_or_else(|| "another container".to_owned(), |key| name(action, key))
 }
 
 /// A parent in the words of its dependent.
-fn name(action: &Action, (project, service): &Key) -> String {
+fn name(action: &Action, ServiceKey { project, service }: &ServiceKey) -> String {
     match *project == action.project {
         true => service.clone(),
         false => format!("{service} of {project}"),

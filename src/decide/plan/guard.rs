@@ -10,6 +10,7 @@ pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};
 use super::judge::judge;
+use super::key::ServiceKey;
 use super::types::{ContainerState, Desired, DesiredStack, Memory, Observed};
 use super::waits::at_rest;
 use super::wanted;
@@ -89,7 +90,7 @@ fn started_as_it_was(
     let resting = at_rest(desired);
     let mut stacks = resting.stacks.iter().filter(of_project);
     let (stack, service) = stacks.find_map(|stack| Some((stack, stack.services.get(name)?)))?;
-    let past = memory.projects.get(project).and_then(|past| past.services.get(name));
+    let past = memory.service(&ServiceKey::new(project, name));
     let healed = judge(stack, name, service, past, observed);
     let starts = healed.step == Step::Start && !healed.containers.is_empty();
     (starts && action.step == Step::Recreate).then_some(healed)
@@ -109,11 +110,7 @@ pub fn withholds(
     let refused = |wanted: &Action| open.iter().any(|danger| danger.lies_in(wanted));
     let wanted = if open.is_empty() { Vec::new() } else { wanted(desired, memory, observed) };
     let started = |wanted: &Action| {
-        actions.iter().any(|action| {
-            action.project == wanted.project
-                && action.compose_service == wanted.compose_service
-                && action.step == Step::Start
-        })
+        actions.iter().any(|action| action.belongs_to(&wanted.key()) && action.step == Step::Start)
     };
     wanted.iter().any(|wanted| refused(wanted) && started(wanted))
 }
@@ -190,8 +187,7 @@ fn make_as_declared(actions: &mut [Action], unlike: &Danger) {
 fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, observed: &Observed) {
     let stays = |action: &&Action| {
         let runs = observed.containers.iter().any(|c| {
-            c.project == action.project
-                && c.compose_service == action.compose_service
+            c.belongs_to(&action.key())
                 && matches!(c.state, ContainerState::Running | ContainerState::Paused)
         });
         is_on(action, network, desired) && action.step == Step::Nothing && runs

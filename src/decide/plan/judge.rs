@@ -2,6 +2,7 @@
 //! an old image is replaced, not started.
 
 use super::action::{Action, ImagePair, Reason, Step};
+use super::key::ServiceKey;
 use super::policy::Fetch;
 use super::types::{
     ContainerFact, ContainerState, Definition, DesiredService, DesiredStack, ImageFact, Lifetime,
@@ -93,7 +94,7 @@ pub fn judge(
         },
         containers: verdict.containers,
     };
-    let begun = observed.begun.contains(&(stack.project.clone(), name.to_owned()));
+    let begun = observed.begun.contains(&ServiceKey::new(&stack.project, name));
     policy::left_alone(action, service, past, &there, begun)
 }
 

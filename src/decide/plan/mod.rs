@@ -6,6 +6,7 @@ mod dependents;
 mod files;
 mod guard;
 mod judge;
+mod key;
 mod mounts;
 mod policy;
 mod sharing;
@@ -15,16 +16,16 @@ mod waits;
 #[cfg(test)]
 mod tests;
 
-pub use action::{Action, ImagePair, Reason, Step, key, makes};
+pub use action::{Action, ImagePair, Reason, Step};
 pub use dependents::{CUT_OFF, settle, together};
 pub use guard::{
     Danger, Kind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
 };
+pub use key::ServiceKey;
 pub use mounts::{Mount, Mounts, Source};
 pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, blocked};
 pub use sharing::{
-    Join, Joined, Key, Parent, Sequence, Shared, Tie, Ties, is_name_of, resolve as ties,
-    stack_order,
+    Join, Joined, Parent, Sequence, Shared, Tie, Ties, is_name_of, resolve as ties, stack_order,
 };
 pub use types::{
     ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack, ImageFact,
@@ -93,18 +94,14 @@ fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             .known_services
             .get(&container.project)
             .is_none_or(|names| names.contains(&container.compose_service));
-        let key = (container.project.clone(), container.compose_service.clone());
+        let key = container.key();
         if known || !seen.insert(key) {
             continue;
         }
-        let of_service = |c: &&ContainerFact| {
-            c.project == container.project && c.compose_service == container.compose_service
-        };
+        let of_service = |c: &&ContainerFact| c.belongs_to(&container.key());
         let all: Vec<_> = observed.containers.iter().filter(of_service).collect();
         let mut renamed = desired.renamed.iter();
-        if let Some(renamed) =
-            renamed.find(|one| one.leaves(&container.project, &container.compose_service))
-        {
+        if let Some(renamed) = renamed.find(|one| one.leaves(&container.key())) {
             actions.push(leaving(renamed, &all));
             continue;
         }

@@ -186,7 +186,7 @@ pub fn left_alone(
 #[must_use]
 pub fn looked_at(actions: Vec<Action>, desired: &Desired) -> Vec<Action> {
     let limit = |action: Action| {
-        let declared = desired.of(&action.project, &action.compose_service);
+        let declared = desired.service(&action.key());
         let changes = declared.map_or(&desired.changes, |service| &service.policy.changes);
         if *changes == Changes::Observed { observed(action) } else { action }
     };

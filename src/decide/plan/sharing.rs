@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::key::ServiceKey;
 use super::types::{Desired, DesiredStack};
 
 /// Something that one compose service takes from another container.
@@ -96,11 +97,8 @@ pub enum Joined {
     NobodyThere,
 }
 
-/// Project and name of a compose service.
-pub type Key = (String, String);
-
 /// What each compose service takes from others of the same plan.
-pub type Ties = BTreeMap<Key, Vec<(Shared, Key)>>;
+pub type Ties = BTreeMap<ServiceKey, Vec<(Shared, ServiceKey)>>;
 
 /// The ties between the compose services of all stacks. Those to containers of anybody else are left
 /// out: what becomes of these is only to be observed.
@@ -110,39 +108,43 @@ pub fn resolve(desired: &Desired) -> Ties {
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
             let parent = |tie: &Tie| match &tie.parent {
-                Parent::Service(other) => Some((stack.project.clone(), other.clone())),
+                Parent::Service(other) => Some(ServiceKey::new(&stack.project, other)),
                 Parent::Container(container) => owner(desired, container),
             };
-            let own: Vec<(Shared, Key)> =
+            let own: Vec<(Shared, ServiceKey)> =
                 service.ties.iter().filter_map(|tie| Some((tie.shared, parent(tie)?))).collect();
             if !own.is_empty() {
-                ties.insert((stack.project.clone(), name.clone()), own);
+                ties.insert(ServiceKey::new(&stack.project, name), own);
             }
         }
     }
     ties
 }
 
-fn owner(desired: &Desired, container: &str) -> Option<Key> {
+fn owner(desired: &Desired, container: &str) -> Option<ServiceKey> {
     let of = |stack: &DesiredStack| {
         let named = stack.services.iter().find(|(name, service)| {
-            is_name_of(container, &stack.project, name, service.container_name.as_deref())
+            is_name_of(
+                container,
+                &ServiceKey::new(&stack.project, name),
+                service.container_name.as_deref(),
+            )
         });
-        named.map(|(name, _)| (stack.project.clone(), name.clone()))
+        named.map(|(name, _)| ServiceKey::new(&stack.project, name))
     };
     desired.stacks.iter().find_map(of)
 }
 
 /// Whether compose gives a container of this compose service this name.
 #[must_use]
-pub fn is_name_of(container: &str, project: &str, service: &str, own: Option<&str>) -> bool {
+pub fn is_name_of(container: &str, key: &ServiceKey, own: Option<&str>) -> bool {
     if let Some(own) = own {
         return container == own;
     }
     let number = container
-        .strip_prefix(project)
+        .strip_prefix(&key.project)
         .and_then(|rest| rest.strip_prefix('-'))
-        .and_then(|rest| rest.strip_prefix(service))
+        .and_then(|rest| rest.strip_prefix(&key.service))
         .and_then(|rest| rest.strip_prefix('-'));
     number.is_some_and(|number| number.parse::<u32>().is_ok())
 }
@@ -161,9 +163,9 @@ pub enum Sequence {
 #[must_use]
 pub fn stack_order(desired: &Desired, sequence: Sequence) -> Vec<usize> {
     let ties = resolve(desired);
-    let declares = |index: usize, key: &Key| {
+    let declares = |index: usize, key: &ServiceKey| {
         let stack = &desired.stacks[index];
-        stack.project == key.0 && stack.services.contains_key(&key.1)
+        stack.project == key.project && stack.services.contains_key(&key.service)
     };
     let count = desired.stacks.len();
     let needs = |index: usize, other: usize| {

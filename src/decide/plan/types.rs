@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::key::ServiceKey;
 use super::mounts::{Mount, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
@@ -47,8 +48,8 @@ impl Renamed {
 
     /// Whether a compose service goes with the old name.
     #[must_use]
-    pub fn leaves(&self, project: &str, compose_service: &str) -> bool {
-        self.from == project && self.services.contains(compose_service)
+    pub fn leaves(&self, key: &ServiceKey) -> bool {
+        self.from == key.project && self.services.contains(&key.service)
     }
 }
 
@@ -69,9 +70,8 @@ impl Desired {
 
     /// One compose service.
     #[must_use]
-    pub fn of(&self, project: &str, compose_service: &str) -> Option<&DesiredService> {
-        let stacks = self.stacks.iter().filter(|stack| stack.project == project);
-        stacks.filter_map(|stack| stack.services.get(compose_service)).next()
+    pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
+        self.stacks.iter().find_map(|stack| stack.service(key))
     }
 }
 
@@ -104,6 +104,14 @@ pub struct DesiredStack {
     pub makes: BTreeSet<String>,
     /// The directory that its containers belong to.
     pub directory: String,
+}
+
+impl DesiredStack {
+    /// The compose service `key`, if this stack declares it.
+    #[must_use]
+    pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
+        self.services.get(&key.service).filter(|_| self.project == key.project)
+    }
 }
 
 /// One compose service as it should run.
@@ -154,6 +162,12 @@ pub struct Memory {
 }
 
 impl Memory {
+    /// The recorded state of one compose service.
+    #[must_use]
+    pub fn service(&self, key: &ServiceKey) -> Option<&ServiceMemory> {
+        self.projects.get(&key.project)?.services.get(&key.service)
+    }
+
     /// Whether some of it was seen in this run for the first time: then nobody knows what is new.
     #[must_use]
     pub fn is_first_sight(&self) -> bool {
@@ -202,7 +216,14 @@ pub struct Observed {
     /// Ids of the running containers whose health check fails, where that is acted on.
     pub unhealthy: BTreeSet<String>,
     /// Changes of ours that were begun and are not known to be good: project and compose service.
-    pub begun: BTreeSet<(String, String)>,
+    pub begun: BTreeSet<ServiceKey>,
+}
+
+impl Observed {
+    /// The containers of one compose service.
+    pub fn containers_of(&self, key: &ServiceKey) -> impl Iterator<Item = &ContainerFact> {
+        self.containers.iter().filter(|container| container.belongs_to(key))
+    }
 }
 
 /// One container.
@@ -228,6 +249,20 @@ pub struct ContainerFact {
     pub joins: Vec<Join>,
     /// The networks that it was made to be in and is not in any more, by the engine's names.
     pub lost_networks: Vec<String>,
+}
+
+impl ContainerFact {
+    /// The key of its compose service.
+    #[must_use]
+    pub fn key(&self) -> ServiceKey {
+        ServiceKey::new(&self.project, &self.compose_service)
+    }
+
+    /// Returns true if its compose service is `key`.
+    #[must_use]
+    pub fn belongs_to(&self, key: &ServiceKey) -> bool {
+        self.project == key.project && self.compose_service == key.service
+    }
 }
 
 /// What a container is doing.

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::action::{Action, Reason, Step, key};
+use super::action::{Action, Reason, Step};
+use super::key::ServiceKey;
 use super::policy::{FilesAction, turn, wanted};
-use super::sharing::Key;
 use super::types::{ContainerState, Desired, Memory, Observed};
 
 /// Begins the detail of an action that makes a container anew as it is in force.
@@ -61,13 +61,13 @@ pub struct Waits {
     /// All that have no reason of their own.
     pub all: Option<Wait>,
     /// Single compose services.
-    pub of: BTreeMap<Key, Wait>,
+    pub of: BTreeMap<ServiceKey, Wait>,
 }
 
 impl Waits {
     /// Why this one waits, if it does.
     #[must_use]
-    pub fn get(&self, key: &Key) -> Option<&Wait> {
+    pub fn get(&self, key: &ServiceKey) -> Option<&Wait> {
         self.of.get(key).or(self.all.as_ref())
     }
 
@@ -91,7 +91,7 @@ pub fn resting(in_force: &Desired, waits: &Waits) -> Desired {
     let mut resting = in_force.clone();
     for stack in &mut resting.stacks {
         for (name, service) in &mut stack.services {
-            let Some(wait) = waits.get(&(stack.project.clone(), name.clone())) else { continue };
+            let Some(wait) = waits.get(&ServiceKey::new(&stack.project, name)) else { continue };
             let policy = &mut service.policy;
             policy.files = FilesAction::Recreate;
             service.env = None;
@@ -113,12 +113,13 @@ pub fn put_off(
     observed: &Observed,
     waits: &Waits,
 ) -> Vec<Action> {
-    let healing_of = |wanted: &Key| {
-        healed.iter().find(|other| key(other) == *wanted && other.step != Step::Nothing)
+    let healing_of = |wanted: &ServiceKey| {
+        healed.iter().find(|other| other.belongs_to(wanted) && other.step != Step::Nothing)
     };
     let left: Vec<&Action> = {
-        let declared = |key: &Key| actions.iter().any(|action| self::key(action) == *key);
-        let gone = |action: &&Action| waits.get(&key(action)).is_some() && !declared(&key(action));
+        let declared = |key: &ServiceKey| actions.iter().any(|action| action.belongs_to(key));
+        let gone =
+            |action: &&Action| waits.get(&action.key()).is_some() && !declared(&action.key());
         healed.iter().filter(gone).collect()
     };
     let told = |wait: &Wait| match wait {
@@ -128,8 +129,8 @@ pub fn put_off(
         other => other.words().to_owned(),
     };
     let limit = |action: Action| {
-        let healing = healing_of(&key(&action));
-        match (waits.get(&key(&action)), healing) {
+        let healing = healing_of(&action.key());
+        match (waits.get(&action.key()), healing) {
             (Some(Wait::Window(until)), _) => {
                 let heals = |healing: &&Action| !is_change(healing, in_force, memory);
                 let changes = is_change(&action, desired, memory);
@@ -174,8 +175,7 @@ fn put_back(
     memory: &Memory,
     observed: &Observed,
 ) -> Action {
-    let project = memory.projects.get(&action.project);
-    let known = project.and_then(|past| past.services.get(&action.compose_service));
+    let known = memory.service(&action.key());
     let completed = known.is_some_and(|past| past.completed);
     // One that ran for an earlier release has done its work, and is not run a second time.
     if let Some(healing) = healing.filter(|_| known.is_some() && !completed) {
@@ -186,9 +186,7 @@ fn put_back(
         return Action { detail: format!("{why}; {words}"), ..healing.clone() };
     }
     let there = observed.containers.iter().filter(|container| {
-        container.project == action.project
-            && container.compose_service == action.compose_service
-            && container.state != ContainerState::Absent
+        container.belongs_to(&action.key()) && container.state != ContainerState::Absent
     });
     let there: Vec<String> = there.map(|container| container.id.clone()).collect();
     let excess = known.is_none() && !there.is_empty();
@@ -208,9 +206,8 @@ pub fn is_change(action: &Action, desired: &Desired, memory: &Memory) -> bool {
         // Of what is in force nothing is replaced but what has to be.
         (Step::Recreate, Reason::Unhealthy | Reason::Dependent) => false,
         (Step::Start, Reason::Missing) => {
-            let project = memory.projects.get(&action.project);
-            let past = project.and_then(|project| project.services.get(&action.compose_service));
-            let declared = desired.of(&action.project, &action.compose_service);
+            let past = memory.service(&action.key());
+            let declared = desired.service(&action.key());
             match (past, declared) {
                 // New in a service that is known, or more than there were.
                 (None, _) => !memory.projects.is_empty() && !memory.is_first_sight(),

@@ -8,8 +8,8 @@ use chrono::{DateTime, Utc};
 use super::{AllFailed, Failed, Target, waits};
 use crate::decide::plan::{
     Action, ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack,
-    ImageFact, Key, Lifetime, Memory, Mounts, Observed, Policy, ProjectMemory, Reason,
-    ServiceMemory, Step, Waits, is_change, key, plan, put_off, resting,
+    ImageFact, Lifetime, Memory, Mounts, Observed, Policy, ProjectMemory, Reason, ServiceKey,
+    ServiceMemory, Step, Waits, is_change, plan, put_off, resting,
 };
 use crate::decide::random::Random;
 
@@ -20,8 +20,8 @@ fn is_bad(definition: &str) -> bool {
     definition.trim_start_matches(char::is_alphabetic).parse::<u64>().is_ok_and(|n| n % 3 == 2)
 }
 
-fn of(name: &str) -> Key {
-    ("p".to_owned(), name.to_owned())
+fn of(name: &str) -> ServiceKey {
+    ServiceKey::new("p", name)
 }
 
 /// A host, as far as the deciders see it.
@@ -133,7 +133,7 @@ impl Host {
                 return;
             }
             let name = action.compose_service.clone();
-            let restores = waits.get(&key(action)).is_some();
+            let restores = waits.get(&action.key()).is_some();
             let goal = match restores {
                 true => self.record.get(&name).map(|(definition, _)| definition.clone()),
                 false => self.git.get(&name).cloned(),

@@ -6,7 +6,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{AllFailed, Failed, Target, waits};
 use crate::decide::plan::{
-    Desired, DesiredService, DesiredStack, ImageFact, Key, Lifetime, Mounts, Policy, Registry, Wait,
+    Desired, DesiredService, DesiredStack, ImageFact, Lifetime, Mounts, Policy, Registry,
+    ServiceKey, Wait,
 };
 
 struct World {
@@ -15,8 +16,8 @@ struct World {
     failed: AllFailed,
 }
 
-fn key(name: &str) -> Key {
-    ("p".to_owned(), name.to_owned())
+fn key(name: &str) -> ServiceKey {
+    ServiceKey::new("p", name)
 }
 
 fn service(definition: &str) -> DesiredService {
@@ -141,7 +142,7 @@ fn only_another_target_lifts_it() {
         change(&mut world);
         // Both have the same image here: another one frees `web`, and then nothing keeps `db`.
         let found = waits(&world.failed, &world.desired, Some(&world.images), now());
-        let names: Vec<&str> = found.keys().map(|(_, name)| name.as_str()).collect();
+        let names: Vec<&str> = found.keys().map(|key| key.service.as_str()).collect();
         let expected = if *expected == "db" { "" } else { *expected };
         assert_eq!(names.join(" "), expected, "{what}");
         // Without images more may wait, never less.

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use chrono::{DateTime, Utc};
 
+use crate::decide::plan::ServiceKey;
 use crate::docker::digest::Digest;
 use crate::sys::http::Cidr;
 use crate::sys::ports::Port;
@@ -190,6 +191,18 @@ pub struct Container {
 }
 
 impl Container {
+    /// The key of its compose service.
+    #[must_use]
+    pub fn key(&self) -> ServiceKey {
+        ServiceKey::new(&self.project, &self.compose_service)
+    }
+
+    /// Returns true if its compose service is `key`.
+    #[must_use]
+    pub fn belongs_to(&self, key: &ServiceKey) -> bool {
+        self.project == key.project && self.compose_service == key.service
+    }
+
     /// Whether it runs, and was started less than two minutes ago, by the words of its status (docker/go-units
     /// `HumanDuration`: from "Less than a second" over "59 seconds" to "About a minute").
     #[must_use]

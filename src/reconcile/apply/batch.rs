@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leftovers;
 use super::{Apply, Work};
-use crate::decide::plan::{Action, Key};
+use crate::decide::plan::{Action, ServiceKey};
 use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::{Container, State};
@@ -94,12 +94,14 @@ impl Apply<'_> {
     /// # Errors
     /// When the engine does not do it.
     pub fn make_room(&self, work: &Work<'_>, names: &[&str]) -> Result<(), Problem> {
-        let is_made = |key: &Key| key.0 == work.stack.project() && names.contains(&&*key.1);
+        let is_made = |key: &ServiceKey| {
+            key.project == work.stack.project() && names.contains(&&*key.service)
+        };
         let turns = self.turns.iter().filter(|turn| is_made(&turn.taker) && turn.stays.is_none());
         let engine = self.host.engine()?;
         let olds = turns.flat_map(|turn| self.sight.of(&turn.giver).map(move |old| (turn, old)));
         for (Turn { taker, giver, .. }, old) in olds {
-            let Some(wanted) = work.stack.model().service(&taker.1) else { continue };
+            let Some(wanted) = work.stack.model().service(&taker.service) else { continue };
             let own: Vec<&Container> = self.sight.of(taker).collect();
             let claims = claimed(old, own.into_iter(), (work.stack.model(), wanted));
             // It may have been replaced by now.

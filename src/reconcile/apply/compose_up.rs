@@ -17,7 +17,6 @@ use crate::docker::error_hints::way_out;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::variables;
-use crate::reconcile::preflight::obstacles::{key, makes};
 use crate::reconcile::stack::Stack;
 use crate::secrets;
 use crate::sys::exec::Exit;
@@ -39,7 +38,7 @@ impl Work<'_> {
         let here = |a: &&Action| {
             a.project == self.stack.project() && self.services.contains_key(&a.compose_service)
         };
-        let made = self.actions.iter().filter(|action| makes(action)).filter(here);
+        let made = self.actions.iter().filter(|action| action.makes()).filter(here);
         made.map(|action| action.compose_service.as_str()).collect()
     }
 }
@@ -48,9 +47,8 @@ impl Apply<'_> {
     /// What compose is to do about containers that exist. Compose sees by itself which have another
     /// image, and keeps the rest; of definitions and files the plan is the one who knows.
     pub fn existing(&self, work: &Work<'_>, action: &Action) -> Existing {
-        let (project, name) = key(action);
-        let past = self.sight.record.projects.get(&project).and_then(|p| p.services.get(&name));
-        let declared = work.services.get(&name);
+        let past = self.sight.record.service(&action.key());
+        let declared = work.services.get(&action.compose_service);
         let only_image = match (past, declared) {
             (Some(past), Some(declared)) => {
                 past.definition_sha256 == declared.definition
@@ -61,7 +59,7 @@ impl Apply<'_> {
         };
         match (action.step, action.reason) {
             // Compose compares well, but each flag is an `up` of its own, and these must share one.
-            _ if work.is_made_together(&name) => Existing::Replace,
+            _ if work.is_made_together(&action.compose_service) => Existing::Replace,
             // Beside containers that run. Of half-made ones nobody knows what they are made from.
             (Step::Start, _) if action.image.running.is_some() => Existing::Keep,
             (_, Reason::Image) if only_image => Existing::Compare,
@@ -154,7 +152,7 @@ impl Apply<'_> {
         now: &[&Container],
     ) -> Option<Problem> {
         let name = &action.compose_service;
-        let before: BTreeSet<String> = self.sight.ids_of(&key(action));
+        let before: BTreeSet<String> = self.sight.ids_of(&action.key());
         let image = action.image.declared.as_ref();
         let wanted = image.and_then(|image| self.sight.observed.images.get(image));
         let wanted = wanted.and_then(|image| image.local_id.as_deref());

@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Apply, Work};
-use crate::decide::plan::{Action, Desired, DesiredStack, Kind, changed_topology};
+use crate::decide::plan::{Action, Desired, DesiredStack, Kind, ServiceKey, changed_topology};
 use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
-use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::state::Record;
 
 /// Set by compose on the networks it makes.
@@ -85,21 +84,21 @@ impl Apply<'_> {
     ///
     /// # Errors
     /// When somebody else is in such a network (then nothing was stopped), or the engine refuses.
-    pub fn release(&self, todo: &[Action]) -> Result<BTreeSet<Key>, Problem> {
+    pub fn release(&self, todo: &[Action]) -> Result<BTreeSet<(String, String)>, Problem> {
         let mut gone = BTreeSet::new();
         for (stack, desired) in self.stacks.list.iter().zip(&self.desired.stacks) {
             let of_stack = |action: &&Action| {
                 action.project == desired.project
                     && desired.services.contains_key(&action.compose_service)
             };
-            let acting: BTreeSet<Key> =
-                todo.iter().filter(|a| makes(a)).filter(of_stack).map(key).collect();
+            let acting: BTreeSet<ServiceKey> =
+                todo.iter().filter(|a| a.makes()).filter(of_stack).map(Action::key).collect();
             if acting.is_empty() {
                 continue;
             }
             let mut leaving: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
             for one in &acting {
-                leaving.insert(&one.1, self.sight.of(one).collect());
+                leaving.insert(&one.service, self.sight.of(one).collect());
             }
             let mut networks = Vec::new();
             for (name, real) in changed_networks(desired, &self.sight.record) {
@@ -161,9 +160,8 @@ impl Apply<'_> {
     /// nothing else about it.
     #[must_use]
     pub fn lost_its_network(&self, work: &Work<'_>, action: &Action, why: &Problem) -> bool {
-        let (project, name) = key(action);
-        let past = self.sight.record.projects.get(&project).and_then(|p| p.services.get(&name));
-        let declared = work.services.get(&name);
+        let past = self.sight.record.service(&action.key());
+        let declared = work.services.get(&action.compose_service);
         let same = past.zip(declared).is_some_and(|(past, declared)| {
             past.definition_sha256 == declared.definition && past.files == declared.files
         });

@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Verdicts, Work};
-use crate::decide::plan::{Action, DesiredService, Lifetime, Parent, Reason, Shared, Step, Tie};
+use crate::decide::plan::{
+    Action, DesiredService, Lifetime, Parent, ServiceKey, Shared, Step, Tie,
+};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::verify::Verdict;
 
 /// Who waits for whom in a stack. A dependent and the parent whose namespace or volumes it takes are
@@ -26,7 +27,7 @@ pub fn order(
 ) -> Dependencies {
     let mut depends_on = model.depends_on();
     let whole = |action: &Action| action.step == Step::Recreate || action.image.running.is_none();
-    let made = |name: &str| acting.get(name).is_some_and(|a| makes(a) && whole(a));
+    let made = |name: &str| acting.get(name).is_some_and(|a| a.makes() && whole(a));
     for (name, on) in depends_on.iter_mut().filter(|(name, _)| made(name)) {
         let ties: &[Tie] = services.get(name).map_or(&[], |declared| &declared.ties);
         for tie in ties.iter().filter(|tie| tie.shared != Shared::Restarts) {
@@ -53,10 +54,10 @@ fn after_one_shots(
         depends_on.values().any(|on| on.get(name) == Some(&Condition::Completed))
             && services.get(name).is_some_and(|one| one.lifetime == Lifetime::OneShot)
     };
-    let to_run = acting.iter().filter(|(name, action)| makes(action) && awaited(name));
+    let to_run = acting.iter().filter(|(name, action)| action.makes() && awaited(name));
     let to_run: Vec<(&str, BTreeSet<String>)> =
         to_run.map(|(name, _)| (*name, reachable(name, depends_on))).collect();
-    for (name, _) in acting.iter().filter(|(_, action)| follows(action)) {
+    for (name, _) in acting.iter().filter(|(_, action)| action.follows()) {
         for (one_shot, needs) in &to_run {
             let first = to_run.iter().any(|(other, _)| other == name);
             if !first && !needs.contains(*name) {
@@ -65,13 +66,6 @@ fn after_one_shots(
             }
         }
     }
-}
-
-/// Whether an action replaces something because git wants it otherwise, and not to repair it.
-#[must_use]
-pub fn follows(action: &Action) -> bool {
-    let repairs = matches!(action.reason, Reason::Unhealthy | Reason::Dependent);
-    action.step == Step::Recreate && !repairs
 }
 
 /// What runs and would be replaced while one that it needs healthy, and that nothing is done about, is
@@ -83,25 +77,25 @@ pub fn in_need(
     sight: &Observation,
 ) -> Doomed {
     let running = |container: &&Container| container.state == State::Running;
-    let runs = |action: &Action| sight.of(&key(action)).any(|one| running(&one));
-    let acts = |wanted: &Key| {
-        actions.iter().any(|action| key(action) == *wanted && action.step != Step::Nothing)
+    let runs = |action: &Action| sight.of(&action.key()).any(|one| running(&one));
+    let acts = |wanted: &ServiceKey| {
+        actions.iter().any(|action| action.belongs_to(wanted) && action.step != Step::Nothing)
     };
     let mut doomed = Doomed::new();
-    for action in actions.iter().filter(|action| follows(action) && runs(action)) {
+    for action in actions.iter().filter(|action| action.follows() && runs(action)) {
         let all = depends_on.get(&action.project);
         let on = all.and_then(|all| all.get(&action.compose_service)).into_iter().flatten();
         let healthy = on.filter(|(_, how)| **how == Condition::Healthy).map(|(name, _)| name);
-        let mut needed = healthy.map(|name| (action.project.clone(), name.clone()));
-        let is_sick = |needed: &Key| {
+        let mut needed = healthy.map(|name| ServiceKey::new(&action.project, name));
+        let is_sick = |needed: &ServiceKey| {
             let mut all = sight.of(needed).filter(running);
             !acts(needed) && all.any(|one| one.status.contains("unhealthy"))
         };
-        if let Some((_, sick)) = needed.find(is_sick) {
+        if let Some(ServiceKey { service: sick, .. }) = needed.find(is_sick) {
             let name = &action.compose_service;
             let message = format!("{name} waits for {sick}, whose health check fails");
             let resolution = format!("mend {sick}, the next run goes on; see its logs");
-            doomed.insert(key(action), Problem::engine(Cause::NotReached, message, resolution));
+            doomed.insert(action.key(), Problem::engine(Cause::NotReached, message, resolution));
         }
     }
     doomed
@@ -113,7 +107,7 @@ impl Work<'_> {
     pub fn is_needed_healthy(&self, name: &str, acting: &BTreeMap<&str, &Action>) -> bool {
         let needs = |one: &str| self.depends_on.get(one).and_then(|on| on.get(name));
         let mut stops =
-            acting.iter().filter(|(_, one)| follows(one) && one.image.running.is_some());
+            acting.iter().filter(|(_, one)| one.follows() && one.image.running.is_some());
         stops.any(|(one, _)| needs(one) == Some(&Condition::Healthy))
     }
 
@@ -130,16 +124,16 @@ impl Work<'_> {
     #[must_use]
     pub fn waits_elsewhere(&self, name: &str, verdicts: &Verdicts) -> bool {
         let parents = self.ties.get(&self.key(name)).into_iter().flatten();
-        parents.filter(|(_, parent)| !self.services.contains_key(&parent.1)).any(|(_, parent)| {
-            let acts = |a: &&Action| {
-                a.project == parent.0
-                    && a.compose_service == parent.1
-                    && matches!(a.step, Step::Recreate | Step::Start)
-            };
-            match verdicts.get(parent) {
-                Some(verdict) => matches!(verdict, Verdict::Bad(_)),
-                None => self.actions.iter().any(|action| acts(&action)),
-            }
-        })
+        parents.filter(|(_, parent)| !self.services.contains_key(&parent.service)).any(
+            |(_, parent)| {
+                let acts = |a: &&Action| {
+                    a.belongs_to(parent) && matches!(a.step, Step::Recreate | Step::Start)
+                };
+                match verdicts.get(parent) {
+                    Some(verdict) => matches!(verdict, Verdict::Bad(_)),
+                    None => self.actions.iter().any(|action| acts(&action)),
+                }
+            },
+        )
     }
 }

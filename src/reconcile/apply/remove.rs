@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use super::{Apply, Verdicts};
-use crate::decide::plan::{Action, Reason, Sequence};
+use crate::decide::plan::{Action, Reason, Sequence, ServiceKey};
 use crate::docker::engine::{Container, ContainerId, EngineError};
 use crate::problem::Problem;
 use crate::reconcile::preflight::claimed;
-use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::report::WHY;
 use crate::reconcile::stack::{Stack, declared};
 use crate::reconcile::verify::Verdict;
@@ -21,7 +20,7 @@ impl Apply<'_> {
     pub fn remove_all(&self, actions: &[&Action], verdicts: &mut Verdicts) {
         for action in actions {
             if let Err(problem) = self.remove(action) {
-                verdicts.insert(key(action), Verdict::Bad(problem));
+                verdicts.insert(action.key(), Verdict::Bad(problem));
             }
         }
     }
@@ -33,10 +32,10 @@ impl Apply<'_> {
             return true;
         }
         let stacks = &self.stacks.list;
-        let made = actions.iter().filter(|action| makes(action));
+        let made = actions.iter().filter(|action| action.makes());
         let leaves = |one: &&Container| leaving.containers.contains(&one.id.0);
         let leaving: Vec<&Container> = self.sight.containers.iter().filter(leaves).collect();
-        made.map(key).any(|taker| {
+        made.map(Action::key).any(|taker| {
             let Some((stack, declared)) = declared(stacks, &taker) else { return false };
             let own: Vec<&Container> = self.sight.of(&taker).collect();
             let wants = |one: &&Container| {
@@ -49,8 +48,8 @@ impl Apply<'_> {
     /// Whether something of the project went bad: an orphan may be what it was before under another
     /// name, and stays until its successor is good.
     pub fn is_still_needed(&self, leaving: &Action, verdicts: &Verdicts) -> bool {
-        let bad = |(key, verdict): (&Key, &Verdict)| {
-            key.0 == leaving.project && matches!(verdict, Verdict::Bad(_))
+        let bad = |(key, verdict): (&ServiceKey, &Verdict)| {
+            key.project == leaving.project && matches!(verdict, Verdict::Bad(_))
         };
         leaving.reason == Reason::Orphan
             && self.sequence == Sequence::Forward
@@ -63,7 +62,7 @@ impl Apply<'_> {
     /// When the engine does not do it.
     pub fn remove(&self, action: &Action) -> Result<(), Problem> {
         let name = action.compose_service.as_str();
-        let grace = self.grace(&key(action));
+        let grace = self.grace(&action.key());
         for id in &action.containers {
             log::info!(
                 "{}: remove a container of {name}{WHY}({})",
@@ -79,10 +78,10 @@ impl Apply<'_> {
     }
 
     /// How long a compose service of any stack may take to stop.
-    pub fn grace(&self, (project, name): &Key) -> Duration {
-        let of_project = |stack: &&Stack| stack.project() == project;
+    pub fn grace(&self, key: &ServiceKey) -> Duration {
+        let of_project = |stack: &&Stack| stack.project() == key.project;
         let all = self.stacks.list.iter().filter(of_project);
-        all.map(|stack| stack.model().longest_stop(&[name])).max().unwrap_or(STOP_GRACE)
+        all.map(|stack| stack.model().longest_stop(&[&key.service])).max().unwrap_or(STOP_GRACE)
     }
 }
 

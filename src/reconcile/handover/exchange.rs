@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crate::decide::handover::{HandOver, Side};
-use crate::decide::plan::{Action, Step};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::preflight::{Claim, Doomed, keeps, needed};
 use crate::reconcile::stack::{Stack, declared};
 
@@ -24,11 +23,11 @@ impl Outlook {
     /// Whether it takes something from a container of its own.
     #[must_use]
     pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {
-        let own = (container.project.clone(), container.compose_service.clone());
+        let own = container.key();
         let keeps =
             || declared(&self.made, &own).is_some_and(|(s, value)| keeps(s.model(), value, claim));
         self.actions.iter().any(|action| match action.step {
-            Step::Recreate => key(action) == own && !keeps(),
+            Step::Recreate => action.key() == own && !keeps(),
             Step::Remove => action.containers.contains(&container.id.0),
             Step::Start | Step::Signal | Step::Nothing => false,
         })
@@ -36,8 +35,8 @@ impl Outlook {
 
     /// Whether it makes a container that has this.
     #[must_use]
-    pub fn takes(&self, wanted: &Key, claim: &Claim) -> bool {
-        let made = self.actions.iter().any(|action| makes(action) && key(action) == *wanted);
+    pub fn takes(&self, wanted: &ServiceKey, claim: &Claim) -> bool {
+        let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(wanted));
         made && declared(&self.made, wanted)
             .is_some_and(|(s, value)| needed(s.model(), value).contains(claim))
     }
@@ -45,8 +44,8 @@ impl Outlook {
     /// Whether a compose service is still to be made, now or later. Not so where all is as it is to be, or
     /// renew only looks on.
     #[must_use]
-    pub fn is_awaited(&self, wanted: &Key) -> bool {
-        let action = self.actions.iter().find(|action| key(action) == *wanted);
+    pub fn is_awaited(&self, wanted: &ServiceKey) -> bool {
+        let action = self.actions.iter().find(|action| action.belongs_to(wanted));
         action.is_none_or(|action| action.step != Step::Nothing || action.reason.puts_off())
     }
 }
@@ -82,7 +81,7 @@ pub struct Unknown {
     /// What it names.
     pub claim: Claim,
     /// Who gives that up.
-    pub giver: Key,
+    pub giver: ServiceKey,
 }
 
 /// What a service declares, or else the text of its files.
@@ -127,7 +126,7 @@ impl Exchange {
         let mut kept = Doomed::new();
         if let Some(Unknown { service, claim, giver }) = &self.unknown {
             let who = format!("{service} names it too, and does not resolve");
-            let message = format!("{} keeps {claim}: {who}", giver.1);
+            let message = format!("{} keeps {claim}: {who}", giver.service);
             let resolution = format!("`renew plan --service {service}` says what that one lacks");
             kept.insert(giver.clone(), Problem::engine(Cause::NotReached, message, resolution));
         }
@@ -143,7 +142,7 @@ impl Exchange {
     pub fn kept_from(&self, own: &str, taker: &str, busy: &Problem) -> Doomed {
         let given = self.happen().filter(|one| one.giver.0 == own && one.taker.0 == taker);
         let keeps = |one: &HandOver<Claim>| {
-            let message = format!("{} keeps {}: {}", one.giver.1.1, one.thing, busy.message);
+            let message = format!("{} keeps {}: {}", one.giver.1.service, one.thing, busy.message);
             let problem = Problem::engine(Cause::NotReached, message, "the next run gives it up");
             (one.giver.1.clone(), problem)
         };
@@ -153,9 +152,9 @@ impl Exchange {
 
 /// A taker is said by name: the way out is there.
 fn waits_for(one: &HandOver<Claim>) -> Problem {
-    let HandOver { thing, giver, taker: (service, (_, taker)), .. } = one;
+    let HandOver { thing, giver, taker: (service, ServiceKey { service: taker, .. }), .. } = one;
     let until = format!("{taker} of {service} can be made, which takes it over");
-    let message = format!("{} keeps {thing} until {until}", giver.1.1);
+    let message = format!("{} keeps {thing} until {until}", giver.1.service);
     let resolution = format!(
         "`renew why {service}` says what keeps that one; should both wait for each other, have one of \
          them give it up in a push of its own"
@@ -170,10 +169,9 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[Owned<'_>]) -> Vec<
     for stack in stacks {
         let model = stack.model();
         for (name, value) in model.services().filter(|(_, value)| model.replicas(value) > 0) {
-            let taker = (service.to_owned(), (stack.project().to_owned(), name.clone()));
-            let own = |(_, one): &&Owned<'_>| {
-                one.project == stack.project() && one.compose_service == *name
-            };
+            let key = ServiceKey::new(stack.project(), name);
+            let taker = (service.to_owned(), key.clone());
+            let own = |(_, one): &&Owned<'_>| one.belongs_to(&key);
             let own: Vec<&Container> = containers.iter().filter(own).map(|(_, one)| *one).collect();
             for claim in needed(model, value) {
                 if claim.is_shared_by(own.iter().copied()) {
@@ -181,7 +179,7 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[Owned<'_>]) -> Vec<
                 }
                 let theirs = containers.iter().filter(|(owner, _)| owner != service);
                 things.extend(theirs.filter(|(_, one)| claim.is_of(one)).map(|(owner, one)| {
-                    let key = (one.project.clone(), one.compose_service.clone());
+                    let key = one.key();
                     let giver = (owner.clone(), key);
                     let (thing, taker) = (claim.clone(), taker.clone());
                     let over = HandOver { thing, giver, is_given: false, taker };

@@ -91,7 +91,7 @@ impl Pass<'_> {
                     unknown = unknown.or(named.map(|(one, claim)| Unknown {
                         service: other.name.to_string(),
                         claim: claim.clone(),
-                        giver: (one.project.clone(), one.compose_service.clone()),
+                        giver: one.key(),
                     }));
                 }
             }
@@ -138,7 +138,7 @@ impl Pass<'_> {
 
     /// The service that a container belongs to: `own`, or else another one that has it on record.
     fn owner(&self, own: &str, container: &Container) -> Option<String> {
-        let key = (container.project.clone(), container.compose_service.clone());
+        let key = container.key();
         let ownership = self.ownership.borrow();
         let keepers = ownership.keepers(&key);
         keepers.iter().find(|name| *name == own).or(keepers.first()).cloned()

@@ -5,12 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Action, Step, makes};
+use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
 use crate::docker::reference::Reference;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::key;
 use crate::state::Record;
 
 /// Names of containers by the id of the image that each holds.
@@ -24,18 +23,18 @@ pub fn outgoing<'a>(
     sight: &Observation,
 ) -> Holders {
     let mut holders = Holders::new();
-    for action in changes.filter(|action| makes(action) || action.step == Step::Remove) {
-        let (project, name) = key(action);
-        let past = record.service(&project, &name);
+    for action in changes.filter(|action| action.makes() || action.step == Step::Remove) {
+        let past = record.service(&action.key());
         let Some(id) = past.map(|past| &past.image_id).filter(|id| !id.is_empty()) else {
             continue;
         };
-        let stays = makes(action)
+        let stays = action.makes()
             && action.image.declared.as_ref().is_some_and(|declared| {
                 let fact = sight.observed.images.get(declared);
                 fact.is_some_and(|fact| fact.local_id.as_ref() == Some(id))
             });
         if !stays {
+            let (project, name) = (&action.project, &action.compose_service);
             let short = ImageId(id.clone()).short().to_owned();
             holders.entry(id.clone()).or_insert_with(|| format!("{project}-{name}-kept-{short}"));
         }

@@ -7,13 +7,12 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::{SETTLING, was_there_since};
 use super::incidents::was_stopped;
-use crate::decide::plan::{ContainerState, Desired, DesiredService, Heal};
+use crate::decide::plan::{ContainerState, Desired, DesiredService, Heal, ServiceKey};
 use crate::docker::engine::{
     Container, Engine, EventKind, HealthStatus, Inspected, State, first_event_time, project_events,
 };
 use crate::problem::Problem;
 use crate::reconcile::Clients;
-use crate::reconcile::preflight::obstacles::Key;
 
 /// Who was restarted so often by its restart policy is in a loop.
 pub const RESTARTS_MAX: u64 = 3;
@@ -81,12 +80,12 @@ pub fn failing(
     host: &Clients<'_>,
     desired: &Desired,
     containers: &[Container],
-    unproven: &BTreeSet<Key>,
+    unproven: &BTreeSet<ServiceKey>,
 ) -> Result<BTreeSet<String>, Problem> {
     let mut ids = BTreeSet::new();
     for container in containers.iter().filter(|c| c.state == State::Running) {
         let acts = declared(desired, container).is_some_and(|one| one.policy.on_unhealthy);
-        let key = (container.project.clone(), container.compose_service.clone());
+        let key = container.key();
         // The words of the list are a hint that costs nothing; the verdict is asked for.
         if !acts || unproven.contains(&key) || !container.status.contains("unhealthy") {
             continue;
@@ -147,6 +146,5 @@ fn ends_often(engine: &Engine, container: &Container, now: DateTime<Utc>) -> Res
 }
 
 fn declared<'d>(desired: &'d Desired, container: &Container) -> Option<&'d DesiredService> {
-    let stacks = desired.stacks.iter().filter(|stack| stack.project == container.project);
-    stacks.filter_map(|stack| stack.services.get(&container.compose_service)).next()
+    desired.service(&container.key())
 }

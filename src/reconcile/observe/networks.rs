@@ -76,7 +76,7 @@ pub fn of_container(
     container: &Container,
     (definition, joins): (Definition, &[Join]),
 ) -> Result<Vec<String>, Problem> {
-    let known = record.service(&container.project, &container.compose_service);
+    let known = record.service(&container.key());
     if let (Definition::Known, Some(known)) = (definition, known) {
         return lost(pass.clients, &known.definition, &known.apart, container);
     }

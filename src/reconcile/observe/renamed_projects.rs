@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::Observation;
-use crate::decide::plan::{Desired, Renamed};
+use crate::decide::plan::{Desired, Renamed, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::Clients;
@@ -37,7 +37,7 @@ pub fn renamed(stacks: &[Stack], record: &Record) -> Vec<Renamed> {
                     to: stack.project().to_owned(),
                     services: BTreeSet::new(),
                 };
-                let is_new = record.service(stack.project(), name).is_none()
+                let is_new = record.service(&ServiceKey::new(stack.project(), name)).is_none()
                     || record.accepted.contains(&one.fingerprint());
                 stack.project() != from && stack.resolved.services.contains(*name) && is_new
             };
@@ -141,9 +141,11 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
 pub fn remember_renamed(record: &mut Record, old: &Record, desired: &Desired, sight: &Observation) {
     for renamed in &desired.renamed {
         let Renamed { from, to, services } = renamed;
-        let stays = |name: &String| sight.of(&(from.clone(), name.clone())).next().is_some();
-        let is_missed =
-            |name: &String| desired.of(to, name).is_some() && record.service(to, name).is_none();
+        let stays = |name: &String| sight.of(&ServiceKey::new(from, name)).next().is_some();
+        let is_missed = |name: &String| {
+            desired.service(&ServiceKey::new(to, name)).is_some()
+                && record.service(&ServiceKey::new(to, name)).is_none()
+        };
         let is_through = !services.iter().any(|name| stays(name) || is_missed(name))
             && !record.attempts.contains_key(to)
             && record.projects.get(to).is_some_and(|project| !project.services.is_empty());

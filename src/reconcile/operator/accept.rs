@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 
 use crate::config::Service;
-use crate::decide::plan::{Action, Danger, Desired, Kind, Reason, dangers, wanted, withholds};
+use crate::decide::plan::{
+    Action, Danger, Desired, Kind, Reason, ServiceKey, dangers, wanted, withholds,
+};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::pass::Pass;
@@ -63,7 +65,7 @@ pub fn accept(pass: &Pass<'_>, service: &Service) -> Result<Accepted, Problem> {
         found.into_iter().partition(|danger| danger.kind == Kind::NotAllowed);
     let of = refused
         .iter()
-        .flat_map(|one| one.services.iter().map(move |name| (one.project.clone(), name.clone())));
+        .flat_map(|one| one.services.iter().map(move |name| ServiceKey::new(&one.project, name)));
     match not_allowed(&run.desired, of) {
         Some(problem) if found.is_empty() => return Err(problem),
         problem => problem.into_iter().for_each(|problem| log::warn!("{problem}")),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Pass;
 use crate::config::Config;
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerId, EngineError, State};
 use crate::problem::{Cause, Problem};
 use crate::state::{Former, Record, StateDir};
@@ -95,7 +96,7 @@ fn awaited(pass: &Pass<'_>, record: &Record) -> Result<Option<String>, Problem> 
     let ownership = pass.ownership.borrow();
     let is_awaited = |project: &String, name: &String| {
         declared.get(project).is_some_and(|names| names.contains(name))
-            && ownership.keepers(&(project.clone(), name.clone())).is_empty()
+            && ownership.keepers(&ServiceKey::new(project, name)).is_empty()
     };
     let mut all = record
         .projects

@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::networks::pools;
-use super::obstacles::key;
 use super::{Candidate, Claim, Preflight, plain, who};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{Container, Network};
@@ -59,7 +58,7 @@ impl Preflight<'_> {
     /// after a reboot the first to come up may have taken what is another's.
     #[must_use]
     pub fn explain(&self, action: &Action, refused: Problem) -> Problem {
-        let key = key(action);
+        let key = action.key();
         let Some((stack, declared)) = self.declared(&key) else { return refused };
         let candidate = Candidate { action, key, stack, declared };
         let found = match refused.cause {

@@ -3,6 +3,7 @@
 
 use super::data::{writes, written_by};
 use super::{Candidate, Preflight};
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 
@@ -10,9 +11,9 @@ impl Preflight<'_> {
     /// A container of another project that nobody here declares, with the name of this compose service and all
     /// the data that it would write. Only asked of one that is made for the first time.
     pub(super) fn twin(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
-        let (project, name) = &candidate.key;
+        let ServiceKey { project, service: name } = &candidate.key;
         let is_known = self.sight.of(&candidate.key).next().is_some()
-            || self.sight.record.service(project, name).is_some();
+            || self.sight.record.service(&candidate.key).is_some();
         let data = writes(candidate.model(), candidate.declared);
         if is_known || data.is_empty() {
             return Ok(None);

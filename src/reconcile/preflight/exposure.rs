@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::obstacles::Key;
 use crate::config::risks::Sensitive;
-use crate::decide::plan::{Desired, exposing};
+use crate::decide::plan::{Desired, ServiceKey, exposing};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::{Access, mounted_paths};
@@ -19,7 +18,7 @@ use crate::sys::fs::real;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exposure {
     /// The compose project and service.
-    pub key: Key,
+    pub key: ServiceKey,
     /// The directory, as in `the git directory /srv/app/.git`.
     pub directory: String,
     /// The most that any of its mounts allows there.
@@ -30,7 +29,7 @@ impl Exposure {
     /// The warning, as a sentence without a secret.
     #[must_use]
     pub fn warning(&self) -> String {
-        let (name, directory) = (&self.key.1, &self.directory);
+        let (name, directory) = (&self.key.service, &self.directory);
         match self.access {
             Access::Read => format!("{name} can read {directory}, which may hold secrets"),
             Access::Write => format!("{name} can write {directory}, and so take over this host"),
@@ -43,13 +42,13 @@ impl Exposure {
 pub fn exposures(pass: &Pass<'_>, stacks: &[Stack]) -> Vec<Exposure> {
     let sensitive =
         Sensitive::of(pass.config, [pass.git.top().join(".git"), pass.git.common_dir()]);
-    let mut found: BTreeMap<(Key, String), Access> = BTreeMap::new();
+    let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
     for stack in stacks {
         let model = stack.model();
         for (name, _) in model.services() {
             for (source, access) in own_and_borrowed(model, name) {
                 for directory in sensitive.reached_by(&place_of(stack, &source)) {
-                    let key = (stack.project().to_owned(), name.clone());
+                    let key = ServiceKey::new(stack.project(), name);
                     let most = found.entry((key, directory)).or_insert(access);
                     *most = access.max(*most);
                 }
@@ -87,7 +86,7 @@ fn place_of(stack: &Stack, source: &str) -> PathBuf {
 /// Tells the planner which compose services could write which directory.
 pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
     for exposure in exposures.iter().filter(|one| one.access == Access::Write) {
-        let (project, name) = &exposure.key;
+        let ServiceKey { project, service: name } = &exposure.key;
         for stack in desired.stacks.iter_mut().filter(|stack| stack.project == *project) {
             if let Some(service) = stack.services.get_mut(name) {
                 service.policy.exposes.push(exposure.directory.clone());
@@ -98,13 +97,13 @@ pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
 
 /// Says why some of the `refused` compose services are so, if it is for an exposure that nobody accepted.
 #[must_use]
-pub fn not_accepted(desired: &Desired, record: &Record, refused: &[Key]) -> Option<Problem> {
+pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) -> Option<Problem> {
     let mut open = desired.stacks.iter().flat_map(exposing);
     open.find_map(|danger| {
-        let (_, name) = refused
+        let key = refused
             .iter()
-            .find(|(project, name)| *project == danger.project && danger.services.contains(name))?;
-        let message = format!("{name} is refused: {}", danger.words);
+            .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;
+        let message = format!("{} is refused: {}", key.service, danger.words);
         let way_out = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
         let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, way_out);
         (!record.accepted.contains(&danger.fingerprint)).then_some(problem)

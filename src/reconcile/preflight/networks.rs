@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::{Candidate, Preflight, plain};
-use crate::decide::plan::{Action, Step, makes};
+use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{AddressPool, NetworkInspected};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::referred;
@@ -153,7 +153,7 @@ impl Preflight<'_> {
         if self.stacks.had_another_name(project) && self.actions.iter().any(goes) {
             return true;
         }
-        let acts = |one: &Action| one.project == *project && makes(one);
+        let acts = |one: &Action| one.project == *project && one.makes();
         let mut stacks = self.stacks.list.iter().filter(|stack| stack.project() == project);
         let declared = stacks.find_map(|stack| {
             Some(stack.model().top("networks", key)).filter(|one| !one.is_null())
@@ -211,7 +211,7 @@ fn foreign(candidate: &Candidate<'_>, found: &NetworkInspected) -> Problem {
     let (name, network) = (candidate.name(), &found.name);
     let (who, way) = match (found.labels.get(PROJECT), found.labels.get(NAME)) {
         // The same project calls it otherwise now.
-        (Some(project), Some(key)) if *project == candidate.key.0 => (
+        (Some(project), Some(key)) if *project == candidate.key.project => (
             format!("there as {key} of the same project"),
             format!("call it {key} in the compose file, or give the new one another `name:`"),
         ),

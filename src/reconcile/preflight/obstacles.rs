@@ -6,28 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Doomed;
 use super::unset::Unset;
 use crate::decide::plan::{
-    Action, ContainerState, Desired, Observed, Reason, Renamed, Step, Wait, Waits, together,
+    Action, ContainerState, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits,
+    together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::reconcile::apply::order::follows;
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
-
-pub use crate::decide::plan::{Key, key, makes};
-
-/// Whether it only starts containers that are there: possible whatever else is wrong.
-#[must_use]
-pub fn starts_again(action: &Action) -> bool {
-    action.step == Step::Start && !action.containers.is_empty()
-}
-
-/// Whether it stops a container that runs and starts it again, so that it joins what its parent has
-/// now. That leads to nothing while the parent is not good.
-#[must_use]
-pub fn restarts(action: &Action) -> bool {
-    starts_again(action) && action.reason == Reason::Dependent
-}
 
 /// What keeps actions from being carried out.
 pub struct Obstacles<'a> {
@@ -59,12 +44,12 @@ impl Obstacles<'_> {
         let lost = action.pull && self.failed.contains_key(image);
         match action.step {
             Step::Nothing => false,
-            Step::Start | Step::Recreate if self.delayed.contains_key(&key(action)) => false,
-            _ if starts_again(action) => true,
+            Step::Start | Step::Recreate if self.delayed.contains_key(&action.key()) => false,
+            _ if action.starts_again() => true,
             Step::Signal => !self.waits_for_files(action),
             Step::Recreate | Step::Start | Step::Remove => {
-                let doomed = self.doomed.contains_key(&key(action));
-                let unset = self.unset.is_some_and(|one| one.refused.contains(&key(action)));
+                let doomed = self.doomed.contains_key(&action.key());
+                let unset = self.unset.is_some_and(|one| one.refused.contains(&action.key()));
                 !lost && !doomed && !unset && !self.waits_for_files(action)
             }
         }
@@ -73,7 +58,7 @@ impl Obstacles<'_> {
     /// Whether it brings back what is in force.
     #[must_use]
     pub fn is_restored(&self, action: &Action) -> bool {
-        let wait = self.restored.and_then(|waits| waits.get(&key(action)));
+        let wait = self.restored.and_then(|waits| waits.get(&action.key()));
         wait.is_some_and(Wait::restores)
     }
 
@@ -85,20 +70,11 @@ impl Obstacles<'_> {
         if self.is_restored(action) {
             return false;
         }
-        let declared = self
-            .desired
-            .stacks
-            .iter()
-            .filter(|stack| stack.project == action.project)
-            .find_map(|stack| stack.services.get(&action.compose_service));
+        let declared = self.desired.service(&action.key());
         let Some(declared) = declared.filter(|one| self.held.touches_any(&one.files)) else {
             return false;
         };
-        let past = self
-            .record
-            .projects
-            .get(&action.project)
-            .and_then(|project| project.services.get(&action.compose_service));
+        let past = self.record.service(&action.key());
         let had = |path: &String| past.is_some_and(|past| past.files.contains_key(path));
         match (action.step, action.reason) {
             (Step::Start, _) | (Step::Recreate, Reason::Unhealthy | Reason::Dependent) => {
@@ -120,25 +96,25 @@ pub fn possible(
     observed: &Observed,
     may: impl Fn(&Action) -> bool,
 ) -> Vec<Action> {
-    let runs = |wanted: &Key| {
+    let runs = |wanted: &ServiceKey| {
         let mut all = observed.containers.iter();
         all.any(|one| {
-            let mine = one.project == wanted.0 && one.compose_service == wanted.1;
+            let mine = one.belongs_to(wanted);
             mine && one.state == ContainerState::Running
         })
     };
     // It would run without what it depends on, and be blamed for it.
     let stops =
-        |action: &Action| follows(action) && !obstacles.is_restored(action) && runs(&key(action));
-    let done = |action: &Action| tried.iter().any(|tried| key(tried) == key(action));
+        |action: &Action| action.follows() && !obstacles.is_restored(action) && runs(&action.key());
+    let done = |action: &Action| tried.iter().any(|tried| tried.key() == action.key());
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
-    let blocked: BTreeSet<Key> =
-        acting.filter(|action| !obstacles.allow(action)).map(key).collect();
+    let blocked: BTreeSet<ServiceKey> =
+        acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
     let waits = |action: &Action| {
         let all = obstacles.depends_on.get(&action.project);
         let mut on = all.and_then(|all| all.get(&action.compose_service)).into_iter().flatten();
         on.any(|(name, how)| {
-            let before = (action.project.clone(), name.clone());
+            let before = ServiceKey::new(&action.project, name);
             let missed = *how == Condition::Completed || stops(action) && !runs(&before);
             // A one-shot that failed has not been, though nothing is done about it now.
             let wait = obstacles.restored.and_then(|waits| waits.get(&before));
@@ -150,10 +126,10 @@ pub fn possible(
     };
     // What leaves may be what cannot be made, under its old name.
     let stays = |action: &Action| {
-        action.reason == Reason::Orphan && blocked.iter().any(|key| key.0 == action.project)
+        action.reason == Reason::Orphan && blocked.iter().any(|key| key.project == action.project)
     };
     let can = |action: &Action| {
-        let able = obstacles.allow(action) && !(makes(action) && waits(action)) && !stays(action);
+        let able = obstacles.allow(action) && !(action.makes() && waits(action)) && !stays(action);
         done(action) || able && may(action)
     };
     let mut todo = together(planned, obstacles.desired, observed, can);
@@ -172,8 +148,8 @@ fn as_a_whole(
     renamed: &Renamed,
     done: impl Fn(&Action) -> bool,
 ) {
-    let able = |action: &Action| done(action) || todo.iter().any(|one| key(one) == key(action));
-    let leaves = |action: &&Action| renamed.leaves(&action.project, &action.compose_service);
+    let able = |action: &Action| done(action) || todo.iter().any(|one| one.key() == action.key());
+    let leaves = |action: &&Action| renamed.leaves(&action.key());
     let mut old = planned.iter().filter(leaves).peekable();
     // What was there is gone already: an earlier run was cut off.
     if old.peek().is_none() {
@@ -189,7 +165,7 @@ fn as_a_whole(
     if !goes || !comes {
         todo.retain(|action| {
             let removed = leaves(&action) && action.step == Step::Remove;
-            let made = action.project == renamed.to && makes(action);
+            let made = action.project == renamed.to && action.makes();
             !removed && !made
         });
     }
@@ -208,28 +184,27 @@ pub fn before_pull(
         desired
             .stacks
             .iter()
-            .filter(|stack| stack.project == action.project)
-            .filter_map(|stack| stack.services.get(&action.compose_service))
+            .filter_map(|stack| stack.service(&action.key()))
             .any(|declared| held.touches_any(&declared.files))
     };
     // A project that goes by another name now moves as a whole.
     let moves = |action: &Action| desired.renamed.iter().any(|one| one.to == action.project);
     let ready = |action: &Action| {
         let starts = action.step == Step::Start && !action.pull;
-        starts && (starts_again(action) || !mounts_held(action) && !moves(action))
+        starts && (action.starts_again() || !mounts_held(action) && !moves(action))
     };
-    let waiting: BTreeSet<Key> = planned
+    let waiting: BTreeSet<ServiceKey> = planned
         .iter()
         .filter(|action| action.step != Step::Nothing && !ready(action))
-        .map(key)
+        .map(Action::key)
         .collect();
     let depends = |action: &&Action| {
         let Some(dependencies) = depends_on.get(&action.project) else { return false };
         let below = reachable(&action.compose_service, dependencies);
-        below.into_iter().any(|name| waiting.contains(&(action.project.clone(), name)))
+        below.into_iter().any(|name| waiting.contains(&ServiceKey::new(&action.project, &name)))
     };
     let early = planned.iter().filter(|action| ready(action));
-    early.filter(|action| starts_again(action) || !depends(action)).cloned().collect()
+    early.filter(|action| action.starts_again() || !depends(action)).cloned().collect()
 }
 
 /// The plan after the pulls: what was healed before them stays in it, what could not be pulled stays
@@ -241,9 +216,10 @@ pub fn replanned(
     failed: &Failed,
     healed: &[Action],
 ) -> Vec<Action> {
-    let of = |list: &[Action], wanted: &Key| list.iter().find(|a| key(a) == *wanted).cloned();
+    let of =
+        |list: &[Action], wanted: &ServiceKey| list.iter().find(|a| a.belongs_to(wanted)).cloned();
     let merge = |mut action: Action| {
-        let key = key(&action);
+        let key = action.key();
         if let Some(healed) = of(healed, &key) {
             return healed;
         }

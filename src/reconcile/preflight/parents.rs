@@ -3,9 +3,8 @@
 
 use serde_json::Value;
 
-use super::obstacles::{Key, key};
 use super::{Candidate, Doomed, Preflight, plain};
-use crate::decide::plan::{Parent, Shared, Step, is_name_of};
+use crate::decide::plan::{Parent, ServiceKey, Shared, Step, is_name_of};
 use crate::docker::engine::{ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::sharing;
@@ -85,15 +84,15 @@ impl Preflight<'_> {
     fn is_done(&self, container: &str, doomed: &Doomed) -> bool {
         let acts = |action: &&super::Action| {
             matches!(action.step, Step::Start | Step::Recreate)
-                && !doomed.contains_key(&key(action))
+                && !doomed.contains_key(&action.key())
         };
-        self.actions.iter().filter(acts).any(|action| self.is_of(container, &key(action)))
+        self.actions.iter().filter(acts).any(|action| self.is_of(container, &action.key()))
     }
 
-    fn is_of(&self, container: &str, key: &Key) -> bool {
+    fn is_of(&self, container: &str, key: &ServiceKey) -> bool {
         self.declared(key).is_some_and(|(_, declared)| {
             let own = declared["container_name"].as_str().map(plain);
-            is_name_of(container, &key.0, &key.1, own.as_deref())
+            is_name_of(container, key, own.as_deref())
         })
     }
 

@@ -1,9 +1,8 @@
 //! Who makes what a container takes from others: another stack of the same service, or another service of
 //! the configuration. Made by hand it would be in their way.
 
-use super::obstacles::key;
 use super::{Candidate, Preflight};
-use crate::decide::plan::makes;
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::ContainerId;
 use crate::problem::Problem;
 use crate::reconcile::pass::Pass;
@@ -36,8 +35,8 @@ impl<'a> Preflight<'a> {
         let what = format!("{kind} {name}");
         if let Some(stack) = self.stacks.list.iter().find(|stack| made_by(stack).contains(&what)) {
             let acts = |name: &str| {
-                let of = |action| key(action) == (stack.project().to_owned(), name.to_owned());
-                self.actions.iter().any(|action| makes(action) && of(action))
+                let key = ServiceKey::new(stack.project(), name);
+                self.actions.iter().any(|action| action.makes() && action.belongs_to(&key))
             };
             let comes = stack.model().services().any(|(name, _)| acts(name));
             return Some(Maker { words: format!("project {}", stack.project()), comes });

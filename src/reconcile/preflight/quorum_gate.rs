@@ -5,7 +5,6 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::time::Duration;
 
-use super::obstacles::restarts;
 use crate::config::Service;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use crate::decide::plan::{Action, Join, Joined, Reason, Shared, Step};
@@ -265,7 +264,7 @@ pub fn stops(action: &Action, sight: &Observation) -> bool {
 }
 
 fn is_of(container: &Container, action: &Action) -> bool {
-    container.project == action.project && container.compose_service == action.compose_service
+    container.belongs_to(&action.key())
 }
 
 /// Whether carrying an action out stops this container of its compose service.
@@ -273,7 +272,7 @@ fn touches(action: &Action, container: &Container) -> bool {
     match action.step {
         Step::Recreate => true,
         Step::Remove => action.containers.contains(&container.id.0),
-        Step::Start => restarts(action) && action.containers.contains(&container.id.0),
+        Step::Start => action.restarts() && action.containers.contains(&container.id.0),
         Step::Signal | Step::Nothing => false,
     }
 }

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::obstacles::{Key, key, makes, starts_again};
 use super::{Claim, Doomed, claimed, keeps, may_get, writes};
-use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
@@ -19,9 +18,9 @@ use crate::reconcile::stack::{Stack, declared};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Turn {
     /// Who is to have it.
-    pub taker: Key,
+    pub taker: ServiceKey,
     /// Who has it, and does not want it any more once it is replaced.
-    pub giver: Key,
+    pub giver: ServiceKey,
     /// What it is, in words.
     pub what: String,
     /// Whether the taker has to be made first: the engine might give it to the giver again.
@@ -34,7 +33,7 @@ pub struct Turn {
 
 impl Turn {
     /// Who is made first, and who then.
-    fn in_order(&self) -> (&Key, &Key) {
+    fn in_order(&self) -> (&ServiceKey, &ServiceKey) {
         match self.taker_first {
             true => (&self.taker, &self.giver),
             false => (&self.giver, &self.taker),
@@ -53,14 +52,14 @@ pub fn turns(
 ) -> Vec<Turn> {
     let mut turns = Vec::new();
     for action in actions {
-        let taker = key(action);
+        let taker = action.key();
         let taker_waits = action.step == Step::Nothing && action.reason.puts_off();
-        if !taker_waits && !makes(action) && !starts_again(action) {
+        if !taker_waits && !action.makes() && !action.starts_again() {
             continue;
         }
         let wanted = declared(if taker_waits { target } else { stacks }, &taker);
         let Some((its, wanted)) = wanted else { continue };
-        let others = actions.iter().filter(|action| action.step == Step::Recreate).map(key);
+        let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
         for giver in others.filter(|giver| *giver != taker) {
             let Some((theirs, stays)) = declared(stacks, &giver) else { continue };
             let given = sight.of(&giver).find_map(|container| {
@@ -84,18 +83,18 @@ pub fn turns(
 /// What a compose service is to write, did not write before, and another one still does, with that one. It may
 /// have no container now and yet have shared it before.
 pub fn new_data(
-    taker: &Key,
+    taker: &ServiceKey,
     (its, wanted): (&Stack, &Value),
     sight: &Observation,
-) -> Vec<(Key, Claim)> {
-    let past = sight.record.service(&taker.0, &taker.1);
+) -> Vec<(ServiceKey, Claim)> {
+    let past = sight.record.service(taker);
     let wrote = past.map(|past| writes(Model::new(&past.definition), &past.definition["service"]));
     let wrote = wrote.unwrap_or_default();
     let own: Vec<&Container> = sight.of(taker).collect();
     let runs = |one: &&Container| one.state != State::Exited && one.state != State::Created;
     let mut found = Vec::new();
     for other in sight.containers.iter().filter(runs) {
-        let owner = (other.project.clone(), other.compose_service.clone());
+        let owner = other.key();
         let claims = claimed(other, own.iter().copied(), (its.model(), wanted)).into_iter();
         let news = claims.filter(|claim| match claim {
             Claim::Data(data) => !wrote.contains(data),
@@ -109,7 +108,7 @@ pub fn new_data(
 /// What one takes over that another one still writes: it is to give that up, and stays as it is in this run.
 /// A port would keep the taker from being made; two may well write the same data, and ruin it.
 fn still_written(
-    taker: &Key,
+    taker: &ServiceKey,
     (its, wanted): (&Stack, &Value),
     target: &[Stack],
     sight: &Observation,
@@ -125,7 +124,7 @@ fn still_written(
                 "`docker rm -f` the container that has it: the next run makes it as it is declared"
             }
         };
-        let giver = key(action);
+        let giver = action.key();
         let theirs = declared(target, &giver);
         let keeps = |claim: &Claim| theirs.is_some_and(|(s, one)| keeps(s.model(), one, claim));
         let mut claims = new_data(taker, (its, wanted), sight).into_iter();
@@ -143,21 +142,25 @@ fn still_written(
 /// Who has to wait, because the other half of a hand-over cannot happen now: nothing is given up before
 /// its taker can be made, and nothing is taken that is not given up.
 #[must_use]
-pub fn unready(turns: &[Turn], stuck: &BTreeSet<Key>) -> Doomed {
+pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Doomed {
     let mut waits = Doomed::new();
     loop {
-        let is_stuck = |key: &Key| stuck.contains(key) || waits.contains_key(key);
+        let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
         let next = turns.iter().find_map(|turn| {
             let Turn { taker, giver, what, stays, .. } = turn;
             let way_out = stays.unwrap_or("mend what keeps the other one; the next run does both");
             match (is_stuck(taker), is_stuck(giver) || stays.is_some()) {
                 (true, false) => {
-                    let until = format!("{} can be made, which takes it over", taker.1);
-                    Some((giver, format!("{} keeps {what} until {until}", giver.1), way_out))
+                    let until = format!("{} can be made, which takes it over", taker.service);
+                    Some((giver, format!("{} keeps {what} until {until}", giver.service), way_out))
                 }
                 (false, true) => {
-                    let first = format!("{} has and cannot give up yet", giver.1);
-                    Some((taker, format!("{} waits for {what}, which {first}", taker.1), way_out))
+                    let first = format!("{} has and cannot give up yet", giver.service);
+                    Some((
+                        taker,
+                        format!("{} waits for {what}, which {first}", taker.service),
+                        way_out,
+                    ))
                 }
                 (true, true) | (false, false) => None,
             }
@@ -173,10 +176,10 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<Key>) -> Doomed {
 pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Dependencies {
     let mut all = depends_on.clone();
     for (first, then) in turns.iter().map(Turn::in_order) {
-        let are_here = first.0 == project && then.0 == project;
-        if are_here && !reachable(&first.1, &all).contains(&then.1) {
-            let on = all.entry(then.1.clone()).or_default();
-            on.entry(first.1.clone()).or_insert(Condition::Together);
+        let are_here = first.project == project && then.project == project;
+        if are_here && !reachable(&first.service, &all).contains(&then.service) {
+            let on = all.entry(then.service.clone()).or_default();
+            on.entry(first.service.clone()).or_insert(Condition::Together);
         }
     }
     all
@@ -192,8 +195,8 @@ pub fn rounds<'n>(
 ) -> Vec<Vec<Vec<&'n str>>> {
     let comes_after = |unit: &[&str], other: &[&str]| {
         turns.iter().map(Turn::in_order).any(|(first, then)| {
-            (then.0 == project && unit.contains(&&*then.1))
-                && (first.0 == project && other.contains(&&*first.1))
+            (then.project == project && unit.contains(&&*then.service))
+                && (first.project == project && other.contains(&&*first.service))
         })
     };
     let mut left = units;
@@ -214,24 +217,24 @@ pub fn rounds<'n>(
 /// something or takes it.
 #[must_use]
 pub fn bound_to(
-    keys: &BTreeSet<Key>,
+    keys: &BTreeSet<ServiceKey>,
     depends_on: &BTreeMap<String, Dependencies>,
     turns: &[Turn],
-) -> BTreeSet<Key> {
+) -> BTreeSet<ServiceKey> {
     let mut bound = keys.clone();
     loop {
         let dependents = depends_on.iter().flat_map(|(project, all)| {
             let on_bound = |on: &BTreeMap<String, Condition>| {
-                on.keys().any(|name| bound.contains(&(project.clone(), name.clone())))
+                on.keys().any(|name| bound.contains(&ServiceKey::new(project, name)))
             };
             let of_project = all.iter().filter(move |(_, on)| on_bound(on));
-            of_project.map(move |(name, _)| (project.clone(), name.clone()))
+            of_project.map(move |(name, _)| ServiceKey::new(project, name))
         });
         let partners = turns.iter().flat_map(|turn| {
             let either = bound.contains(&turn.taker) || bound.contains(&turn.giver);
             either.then(|| [turn.taker.clone(), turn.giver.clone()]).into_iter().flatten()
         });
-        let more: BTreeSet<Key> =
+        let more: BTreeSet<ServiceKey> =
             dependents.chain(partners).filter(|k| !bound.contains(k)).collect();
         if more.is_empty() {
             return &bound - keys;
@@ -245,13 +248,14 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::{Turn, bound_to, in_turn, rounds, unready};
+    use crate::decide::plan::ServiceKey;
     use crate::decide::waves::{Condition, Dependencies};
 
     /// `a<b` reads: a takes what b gives up.
     fn turns(text: &str) -> Vec<Turn> {
         let one = |pair: &str| {
             let (taker, giver) = pair.split_once('<').unwrap();
-            let key = |name: &str| ("p".to_owned(), name.to_owned());
+            let key = |name: &str| ServiceKey::new("p", name);
             let (what, taker_first) = ("port 80/tcp".to_owned(), false);
             let (taker, giver) = (key(taker), key(giver));
             Turn { taker, giver, what, taker_first, taker_waits: false, stays: None }
@@ -269,12 +273,12 @@ mod tests {
         all
     }
 
-    fn names(keys: impl IntoIterator<Item = (String, String)>) -> String {
-        keys.into_iter().map(|(_, name)| name).collect::<Vec<_>>().join(" ")
+    fn names(keys: impl IntoIterator<Item = ServiceKey>) -> String {
+        keys.into_iter().map(|key| key.service).collect::<Vec<_>>().join(" ")
     }
 
-    fn keys(text: &str) -> BTreeSet<(String, String)> {
-        text.split_whitespace().map(|name| ("p".to_owned(), name.to_owned())).collect()
+    fn keys(text: &str) -> BTreeSet<ServiceKey> {
+        text.split_whitespace().map(|name| ServiceKey::new("p", name)).collect()
     }
 
     #[test]

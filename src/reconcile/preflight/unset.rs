@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::obstacles::{Key, key, makes};
-use crate::decide::plan::{Action, Desired, Memory, is_change};
+use crate::decide::plan::{Action, Desired, Memory, ServiceKey, is_change};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::stack::Stacks;
 
@@ -14,7 +13,7 @@ pub struct Unset {
     /// The variables, and the way out.
     pub problem: Problem,
     /// Whose change it is.
-    pub refused: BTreeSet<Key>,
+    pub refused: BTreeSet<ServiceKey>,
 }
 
 /// A variable that nothing defines is harmless in what runs already and comes back as it was, and a
@@ -28,11 +27,10 @@ pub fn refuse(
 ) -> Option<Unset> {
     let unset = stacks.unset_variables();
     let brings = |action: &&Action| {
-        let past = memory.projects.get(&action.project);
-        let past = past.and_then(|past| past.services.get(&action.compose_service));
-        let declared = desired.of(&action.project, &action.compose_service);
+        let past = memory.service(&action.key());
+        let declared = desired.service(&action.key());
         let other = past.zip(declared).is_some_and(|(past, now)| past.definition != now.definition);
-        makes(action) && (other || is_change(action, desired, memory))
+        action.makes() && (other || is_change(action, desired, memory))
     };
     let of_project = |action: &&Action| unset.contains_key(action.project.as_str());
     let refused: Vec<&Action> = actions.iter().filter(of_project).filter(brings).collect();
@@ -43,7 +41,7 @@ pub fn refuse(
         "set it in `.env` or env_file, or give it a default (`${NAME:-value}`); a `$` that is \
          meant stands in single quotes in an env file",
     );
-    Some(Unset { problem, refused: refused.into_iter().map(key).collect() })
+    Some(Unset { problem, refused: refused.into_iter().map(Action::key).collect() })
 }
 
 /// The variables that compose set to a blank, or where they stand.

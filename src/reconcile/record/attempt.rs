@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::goal;
-use crate::decide::plan::{Action, Desired, Step};
+use crate::decide::plan::{Action, Desired, ServiceKey, Step};
 use crate::docker::engine::Container;
 use crate::reconcile::apply::leftovers;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::obstacles::{Key, key, makes};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
 use crate::state::{Attempt, Record, ServiceRecord};
@@ -28,14 +27,15 @@ pub fn settle(
     models: &Path,
     files: &BTreeSet<String>,
     mut is_else: impl FnMut(&Container, &ServiceRecord) -> bool,
-) -> (Record, BTreeSet<Key>) {
+) -> (Record, BTreeSet<ServiceKey>) {
     let mut settled = record.clone();
     let mut unproven = BTreeSet::new();
     for (project, services) in &record.attempts {
         for (name, attempt) in services {
+            let key = ServiceKey::new(project, name);
             let now: Vec<&Container> = containers
                 .iter()
-                .filter(|c| c.project == *project && c.compose_service == *name)
+                .filter(|c| c.belongs_to(&key))
                 .filter(|c| !leftovers::is_temporary(&c.name))
                 .collect();
             let mut made = |c: &&Container| {
@@ -58,7 +58,7 @@ pub fn settle(
             done.image_id = now.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
             let project_record = settled.projects.entry(project.clone()).or_default();
             project_record.services.insert(name.clone(), done);
-            unproven.insert((project.clone(), name.clone()));
+            unproven.insert(key);
         }
     }
     (settled, unproven)
@@ -76,11 +76,11 @@ pub fn begin(
     held: &Unmoved,
 ) -> Record {
     let mut begun = record.clone();
-    for action in todo.iter().filter(|action| makes(action)) {
+    for action in todo.iter().filter(|action| action.makes()) {
         if action.step == Step::Start && action.image.running.is_some() {
             continue;
         }
-        let before = sight.ids_of(&key(action));
+        let before = sight.ids_of(&action.key());
         let Some(goal) = goal(stacks, desired, &sight.record, action, held) else { continue };
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);

@@ -2,7 +2,6 @@
 //! commit that happens to be there is no cause. Pure.
 
 use crate::decide::plan::{Action, BACK, CUT_OFF, Reason};
-use crate::reconcile::preflight::obstacles::key;
 use crate::reconcile::report::Story;
 
 /// So many files are named; of more nobody knows which it was.
@@ -32,7 +31,7 @@ pub fn causes(story: &Story, moved: bool) -> (bool, Vec<String>) {
 /// What no commit asks for, whatever it changes.
 fn beside_git(action: &Action, story: &Story) -> Option<String> {
     let name = &action.compose_service;
-    let before = story.images.get(&key(action));
+    let before = story.images.get(&action.key());
     let declared = action.image.declared.as_ref();
     if action.detail.starts_with(BACK) {
         return Some(format!("{name} was put back to what is in force"));
@@ -50,7 +49,7 @@ fn beside_git(action: &Action, story: &Story) -> Option<String> {
             Some(format!("somebody else made {name} anew, with another definition"))
         }
         // Nothing has vanished: more of them are wanted.
-        Reason::Missing if story.grown.contains(&key(action)) => None,
+        Reason::Missing if story.grown.contains(&action.key()) => None,
         // Some of several are there.
         Reason::Missing if before.is_some() && action.image.running.is_some() => {
             Some(format!("healed: {name} had only {}", action.detail))
@@ -114,7 +113,7 @@ mod tests {
             (tried(Reason::Files, false, "", "web:1"), true, true, ""),
         ] {
             let mut story = Story { beside: vec![".env".to_owned()], ..Story::default() };
-            story.images.insert(("shop".to_owned(), "web".to_owned()), "web:1".to_owned());
+            story.images.insert(action.key(), "web:1".to_owned());
             let told = format!("{action:?} {moved}");
             story.tried = vec![action];
             let (found, others) = causes(&story, moved);
@@ -157,7 +156,7 @@ mod tests {
                 Some("web shares something with what changed"),
             ),
         ] {
-            let key = ("shop".to_owned(), "web".to_owned());
+            let key = action.key();
             let mut story = Story { tried: vec![action], ..Story::default() };
             story.images.insert(key.clone(), "web:1".to_owned());
             story.grown.extend(grown.then_some(key));

@@ -7,12 +7,11 @@ use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
 use crate::config::Config;
-use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::report::{Outcome, ServiceReport, Story};
 use crate::secrets::hide;
 use crate::state::history::{Done, Entry, Failed, Images, Judged, Standing, Told, Unasked, Waits};
@@ -108,7 +107,7 @@ fn failed(record: &Record, began: DateTime<Utc>) -> Vec<Failed> {
                 compose_service: name.clone(),
                 reason: one.reason.clone(),
                 message: one.message.clone(),
-                with: one.with.as_ref().map(|(_, name)| name.clone()),
+                with: one.with.as_ref().map(|key| key.service.clone()),
                 until: one.until,
             }));
         }
@@ -157,13 +156,13 @@ fn entry(
         reason: action.reason.name().to_owned(),
         detail: action.detail.clone(),
         image: Images {
-            before: story.images.get(&key(action)).cloned(),
+            before: story.images.get(&action.key()).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
-            now: world.images.get(&key(action)).cloned(),
+            now: world.images.get(&action.key()).cloned(),
             tried: undone_image(&record, action, began),
         },
-        down_ms: world.down_ms.get(&key(action)).copied(),
+        down_ms: world.down_ms.get(&action.key()).copied(),
     };
     Entry {
         id: record.release,
@@ -203,8 +202,8 @@ fn undone_image(record: &Record, action: &Action, began: DateTime<Utc>) -> Optio
 /// What the engine tells after a change. What it does not tell stays unknown.
 #[derive(Debug, Default)]
 struct World {
-    images: BTreeMap<Key, String>,
-    down_ms: BTreeMap<Key, u64>,
+    images: BTreeMap<ServiceKey, String>,
+    down_ms: BTreeMap<ServiceKey, u64>,
 }
 
 impl World {
@@ -241,7 +240,7 @@ impl World {
             let mine = |name: &str| name == action.compose_service;
             let own: Vec<_> = containers.iter().filter(|c| mine(&c.compose_service)).collect();
             let Some(first) = own.first() else { continue };
-            self.images.insert(key(action), first.image_id.0.clone());
+            self.images.insert(action.key(), first.image_id.0.clone());
             if own.len() > 1 {
                 continue;
             }
@@ -259,7 +258,7 @@ impl World {
                 _ => None,
             };
             let down_ms = down.and_then(|down| u64::try_from(down.num_milliseconds()).ok());
-            self.down_ms.extend(down_ms.map(|down_ms| (key(action), down_ms)));
+            self.down_ms.extend(down_ms.map(|down_ms| (action.key(), down_ms)));
         }
         Ok(())
     }

@@ -4,14 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Deeds, Purpose, Run};
-use crate::decide::plan::{Action, Reason, Step, makes, ties};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step, ties};
 use crate::key_text::KeyText;
 use crate::problem::{Owner, Problem, Retry, Trouble};
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::model::sha256;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::obstacles::{Key, key, starts_again};
 use crate::reconcile::preflight::turns::{Turn, turns, unready};
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::stack::Stack;
@@ -46,7 +45,7 @@ impl Run<'_> {
     pub(super) fn delayed(
         &self,
         actions: &[Action],
-        stuck: &BTreeSet<Key>,
+        stuck: &BTreeSet<ServiceKey>,
         sight: &Observation,
     ) -> Doomed {
         if self.purpose == Purpose::Undo || self.record.delays.is_empty() {
@@ -54,18 +53,18 @@ impl Run<'_> {
         }
         let now = self.host.clock.now();
         let delayed = |action: &Action| {
-            let key = key(action);
-            let known = self.record.delays.of(&key.0, &key.1)?;
+            let key = action.key();
+            let known = self.record.delays.of(&key.project, &key.service)?;
             let problem = known.problem(&self.would_run(&key, sight), now)?;
             Some((key, problem))
         };
         let mut delayed: Doomed =
             actions.iter().filter(|one| is_tried(one, sight)).filter_map(delayed).collect();
-        let acting = actions.iter().filter(|one| one.step != Step::Nothing).map(key);
-        let acting: BTreeSet<Key> = acting.filter(|key| !stuck.contains(key)).collect();
+        let acting = actions.iter().filter(|one| one.step != Step::Nothing).map(Action::key);
+        let acting: BTreeSet<ServiceKey> = acting.filter(|key| !stuck.contains(key)).collect();
         loop {
-            let acts = |other: &Key| acting.contains(other) && !delayed.contains_key(other);
-            let helped = |key: &Key| self.below(key).iter().any(acts);
+            let acts = |other: &ServiceKey| acting.contains(other) && !delayed.contains_key(other);
+            let helped = |key: &ServiceKey| self.below(key).iter().any(acts);
             let Some(key) = delayed.keys().find(|key| helped(key)).cloned() else {
                 return delayed;
             };
@@ -74,17 +73,25 @@ impl Run<'_> {
     }
 
     /// What went bad of that on which a compose service depends.
-    pub(super) fn bad_below<'b, T>(&self, key: &Key, bad: &'b BTreeMap<Key, T>) -> Option<&'b Key> {
+    pub(super) fn bad_below<'b, T>(
+        &self,
+        key: &ServiceKey,
+        bad: &'b BTreeMap<ServiceKey, T>,
+    ) -> Option<&'b ServiceKey> {
         self.below(key).iter().find_map(|other| bad.get_key_value(other)).map(|(key, _)| key)
     }
 
     /// Everything that a compose service depends on, in other stacks as well. Only asked about what failed.
-    pub(super) fn below(&self, key: &Key) -> BTreeSet<Key> {
+    pub(super) fn below(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
         let (depends_on, ties) = (self.stacks.depends_on(), ties(&self.desired));
         let (mut below, mut left) = (BTreeSet::new(), vec![key.clone()]);
         while let Some(one) = left.pop() {
-            let all = depends_on.get(&one.0).and_then(|all| all.get(&one.1)).into_iter().flatten();
-            let own = all.map(|(name, _)| (one.0.clone(), name.clone()));
+            let all = depends_on
+                .get(&one.project)
+                .and_then(|all| all.get(&one.service))
+                .into_iter()
+                .flatten();
+            let own = all.map(|(name, _)| ServiceKey::new(&one.project, name));
             let shared = ties.get(&one).into_iter().flatten().map(|(_, parent)| parent.clone());
             left.extend(own.chain(shared).filter(|one| below.insert(one.clone())));
         }
@@ -100,12 +107,12 @@ impl Run<'_> {
         failed: &Failed,
         doomed: &Doomed,
         unset: Option<&Unset>,
-    ) -> BTreeSet<Key> {
+    ) -> BTreeSet<ServiceKey> {
         let lost = |action: &&Action| {
             let image = action.image.declared.as_ref().filter(|_| action.pull);
             image.is_some_and(|image| failed.contains_key(image))
         };
-        let lost = actions.iter().filter(lost).map(key);
+        let lost = actions.iter().filter(lost).map(Action::key);
         let unset = unset.into_iter().flat_map(|unset| unset.refused.iter().cloned());
         lost.chain(doomed.keys().cloned()).chain(unset).collect()
     }
@@ -131,7 +138,7 @@ impl Run<'_> {
     pub(super) fn unready(
         &self,
         turns: &[Turn],
-        stuck: &BTreeSet<Key>,
+        stuck: &BTreeSet<ServiceKey>,
         delayed: &Doomed,
     ) -> Doomed {
         let stuck = stuck.iter().chain(delayed.keys()).cloned().collect();
@@ -148,15 +155,15 @@ impl Run<'_> {
     /// Until when what was not tried is left alone.
     pub(super) fn note_delays(&self, unasked: &Failed, delayed: &Doomed, notes: &mut Vec<String>) {
         let images = unasked.keys().map(|image| ("", image.as_str()));
-        let services = delayed.keys().map(|(project, name)| (project.as_str(), name.as_str()));
+        let services = delayed.keys().map(|key| (key.project.as_str(), key.service.as_str()));
         let known = images.chain(services).filter_map(|(p, name)| self.record.delays.of(p, name));
         notes.extend(known.map(|delay| delay.note(self.service.name.as_str())));
     }
 
     /// What would run of a compose service, in one word: all that makes a difference to whether it gets
     /// good.
-    fn would_run(&self, key: &Key, sight: &Observation) -> String {
-        let declared = self.effective().1.of(&key.0, &key.1);
+    fn would_run(&self, key: &ServiceKey, sight: &Observation) -> String {
+        let declared = self.effective().1.service(key);
         let image = declared.and_then(|one| sight.observed.images.get(&one.image));
         let id = image.and_then(|image| image.local_id.as_ref());
         let parts = declared.map(|one| Tried {
@@ -186,17 +193,18 @@ impl Run<'_> {
             };
             delays.extend(delay);
         }
-        let tried: BTreeSet<Key> = deeds.tried.iter().map(key).collect();
+        let tried: BTreeSet<ServiceKey> = deeds.tried.iter().map(Action::key).collect();
         // It may have failed for want of what has just begun to come up.
-        let lacks = |other: &Key| deeds.verdicts.get(other).is_some_and(|v| *v != Verdict::Good);
-        let waits = |key: &Key| self.below(key).iter().any(lacks);
+        let lacks =
+            |other: &ServiceKey| deeds.verdicts.get(other).is_some_and(|v| *v != Verdict::Good);
+        let waits = |key: &ServiceKey| self.below(key).iter().any(lacks);
         for action in actions.iter().filter(|one| is_tried(one, &deeds.sight)) {
-            let key = key(action);
-            let before = known.of(&key.0, &key.1);
+            let key = action.key();
+            let before = known.of(&key.project, &key.service);
             let delay = match deeds.verdicts.get(&key) {
                 // The engine refuses at once, and nothing stops for it.
                 Some(Verdict::Bad(problem))
-                    if starts_again(action) && problem.cause.retry() == Retry::NextStart =>
+                    if action.starts_again() && problem.cause.retry() == Retry::NextStart =>
                 {
                     None
                 }
@@ -204,7 +212,13 @@ impl Run<'_> {
                     if tried.contains(&key) && is_its_own(problem) && !waits(&key) =>
                 {
                     let would_run = self.would_run(&key, &deeds.sight);
-                    Some(Delay::after(before, (&key.0, &key.1), &would_run, problem, now))
+                    Some(Delay::after(
+                        before,
+                        (&key.project, &key.service),
+                        &would_run,
+                        problem,
+                        now,
+                    ))
                 }
                 Some(Verdict::Good | Verdict::Starting) => None,
                 Some(Verdict::Bad(_)) | None => {
@@ -242,8 +256,8 @@ fn is_its_own(problem: &Problem) -> bool {
 
 /// Whether an action is one that is put off once it has failed: not one that only follows another.
 fn is_tried(action: &Action, sight: &Observation) -> bool {
-    let follows = action.reason == Reason::Dependent && !sight.has_lost_a_network(&key(action));
-    (makes(action) || starts_again(action)) && !follows
+    let follows = action.reason == Reason::Dependent && !sight.has_lost_a_network(&action.key());
+    (action.makes() || action.starts_again()) && !follows
 }
 
 /// What the registry has under this name, if that is known.

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::{Purpose, Run};
-use crate::decide::plan::{Action, Step, blocked};
+use crate::decide::plan::{Action, ServiceKey, Step, blocked};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::order::in_need;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::obstacles::{Key, Obstacles, key, possible};
+use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::{Doomed, Preflight};
 
 impl Run<'_> {
@@ -22,16 +22,16 @@ impl Run<'_> {
         sight: &Observation,
     ) -> Doomed {
         let able = possible(planned, obstacles, tried, &sight.observed, |_| true);
-        let able: BTreeSet<Key> = able.iter().chain(tried).map(key).collect();
+        let able: BTreeSet<ServiceKey> = able.iter().chain(tried).map(Action::key).collect();
         let stays = planned.iter().filter(|action| action.step != Step::Nothing);
-        let stays = stays.filter(|action| !able.contains(&key(action)));
-        stays.map(|action| (key(action), why(action, obstacles))).collect()
+        let stays = stays.filter(|action| !able.contains(&action.key()));
+        stays.map(|action| (action.key(), why(action, obstacles))).collect()
     }
 }
 
 /// What keeps an action from being carried out: its own obstacle, or else that of another one.
 fn why(action: &Action, obstacles: &Obstacles<'_>) -> Problem {
-    let key = key(action);
+    let key = action.key();
     let image = action.image.declared.as_ref().filter(|_| action.pull);
     let unset = obstacles.unset.filter(|unset| unset.refused.contains(&key));
     let own = image.and_then(|image| obstacles.failed.get(image));
@@ -43,14 +43,14 @@ fn why(action: &Action, obstacles: &Obstacles<'_>) -> Problem {
         true => "files that cannot move yet",
         false => "what cannot be made now",
     };
-    let message = format!("{} waits for {waits}", key.1);
+    let message = format!("{} waits for {waits}", key.service);
     Problem::engine(Cause::NotReached, message, "the next run looks again")
 }
 
 /// Says of actions that they cannot be made.
 pub(super) fn tell(actions: &mut [Action], doomed: &Doomed) {
     for action in actions {
-        if let Some(problem) = doomed.get(&key(action)) {
+        if let Some(problem) = doomed.get(&action.key()) {
             blocked(action, &format!("{}: {}", problem.cause, problem.message));
         }
     }
@@ -79,7 +79,7 @@ impl Run<'_> {
             check.among(self.pass, self.service.name.as_str()).given(given).doomed()?;
         if self.purpose == Purpose::Follow {
             let following: Vec<&Action> =
-                actions.iter().filter(|action| !self.restores(&key(action))).collect();
+                actions.iter().filter(|action| !self.restores(&action.key())).collect();
             doomed.extend(in_need(&following, &self.stacks.depends_on(), sight));
         }
         Ok(doomed)

@@ -5,12 +5,11 @@ use std::mem;
 use std::thread;
 
 use super::{Deeds, Purpose, Run};
-use crate::decide::plan::{Action, Sequence};
+use crate::decide::plan::{Action, Sequence, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::apply::Apply;
 use crate::reconcile::apply::from_worktree::Tree;
 use crate::reconcile::images::retain::{Holders, hold, outgoing};
-use crate::reconcile::preflight::obstacles::{Key, key, makes, starts_again};
 use crate::reconcile::record::attempt::begin;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -45,13 +44,13 @@ impl Run<'_> {
             match self.pass.state.store(lock, &begun) {
                 Ok(()) => self.record = begun,
                 Err(problem) => {
-                    todo.retain(starts_again);
+                    todo.retain(Action::starts_again);
                     report.error.get_or_insert(problem);
                 }
             }
         }
         if let Err(problem) = self.keep_release(lock, &todo, deeds) {
-            todo.retain(starts_again);
+            todo.retain(Action::starts_again);
             report.error.get_or_insert(problem);
         }
         if todo.is_empty() && deeds.sight.unproven.is_empty() {
@@ -81,7 +80,7 @@ impl Run<'_> {
         self.record.images.held.retain(|id, _| !unheld.contains(id));
         let left = left?;
         let (put_off, tried): (Vec<Action>, Vec<Action>) =
-            todo.into_iter().partition(|action| left.contains(&key(action)));
+            todo.into_iter().partition(|action| left.contains(&action.key()));
         deeds.tried.extend(tried);
         deeds.put_off.extend(put_off);
         deeds.sight = self.look()?;
@@ -96,14 +95,14 @@ impl Run<'_> {
         held: &Unmoved,
         deeds: &mut Deeds,
         report: &mut ServiceReport,
-    ) -> Result<Vec<Key>, Problem> {
+    ) -> Result<Vec<ServiceKey>, Problem> {
         self.release_networks(lock, todo, deeds, report);
         let mut verdicts = mem::take(&mut deeds.verdicts);
         let mut apply = self.apply(deeds);
         if apply.tree == Tree::Mixed && held.0.is_empty() && self.in_force.is_none() {
             apply.tree = Tree::Follows;
         }
-        if todo.iter().any(|action| self.restores(&key(action))) {
+        if todo.iter().any(|action| self.restores(&action.key())) {
             apply.sequence = Sequence::Backward;
         }
         let left = apply.run(todo, &mut verdicts);
@@ -175,7 +174,7 @@ impl Run<'_> {
             self.pass.state.store(lock, &self.record)
         });
         if let Err(problem) = stored {
-            todo.retain(|action| !makes(action));
+            todo.retain(|action| !action.makes());
             report.error.get_or_insert(problem);
         }
     }

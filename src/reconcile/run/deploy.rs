@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::outcome::{bad, outcome, unreached, waiting_for_files};
 use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
-use crate::decide::plan::{Action, Reason, Step, Waits};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step, Waits};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{Witness, is_silence};
 use crate::reconcile::operator::accept::{refuses, still_accepted};
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::obstacles::{Obstacles, key, makes};
+use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::record::{Facts, remember};
@@ -67,7 +67,7 @@ impl Run<'_> {
         if let Some(failure) = self.cut_off(&todo) {
             return self.undo(lock, &failure, deeds, report);
         }
-        if todo.iter().any(makes) {
+        if todo.iter().any(Action::makes) {
             self.gate.listen_before()?;
         }
         let engine = match todo.is_empty() && deeds.sight.unproven.is_empty() {
@@ -160,7 +160,7 @@ impl Run<'_> {
         refused: bool,
     ) -> Result<Ground, Problem> {
         let unset = self.unset(&report.actions);
-        let tried = |action: &Action| deeds.tried.iter().any(|tried| key(tried) == key(action));
+        let tried = |action: &Action| deeds.tried.iter().any(|tried| tried.key() == action.key());
         let left: Vec<Action> = report.actions.iter().filter(|a| !tried(a)).cloned().collect();
         self.settle_with_others(&left, deeds)?;
         let Deeds { failed, doomed, .. } = deeds;
@@ -207,7 +207,7 @@ impl Run<'_> {
 
     /// That an image in force cannot be had any more, with what was to go back to it.
     fn no_way_back(&self, actions: &[Action], deeds: &Deeds) -> Option<Problem> {
-        actions.iter().filter(|action| self.restores(&key(action))).find_map(|action| {
+        actions.iter().filter(|action| self.restores(&action.key())).find_map(|action| {
             let problem = deeds.failed.get(action.image.declared.as_ref()?)?;
             let name = &action.compose_service;
             let message = format!(
@@ -221,7 +221,7 @@ impl Run<'_> {
 
     /// Whether a script has a say: where something that runs would stop to follow git.
     fn asks_first(&self, todo: &[Action], sight: &Observation) -> bool {
-        let follows = |action: &&Action| !self.restores(&key(action));
+        let follows = |action: &&Action| !self.restores(&action.key());
         self.purpose == Purpose::Follow
             && todo.iter().filter(follows).any(|action| stops(action, sight))
     }
@@ -239,9 +239,9 @@ impl Run<'_> {
         };
         let mut back: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         let mut mounted = BTreeSet::new();
-        for (project, name) in kept.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
-            let past = self.record.service(project, name);
-            let declared = self.desired.of(project, name).map(|declared| &declared.files);
+        for key in kept.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
+            let past = self.record.service(key);
+            let declared = self.desired.service(key).map(|declared| &declared.files);
             let files = past.map(|past| &past.files).into_iter().chain(declared);
             let files: BTreeSet<String> = files.flat_map(BTreeMap::keys).cloned().collect();
             mounted.extend(files.iter().cloned());
@@ -260,8 +260,7 @@ impl Run<'_> {
     /// The files of those who do not wait.
     fn files_of_followers(&self, waits: &Waits) -> BTreeSet<String> {
         let follow = self.desired.stacks.iter().flat_map(|stack| {
-            let waits =
-                |name: &str| waits.of.contains_key(&(stack.project.clone(), name.to_owned()));
+            let waits = |name: &str| waits.of.contains_key(&ServiceKey::new(&stack.project, name));
             stack.services.iter().filter(move |(name, _)| !waits(name)).map(|(_, one)| one)
         });
         follow.flat_map(|service| service.files.keys().cloned()).collect()

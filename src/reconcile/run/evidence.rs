@@ -2,13 +2,12 @@
 //! look any more. Made harmless here, before it is kept or shown. Changes nothing.
 
 use super::{Deeds, Run};
-use crate::decide::plan::{Action, ContainerState, Reason, Step, Wait};
+use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
 use crate::docker::engine::{Container, LogTail, State, log_tail};
 use crate::harmless::{one_line, uncoloured};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::looping;
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::verify::Verdict;
 use crate::secrets::{self, Secrets};
 use crate::state::history::{Evidence, LINES_MAX, bound, last_lines};
@@ -21,7 +20,7 @@ impl Run<'_> {
     pub(super) fn hear_the_bad(&self, deeds: &mut Deeds) {
         let is_bad = |verdict: &Verdict| matches!(verdict, Verdict::Bad(_));
         let bad = deeds.verdicts.iter().filter(|(_, verdict)| is_bad(verdict));
-        let bad: Vec<Key> = bad.map(|(key, _)| key.clone()).collect();
+        let bad: Vec<ServiceKey> = bad.map(|(key, _)| key.clone()).collect();
         let heard = self.hear(&bad, &deeds.sight, &deeds.heard);
         deeds.heard.extend(heard);
         bound(&mut deeds.heard);
@@ -31,12 +30,12 @@ impl Run<'_> {
     /// removed now, for whatever reason.
     pub(super) fn hear_the_leaving(&self, todo: &[Action], deeds: &mut Deeds) {
         let waits = self.in_force.as_ref().map(|kept| &kept.waits);
-        let failed = |key: &Key| {
+        let failed = |key: &ServiceKey| {
             let wait = waits.and_then(|waits| waits.get(key));
             matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
         };
         let goes = todo.iter().filter(|action| action.step != Step::Start);
-        let goes: Vec<(Key, &Action)> = goes.map(|action| (key(action), action)).collect();
+        let goes: Vec<(ServiceKey, &Action)> = goes.map(|action| (action.key(), action)).collect();
         if goes.is_empty() {
             return;
         }
@@ -50,19 +49,21 @@ impl Run<'_> {
         let bad = goes.into_iter().filter(|(key, action)| {
             action.reason == Reason::Unhealthy || failed(key) || sight.of(key).any(is_bad)
         });
-        let bad: Vec<Key> = bad.map(|(key, _)| key).collect();
+        let bad: Vec<ServiceKey> = bad.map(|(key, _)| key).collect();
         deeds.heard.extend(self.hear(&bad, &deeds.sight, &deeds.heard));
     }
 
     /// What the containers of these compose services said last, but for those that are `known`.
     pub(super) fn hear(
         &self,
-        wanted: &[Key],
+        wanted: &[ServiceKey],
         sight: &Observation,
         known: &[Evidence],
     ) -> Vec<Evidence> {
-        let is_known = |key: &Key| {
-            known.iter().any(|one| (&one.project, &one.compose_service) == (&key.0, &key.1))
+        let is_known = |key: &ServiceKey| {
+            known
+                .iter()
+                .any(|one| (&one.project, &one.compose_service) == (&key.project, &key.service))
         };
         let mut wanted = wanted.iter().filter(|key| !is_known(key)).peekable();
         if wanted.peek().is_none() {

@@ -6,11 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Deeds, Purpose, Run};
 use crate::config::value::choice::OnFailure;
 use crate::decide::backoff::CHANGE;
-use crate::decide::plan::{Action, Lifetime, Wait, is_change, makes};
+use crate::decide::plan::{Action, Lifetime, ServiceKey, Wait, is_change};
 use crate::problem::{Cause, Evidence, Problem, Trouble};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::preflight::turns::bound_to;
 use crate::reconcile::record::goal;
 use crate::reconcile::verify::Verdict;
@@ -26,9 +25,9 @@ const SEEN_TRIES_MAX: u32 = 3;
 /// A change that is to be undone.
 pub(super) struct Failure {
     /// What went wrong in whom.
-    bad: BTreeMap<Key, Problem>,
+    bad: BTreeMap<ServiceKey, Problem>,
     /// What was good and goes back with it.
-    with: BTreeSet<Key>,
+    with: BTreeSet<ServiceKey>,
 }
 
 impl Run<'_> {
@@ -41,19 +40,19 @@ impl Run<'_> {
         let changed = self.changed(deeds);
         // A migration cannot be taken back: what was written for stays. A server that ended with 0
         // is none.
-        let migrates = |key: &Key| {
-            let declared = self.desired.of(&key.0, &key.1);
+        let migrates = |key: &ServiceKey| {
+            let declared = self.desired.service(key);
             declared.is_some_and(|one| one.lifetime == Lifetime::OneShot)
                 && deeds.sight.is_completed(key)
         };
         let migrated = changed.iter().any(|(key, made)| *made && migrates(key));
-        let wants_back = |key: &Key| match self.on_failure(&key.1) {
+        let wants_back = |key: &ServiceKey| match self.on_failure(&key.service) {
             Some(OnFailure::Keep) => false,
             Some(OnFailure::Rollback) => true,
             None => !migrated,
         };
-        let goes_back = |key: &&Key| wants_back(key) && self.can_go_back(key);
-        let bad: BTreeMap<Key, Problem> = changed
+        let goes_back = |key: &&ServiceKey| wants_back(key) && self.can_go_back(key);
+        let bad: BTreeMap<ServiceKey, Problem> = changed
             .keys()
             .filter(goes_back)
             .filter_map(|key| match deeds.verdicts.get(key) {
@@ -68,15 +67,16 @@ impl Run<'_> {
             return None;
         }
         // What went bad with something that it depends on says nothing about its own target.
-        let (led, bad): (BTreeMap<Key, Problem>, BTreeMap<Key, Problem>) =
+        let (led, bad): (BTreeMap<ServiceKey, Problem>, BTreeMap<ServiceKey, Problem>) =
             bad.clone().into_iter().partition(|(key, _)| self.bad_below(key, &bad).is_some());
         // What was not reached waits as well: it was meant to come with what failed. But what only was
         // refused is the trouble of those alone that need it.
-        let is_moved = |key: &Key| self.stacks.renamed.iter().any(|one| one.to == key.0);
+        let is_moved =
+            |key: &ServiceKey| self.stacks.renamed.iter().any(|one| one.to == key.project);
         let went_bad =
             bad.values().any(|problem| problem.cause.evidence() == Evidence::AgainstChange)
                 || bad.keys().any(is_moved);
-        let refused: BTreeSet<Key> = bad.keys().cloned().collect();
+        let refused: BTreeSet<ServiceKey> = bad.keys().cloned().collect();
         let bound = bound_to(&refused, &self.stacks.depends_on(), &deeds.turns);
         let with = changed.keys().filter(goes_back).filter(|key| went_bad || bound.contains(*key));
         let with = with.filter(|key| !deeds.sight.is_completed(key) && !bad.contains_key(*key));
@@ -85,26 +85,24 @@ impl Run<'_> {
     }
 
     /// Whether it is known how a compose service was made before: else nobody can make it so again.
-    fn can_go_back(&self, (project, name): &Key) -> bool {
-        self.record.service(project, name).is_none_or(ServiceRecord::is_known)
+    fn can_go_back(&self, key: &ServiceKey) -> bool {
+        self.record.service(key).is_none_or(ServiceRecord::is_known)
     }
 
     /// Whose target this run brought, or found brought by a run that was killed before it could see
     /// what became of it; and whether containers were made for it.
-    pub(super) fn changed(&self, deeds: &Deeds) -> BTreeMap<Key, bool> {
+    pub(super) fn changed(&self, deeds: &Deeds) -> BTreeMap<ServiceKey, bool> {
         let meant = deeds.tried.iter().chain(&deeds.put_off);
         let tried = meant.filter(|action| self.changes(action, deeds));
-        let mut changed: BTreeMap<Key, bool> =
-            tried.map(|action| (key(action), makes(action))).collect();
+        let mut changed: BTreeMap<ServiceKey, bool> =
+            tried.map(|action| (action.key(), action.makes())).collect();
         if !self.record.projects.is_empty() {
             let found = deeds.sight.unproven.iter().filter(|key| !self.restores(key));
             // What became of others was seen, and decided upon.
-            let open = |key: &&Key| {
-                let attempts = self.record.attempts.get(&key.0);
-                attempts.and_then(|all| all.get(&key.1)).is_some_and(|attempt| !attempt.ended)
-            };
+            let open =
+                |key: &&ServiceKey| self.record.attempt(key).is_some_and(|attempt| !attempt.ended);
             let found = found.filter(open).filter(|key| {
-                let is = deeds.sight.record.service(&key.0, &key.1);
+                let is = deeds.sight.record.service(key);
                 !self.recorded(key).zip(is).is_some_and(|(was, is)| is.runs_as(&was))
             });
             changed.extend(found.map(|key| (key.clone(), true)));
@@ -113,9 +111,9 @@ impl Run<'_> {
     }
 
     /// What is in force of a compose service, as compose reads it now.
-    fn recorded(&self, key: &Key) -> Option<ServiceRecord> {
-        let past = self.record.service(&key.0, &key.1)?;
-        let reading = self.stacks.reading(&key.0, &key.1, past);
+    fn recorded(&self, key: &ServiceKey) -> Option<ServiceRecord> {
+        let past = self.record.service(key)?;
+        let reading = self.stacks.reading(key, past);
         Some(ServiceRecord { definition_sha256: reading, ..past.clone() })
     }
 
@@ -123,7 +121,7 @@ impl Run<'_> {
     /// one that only makes what is missing, if it is made otherwise than it was. Of those that wait
     /// nothing does.
     pub(super) fn changes(&self, action: &Action, deeds: &Deeds) -> bool {
-        let key = key(action);
+        let key = action.key();
         if self.in_force.as_ref().is_some_and(|kept| kept.waits.get(&key).is_some()) {
             return false;
         }
@@ -132,13 +130,13 @@ impl Run<'_> {
         };
         let target = || self.target_of(&key, Some(action), deeds);
         is_change(action, &self.desired, &self.stacks.memory(&self.record))
-            || makes(action) && target().is_some_and(|target| !target.runs_as(&past))
+            || action.makes() && target().is_some_and(|target| !target.runs_as(&past))
     }
 
     /// Whether what was tried is what is in force already: somebody changed it by hand, or git wants
     /// more containers of it. There is nothing else to go back to.
-    fn is_in_force(&self, key: &Key, deeds: &Deeds) -> bool {
-        let tried = deeds.tried.iter().find(|action| self::key(action) == *key);
+    fn is_in_force(&self, key: &ServiceKey, deeds: &Deeds) -> bool {
+        let tried = deeds.tried.iter().find(|action| action.belongs_to(key));
         let target = tried.and_then(|action| self.target_of(key, Some(action), deeds));
         target.zip(self.recorded(key)).is_some_and(|(target, past)| target.runs_as(&past))
     }
@@ -149,10 +147,9 @@ impl Run<'_> {
             return None;
         }
         let often = |action: &&Action| {
-            let attempts = self.record.attempts.get(&action.project);
-            let attempt = attempts.and_then(|all| all.get(&action.compose_service));
+            let attempt = self.record.attempt(&action.key());
             let known = self.record.projects.get(&action.project);
-            makes(action)
+            action.makes()
                 && known.is_some()
                 && attempt.is_some_and(|one| !one.ended && one.cuts() >= CUT_OFF_MAX)
                 && self.on_failure(&action.compose_service) != Some(OnFailure::Keep)
@@ -166,16 +163,16 @@ impl Run<'_> {
                 "look what ends renew or compose meanwhile (`journalctl -k` tells of memory)",
             )
         };
-        let bad: BTreeMap<Key, Problem> = todo
+        let bad: BTreeMap<ServiceKey, Problem> = todo
             .iter()
             .filter(often)
-            .map(|action| (key(action), problem(&action.compose_service)))
+            .map(|action| (action.key(), problem(&action.compose_service)))
             .collect();
         (!bad.is_empty()).then(|| Failure { bad, with: BTreeSet::new() })
     }
 
     /// Whether a compose service is kept on, or put back to, what is in force.
-    pub(super) fn restores(&self, key: &Key) -> bool {
+    pub(super) fn restores(&self, key: &ServiceKey) -> bool {
         let waits = self.in_force.as_ref().map(|kept| &kept.waits.of);
         waits.and_then(|waits| waits.get(key)).is_some_and(Wait::restores)
     }
@@ -190,8 +187,7 @@ impl Run<'_> {
         let now = self.host.clock.now();
         let first = failure.bad.iter().next();
         for key in failure.bad.keys().chain(&failure.with) {
-            let (project, name) = key;
-            let tried = deeds.tried.iter().find(|action| self::key(action) == *key);
+            let tried = deeds.tried.iter().find(|action| action.belongs_to(key));
             let own = failure.bad.get(key);
             let cause = self.bad_below(key, &failure.bad).or(first.map(|(key, _)| key));
             let Some((reason, message)) = own
@@ -202,7 +198,7 @@ impl Run<'_> {
             };
             let mut failed = Quarantine {
                 target: self.target_of(key, tried, deeds).unwrap_or_default(),
-                absent: self.desired.of(project, name).is_none(),
+                absent: self.desired.service(key).is_none(),
                 commit: self.pass.target.id.clone(),
                 since: now,
                 reason,
@@ -221,9 +217,9 @@ impl Run<'_> {
                 failed.told_here = failed.tries <= SEEN_TRIES_MAX
                     && tried.is_some_and(|action| self.is_seen(action, &deeds.sight));
             }
-            record.quarantine(project, name, failed);
-            if let Some(attempts) = record.attempts.get_mut(project) {
-                attempts.remove(name);
+            record.quarantine(key, failed);
+            if let Some(attempts) = record.attempts.get_mut(&key.project) {
+                attempts.remove(&key.service);
             }
         }
         record.attempts.retain(|_, services| !services.is_empty());
@@ -241,9 +237,14 @@ impl Run<'_> {
     }
 
     /// What a compose service was to become, with the image it got or would have got.
-    fn target_of(&self, key: &Key, tried: Option<&Action>, deeds: &Deeds) -> Option<ServiceRecord> {
-        let declared = self.desired.of(&key.0, &key.1)?;
-        let attempt = self.record.attempts.get(&key.0).and_then(|all| all.get(&key.1));
+    fn target_of(
+        &self,
+        key: &ServiceKey,
+        tried: Option<&Action>,
+        deeds: &Deeds,
+    ) -> Option<ServiceRecord> {
+        let declared = self.desired.service(key)?;
+        let attempt = self.record.attempt(key);
         let made = || {
             goal(
                 &self.stacks,
@@ -270,15 +271,19 @@ impl Run<'_> {
         self.doomed(sight, std::slice::from_ref(action)).is_ok_and(|doomed| !doomed.is_empty())
     }
 
-    fn tried_before(&self, key: &Key, target: &ServiceRecord) -> u32 {
-        let all = self.record.quarantine.get(&key.0).and_then(|services| services.get(&key.1));
+    fn tried_before(&self, key: &ServiceKey, target: &ServiceRecord) -> u32 {
+        let all = self
+            .record
+            .quarantine
+            .get(&key.project)
+            .and_then(|services| services.get(&key.service));
         let same = all.into_iter().flatten().find(|one| one.target.runs_as(target));
         same.map_or(0, |one| one.tries)
     }
 }
 
 /// Whether nothing of it runs any more.
-fn is_down(key: &Key, deeds: &Deeds) -> bool {
+fn is_down(key: &ServiceKey, deeds: &Deeds) -> bool {
     use crate::docker::engine::State;
     let runs = |state: &State| matches!(state, State::Running | State::Paused);
     !deeds.sight.of(key).any(|container| runs(&container.state))
@@ -294,8 +299,8 @@ impl Failure {
 
     /// Who went bad, and who goes back with them, for the log.
     pub(super) fn words(&self) -> String {
-        let names = |keys: Vec<&Key>| {
-            keys.into_iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ")
+        let names = |keys: Vec<&ServiceKey>| {
+            keys.into_iter().map(|key| key.service.as_str()).collect::<Vec<_>>().join(", ")
         };
         let bad = names(self.bad.keys().collect());
         match names(self.with.iter().collect()) {
@@ -306,6 +311,6 @@ impl Failure {
 
     /// Whose change is undone.
     pub(super) fn names(&self) -> Vec<&str> {
-        self.bad.keys().chain(&self.with).map(|(_, name)| name.as_str()).collect()
+        self.bad.keys().chain(&self.with).map(|key| key.service.as_str()).collect()
     }
 }

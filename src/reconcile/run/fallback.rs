@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::{Purpose, Run};
-use crate::decide::plan::{ImageFact, Wait, Waits};
+use crate::decide::plan::{ImageFact, ServiceKey, Wait, Waits};
 use crate::decide::quarantine::{self, AllFailed, Failed, Target};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::resolve::short;
-use crate::state::{Quarantine, ServiceRecord};
+use crate::state::Quarantine;
 
 impl Run<'_> {
     /// Who waits now. Without `images` everybody who might.
@@ -29,10 +29,10 @@ impl Run<'_> {
             );
             let recorded = self.record.projects.iter();
             let recorded = recorded
-                .flat_map(|(p, past)| past.services.keys().map(|name| (p.clone(), name.clone())));
+                .flat_map(|(p, past)| past.services.keys().map(|name| ServiceKey::new(p, name)));
             let stacks = self.desired.stacks.iter();
             let declared = stacks
-                .flat_map(|s| s.services.keys().map(|name| (s.project.clone(), name.clone())));
+                .flat_map(|s| s.services.keys().map(|name| ServiceKey::new(&s.project, name)));
             let all = recorded.chain(declared);
             waits.of = all.map(|key| (key, Wait::Hold(words.clone()))).collect();
         } else if !self.record.quarantine.is_empty() {
@@ -43,7 +43,7 @@ impl Run<'_> {
             if !self.record.accepted.contains(&renamed.fingerprint()) {
                 let wait = || Wait::Window(format!("project {} may take its place", renamed.to));
                 for name in &renamed.services {
-                    let key = (renamed.from.clone(), name.clone());
+                    let key = ServiceKey::new(&renamed.from, name);
                     waits.of.entry(key).or_insert_with(wait);
                 }
             }
@@ -58,15 +58,13 @@ impl Run<'_> {
     /// The targets that failed, in terms of these stacks: where only compose changed, its new reading
     /// is taken as what was meant all along.
     fn failed(&self) -> AllFailed {
-        let memory = |project: &str, name: &str, target: &ServiceRecord| {
-            self.stacks.reading(project, name, target)
-        };
         let mut all = AllFailed::new();
         for (project, services) in &self.record.quarantine {
             for (name, list) in services {
+                let key = ServiceKey::new(project, name);
                 let one = |one: &Quarantine| Failed {
                     target: Target {
-                        definition: memory(project, name, &one.target),
+                        definition: self.stacks.reading(&key, &one.target),
                         files: one.target.files.clone(),
                         env: one.target.env_sha256.clone(),
                         image_id: Some(one.target.image_id.clone()).filter(|id| !id.is_empty()),
@@ -80,7 +78,7 @@ impl Run<'_> {
                     }),
                     words: words(one),
                 };
-                all.insert((project.clone(), name.clone()), list.iter().map(one).collect());
+                all.insert(key.clone(), list.iter().map(one).collect());
             }
         }
         all
@@ -91,12 +89,15 @@ impl Run<'_> {
         let waits = &self.in_force.as_ref()?.waits.of;
         let first = |wanted: fn(&Wait) -> bool| waits.iter().find(|(_, wait)| wanted(wait));
         let retry = format!("`renew retry {}` tries it again now", self.service.name.as_str());
-        if let Some(((_, name), wait)) = first(|wait| matches!(wait, Wait::Quarantine(_))) {
+        if let Some((ServiceKey { service: name, .. }, wait)) =
+            first(|wait| matches!(wait, Wait::Quarantine(_)))
+        {
             let message = format!("the target of {name} is not tried again: it {}", wait.words());
             let resolution = format!("push another one; {retry}");
             return Some(Problem::engine(Cause::Quarantined, message, resolution));
         }
-        let ((_, name), wait) = first(|wait| matches!(wait, Wait::Retry(_)))?;
+        let (ServiceKey { service: name, .. }, wait) =
+            first(|wait| matches!(wait, Wait::Retry(_)))?;
         let message = format!("{name} is {}", wait.words());
         Some(Problem::engine(Cause::RetriedLater, message, retry))
     }
@@ -107,7 +108,7 @@ fn words(one: &Quarantine) -> String {
     let since = one.since.format("%Y-%m-%d %H:%M UTC");
     let commit = short(&one.commit);
     match (&one.with, one.until) {
-        (Some((_, other)), _) => {
+        (Some(ServiceKey { service: other, .. }), _) => {
             format!("undone with {other} since {since} ({commit}); it comes back with it")
         }
         (None, Some(until)) => {

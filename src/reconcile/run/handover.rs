@@ -10,7 +10,6 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::obstacles::makes;
 
 /// How long is waited for another run of a service with which something changes hands.
 pub(super) const PARTNER_PATIENCE: Duration = Duration::from_secs(60);
@@ -74,7 +73,7 @@ impl Run<'_> {
     /// What changes hands with others, if these actions are carried out.
     fn exchange(&self, actions: &[Action], sight: &Observation) -> Result<Exchange, Problem> {
         let own = self.service.name.as_str();
-        let changes = actions.iter().any(|action| makes(action) || action.step == Step::Remove);
+        let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
         if !changes || self.purpose == Purpose::Undo || !self.pass.has_others(own) {
             return Ok(Exchange::default());
         }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Utc};
 
 use crate::config::Service;
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, HealthStatus, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::apply::leftovers::is_temporary;
@@ -13,7 +14,6 @@ use crate::reconcile::model::Model;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::incidents::was_stopped;
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::state::Record;
 
 /// The containers of a service of which something is on probation.
@@ -43,7 +43,7 @@ impl Company<'_> {
     ///
     /// # Errors
     /// When the engine does not answer.
-    pub fn is_missed_by(&self, sick: &Key) -> Result<bool, Problem> {
+    pub fn is_missed_by(&self, sick: &ServiceKey) -> Result<bool, Problem> {
         let needed = self.below(sick);
         for (project, past) in &self.record.projects {
             let containers = self.pass.clients.engine()?.containers(project)?;
@@ -52,11 +52,11 @@ impl Company<'_> {
                 known.is_some_and(|known| !known.completed && !known.containers.is_empty())
                     && !containers.iter().any(|one| one.compose_service == *name)
             };
-            if needed.iter().any(|(of, name)| of == project && is_gone(name)) {
+            if needed.iter().any(|key| key.project == *project && is_gone(&key.service)) {
                 return Ok(true);
             }
             for one in containers.iter().filter(|one| !is_temporary(&one.name)) {
-                let key = (project.clone(), one.compose_service.clone());
+                let key = ServiceKey::new(project, &one.compose_service);
                 if key != *sick && self.is_unwell(one, self.bond(sick, &key, &needed))? {
                     return Ok(true);
                 }
@@ -75,26 +75,28 @@ impl Company<'_> {
         Ok(is_known || was_stopped(self.pass.clients, seen)?)
     }
 
-    fn bond(&self, sick: &Key, other: &Key, needed: &BTreeSet<Key>) -> Bond {
+    fn bond(&self, sick: &ServiceKey, other: &ServiceKey, needed: &BTreeSet<ServiceKey>) -> Bond {
         let probation = self.record.probation.as_ref();
-        let changed = probation.and_then(|one| one.services.get(&other.0));
+        let changed = probation.and_then(|one| one.services.get(&other.project));
         match () {
             () if needed.contains(other) => Bond::Needed,
             () if self.below(other).contains(sick) => Bond::Client,
-            () if changed.is_some_and(|names| names.contains(&other.1)) => Bond::ChangedBeside,
+            () if changed.is_some_and(|names| names.contains(&other.service)) => {
+                Bond::ChangedBeside
+            }
             () => Bond::Beside,
         }
     }
 
     /// What a compose service depends on, and what that depends on, as its stacks were last resolved.
-    fn below(&self, key: &Key) -> BTreeSet<Key> {
+    fn below(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
         let stacks = 0..self.service.stacks.len();
         let mut below = BTreeSet::new();
         for stack in stacks.filter_map(|i| self.pass.state.cached(self.service.name.as_str(), i)) {
             let model = Model::new(&stack.model);
-            if model.project() == key.0 {
-                let names = model.below(&[&key.1]).into_iter();
-                below.extend(names.map(|name| (key.0.clone(), name)));
+            if model.project() == key.project {
+                let names = model.below(&[&key.service]).into_iter();
+                below.extend(names.map(|name| ServiceKey::new(&key.project, &name)));
             }
         }
         below

@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Run;
-use crate::decide::plan::Registry;
+use crate::decide::plan::{Registry, ServiceKey};
 use crate::docker::engine::State;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::exposure::Exposure;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::report::{Seen, Story};
 
 impl Run<'_> {
@@ -25,13 +24,14 @@ impl Run<'_> {
         for stack in &self.stacks.list {
             let (project, active) = (stack.project(), stack.model());
             let off = stack.resolved.services.iter().filter(|name| active.service(name).is_none());
-            let keys = off.map(|name| (project.to_owned(), name.clone()));
+            let keys = off.map(|name| ServiceKey::new(project, name));
             // Another stack of the project may have it.
-            let keys = keys.filter(|key| self.desired.of(&key.0, &key.1).is_none());
-            let runs = |key: &Key| sight.of(key).any(|container| container.state == State::Running);
+            let keys = keys.filter(|key| self.desired.service(key).is_none());
+            let runs =
+                |key: &ServiceKey| sight.of(key).any(|container| container.state == State::Running);
             // Or another service of the configuration, with the same files and the profile on.
             let ownership = self.pass.ownership.borrow();
-            let others = |key: &Key| {
+            let others = |key: &ServiceKey| {
                 let mut keepers = ownership.keepers(key).iter();
                 keepers.any(|keeper| keeper != self.service.name.as_str())
                     || self.pass.siblings.is_claimed(key)
@@ -47,8 +47,8 @@ impl Run<'_> {
         let (mut images, mut grown) = (BTreeMap::new(), BTreeSet::new());
         for (project, past) in &self.record.projects {
             for (name, known) in &past.services {
-                let key = (project.clone(), name.clone());
-                let declared = self.effective().1.of(project, name);
+                let key = ServiceKey::new(project, name);
+                let declared = self.effective().1.service(&key);
                 if declared.is_some_and(|declared| declared.replicas > known.replicas) {
                     grown.insert(key.clone());
                 }

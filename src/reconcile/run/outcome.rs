@@ -4,13 +4,13 @@ use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::Verdicts;
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::obstacles::{Obstacles, key, makes};
+use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::verify::Verdict;
 
 /// Changes that are not made because their files must not move now.
 pub fn waiting_for_files(actions: &[Action], obstacles: &Obstacles<'_>) -> Vec<String> {
-    let acts = |action: &Action| makes(action) || action.step == Step::Signal;
+    let acts = |action: &Action| action.makes() || action.step == Step::Signal;
     let waits = |action: &&Action| acts(action) && obstacles.waits_for_files(action);
     let note = |action: &Action| {
         format!("{} waits for files that cannot move yet", action.compose_service)
@@ -21,7 +21,7 @@ pub fn waiting_for_files(actions: &[Action], obstacles: &Obstacles<'_>) -> Vec<S
 /// A change that a bad one before it kept from happening.
 pub fn unreached(todo: &[Action], verdicts: &Verdicts) -> Option<Problem> {
     let acted = |a: &&Action| matches!(a.step, Step::Recreate | Step::Start | Step::Signal);
-    let missing = todo.iter().filter(acted).find(|action| !verdicts.contains_key(&key(action)))?;
+    let missing = todo.iter().filter(acted).find(|action| !verdicts.contains_key(&action.key()))?;
     Some(Problem::engine(
         Cause::NotReached,
         format!("{} waits for a service that is not good yet", missing.compose_service),

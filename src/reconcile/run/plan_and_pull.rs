@@ -9,7 +9,7 @@ use crate::reconcile::images::prune::{Here, prune};
 use crate::reconcile::images::pull::{Limits, pull};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Preflight;
-use crate::reconcile::preflight::obstacles::{before_pull, key, replanned, starts_again};
+use crate::reconcile::preflight::obstacles::{before_pull, replanned};
 use crate::reconcile::preflight::turns::new_data;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::declared;
@@ -29,7 +29,7 @@ impl Run<'_> {
         }
         let unset = self.unset(&report.actions);
         let refused =
-            |action: &Action| unset.as_ref().is_some_and(|one| one.refused.contains(&key(action)));
+            |action: &Action| unset.as_ref().is_some_and(|one| one.refused.contains(&action.key()));
         let wanted = report.actions.iter().filter(|action| action.pull && !refused(action));
         let wanted: Vec<Action> = wanted.cloned().collect();
         let (Some(lock), false) = (self.lock, wanted.is_empty()) else {
@@ -40,19 +40,19 @@ impl Run<'_> {
         let mut early =
             before_pull(&report.actions, &self.stacks.depends_on(), &held, self.effective().1);
         // A network that is to be made anew is made with everything on it, after the pull.
-        early.retain(|a| starts_again(a) || !changes(&self.desired, record, &a.project));
+        early.retain(|a| a.starts_again() || !changes(&self.desired, record, &a.project));
         early.retain(|action| !refused(action));
         // What somebody else still has changes hands once all is here.
         early.retain(|action| {
-            let taker = key(action);
+            let taker = action.key();
             let declared = declared(&self.effective().0.list, &taker);
             let takes = |one| !new_data(&taker, one, &deeds.sight).is_empty();
-            starts_again(action) || !declared.is_some_and(takes)
+            action.starts_again() || !declared.is_some_and(takes)
         });
         let doomed = self.doomed(&deeds.sight, &early)?;
         let stuck = doomed.keys().cloned().collect();
         let delayed = self.delayed(&early, &stuck, &deeds.sight);
-        early.retain(|a| !doomed.contains_key(&key(a)) && !delayed.contains_key(&key(a)));
+        early.retain(|a| !doomed.contains_key(&a.key()) && !delayed.contains_key(&a.key()));
         if !early.is_empty() {
             self.change(lock, early, &held, &mut deeds, report)?;
         }
@@ -90,7 +90,7 @@ impl Run<'_> {
             let Some(here) = self.host.engine()?.image(&reference)? else { continue };
             let meant = deeds.sight.observed.images.get(name).and_then(|fact| fact.meant.clone());
             let withheld = meant.filter(|meant| !here.repo_digests.contains(meant));
-            let declared = self.desired.of(&action.project, &action.compose_service);
+            let declared = self.desired.service(&action.key());
             let seldom = declared.is_some_and(|one| matches!(one.policy.fetch, Fetch::Every(_)));
             if withheld.is_some() {
                 log::info!("the registry has another image for {name}, and did not give it");

@@ -11,7 +11,6 @@ use crate::reconcile::images::disk_space::lacking;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::operator::accept::refuses;
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::key;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -76,7 +75,7 @@ impl Run<'_> {
         let mut delayed = self.delayed(&report.actions, &stuck, &sight);
         // What is pulled may be another image by then.
         for pulled in report.actions.iter().filter(|action| action.pull) {
-            delayed.remove(&key(pulled));
+            delayed.remove(&pulled.key());
         }
         let turns = self.turns(&sight, &report.actions);
         delayed.extend(self.keepers(&turns));
@@ -104,13 +103,14 @@ impl Run<'_> {
         report.error = report.error.or_else(|| self.asks_too_much(&all));
         let replaced = report.actions.iter().filter(|action| action.step == Step::Recreate);
         if !supposes {
-            self.pass.foresee(replaced.flat_map(|action| sight.ids_of(&key(action))));
+            self.pass.foresee(replaced.flat_map(|action| sight.ids_of(&action.key())));
         }
         let seen = self.seen(sight);
         report
             .notes
             .extend(seen.exposures.iter().map(|warning| format!("exposes_repository: {warning}")));
-        report.notes.extend(seen.inactive.into_iter().map(|(_, name)| {
+        report.notes.extend(seen.inactive.into_iter().map(|key| {
+            let name = key.service;
             format!("{name} runs and is not active: no profile of it is on; it is left alone")
         }));
         report.notes.extend(self.pass.shared_paths(self.service.name.as_str(), &self.stacks));

@@ -9,14 +9,13 @@ use super::neighbours::Company;
 use super::{Deeds, Run};
 use crate::config::Service;
 use crate::config::value::choice::OnFailure;
-use crate::decide::plan::{Action, Step};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{HealthStatus, Inspected, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::leftovers;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::verify::Verdict;
 use crate::state::{Probation, Projects, Quarantine, Record, Release, ServiceLock, ServiceRecord};
 
@@ -47,14 +46,14 @@ pub(super) fn judge(
         for name in names {
             let mine = containers.iter().filter(|c| c.compose_service == *name);
             for container in mine.filter(|c| !leftovers::is_temporary(&c.name)) {
-                let known = service_of(&record.projects, &(project.clone(), name.clone()));
+                let known = record.service(&ServiceKey::new(project, name));
                 if !known.is_some_and(|known| known.containers.contains(&container.id.0)) {
                     continue;
                 }
                 let seen = pass.clients.engine()?.inspect(&container.id)?;
                 let older = probation.ran_before.contains(&container.id.0);
                 let Some(seen) = seen else { continue };
-                let key = (project.clone(), name.clone());
+                let key = ServiceKey::new(project, name);
                 if let Some((reason, message)) = fault(name, &seen, older, now)
                     && !company.is_missed_by(&key)?
                     && is_its_own(&company, &seen)?
@@ -67,10 +66,10 @@ pub(super) fn judge(
     }
     // A migration that came with the change has been: what was written for it stays.
     let of_change = probation.services.iter().flat_map(|(project, names)| {
-        names.iter().map(|name| service_of(&record.projects, &(project.clone(), name.clone())))
+        names.iter().map(|name| record.service(&ServiceKey::new(project, name)))
     });
     let migrated = of_change.flatten().any(|one| one.completed);
-    let keeps = |key: &Key| match service.for_compose_service(&key.1).on_failure {
+    let keeps = |key: &ServiceKey| match service.for_compose_service(&key.service).on_failure {
         Some(OnFailure::Keep) => true,
         Some(OnFailure::Rollback) => false,
         None => migrated,
@@ -142,10 +141,10 @@ impl Run<'_> {
             matches!(deeds.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
         });
         let went = |action: &Action| {
-            let key = key(action);
+            let key = action.key();
             action.step == Step::Remove
                 && self.changes(action, deeds)
-                && self.record.service(&key.0, &key.1).is_some()
+                && self.record.service(&key).is_some()
                 && !deeds.verdicts.contains_key(&key)
         };
         if changes.is_empty() && !first && !deeds.tried.iter().any(went) {
@@ -154,9 +153,10 @@ impl Run<'_> {
         record.newest_release = record.newest_release.max(record.release) + 1;
         record.release = record.newest_release;
         record.went_back = false;
-        let starting = |key: &Key| deeds.verdicts.get(key) == Some(&Verdict::Starting);
+        let starting = |key: &ServiceKey| deeds.verdicts.get(key) == Some(&Verdict::Starting);
         let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for ((project, name), _) in changes.iter().filter(|(_, made)| **made) {
+        for (ServiceKey { project, service: name }, _) in changes.iter().filter(|(_, made)| **made)
+        {
             services.entry(project.clone()).or_default().insert(name.clone());
         }
         let time = TimeDelta::from_std(self.service.verify.probation).unwrap_or(TimeDelta::MAX);
@@ -169,7 +169,7 @@ impl Run<'_> {
                 ran_before: deeds.ran_before.iter().map(|id| id.0.clone()).collect(),
             });
         // What was tried again and is good now is no failure any more.
-        for (project, name) in changes.keys() {
+        for ServiceKey { project, service: name } in changes.keys() {
             let of_project = record.quarantine.get_mut(project);
             let list = of_project.and_then(|all| all.get_mut(name));
             if let Some(list) = list {
@@ -181,26 +181,25 @@ impl Run<'_> {
     }
 }
 
-type Bad = (Key, Cause, String);
+type Bad = (ServiceKey, Cause, String);
 
 /// The record with the earlier release in force, and with the one that was as what failed.
 fn put_back(
     mut record: Record,
     bad: &[Bad],
     earlier: &Release,
-    keeps: impl Fn(&Key) -> bool,
+    keeps: impl Fn(&ServiceKey) -> bool,
     now: DateTime<Utc>,
 ) -> Record {
-    let of = |projects: &Projects| -> BTreeSet<Key> {
+    let of = |projects: &Projects| -> BTreeSet<ServiceKey> {
         let all = projects.iter();
-        all.flat_map(|(p, past)| past.services.keys().map(|name| (p.clone(), name.clone())))
+        all.flat_map(|(p, past)| past.services.keys().map(|name| ServiceKey::new(p, name)))
             .collect()
     };
     let all = &of(&record.projects) | &of(&earlier.projects);
     let commit = record.commit.clone();
     for key in all.into_iter().filter(|key| !keeps(key)) {
-        let (is, was) =
-            (service_of(&record.projects, &key).cloned(), service_of(&earlier.projects, &key));
+        let (is, was) = (record.service(&key).cloned(), service_of(&earlier.projects, &key));
         let same = match (&is, was) {
             (Some(is), Some(was)) => is.runs_as(was),
             (None, None) => true,
@@ -223,11 +222,11 @@ fn put_back(
             tries: 1,
             told_here: false,
         };
-        record.quarantine(&key.0, &key.1, failed);
-        let project = record.projects.entry(key.0.clone()).or_default();
+        record.quarantine(&key, failed);
+        let project = record.projects.entry(key.project.clone()).or_default();
         match was {
-            Some(was) => drop(project.services.insert(key.1.clone(), was.clone())),
-            None => drop(project.services.remove(&key.1)),
+            Some(was) => drop(project.services.insert(key.service.clone(), was.clone())),
+            None => drop(project.services.remove(&key.service)),
         }
     }
     record.release = earlier.id;
@@ -237,6 +236,6 @@ fn put_back(
     record
 }
 
-fn service_of<'p>(projects: &'p Projects, key: &Key) -> Option<&'p ServiceRecord> {
-    projects.get(&key.0)?.services.get(&key.1)
+fn service_of<'p>(projects: &'p Projects, key: &ServiceKey) -> Option<&'p ServiceRecord> {
+    projects.get(&key.project)?.services.get(&key.service)
 }

@@ -6,7 +6,6 @@ use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::obstacles::key;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::ServiceLock;
 
@@ -76,7 +75,7 @@ impl Run<'_> {
 
     /// Whether any of what was done put something back, and did not only start what was down.
     pub(super) fn has_restored(&self, deeds: &Deeds) -> bool {
-        let back = |action: &&Action| action.step != Step::Start && self.restores(&key(action));
-        deeds.tried.iter().filter(back).any(|action| deeds.verdicts.contains_key(&key(action)))
+        let back = |action: &&Action| action.step != Step::Start && self.restores(&action.key());
+        deeds.tried.iter().filter(back).any(|action| deeds.verdicts.contains_key(&action.key()))
     }
 }

@@ -5,11 +5,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Service;
-use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::renamed_projects::renamed;
 use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::ServiceLock;
 use crate::sys::env;
@@ -20,9 +19,9 @@ pub type Names = BTreeMap<String, BTreeSet<String>>;
 /// What was learned in one pass.
 #[derive(Debug, Default)]
 pub struct Siblings {
-    owners: RefCell<BTreeMap<Key, String>>,
+    owners: RefCell<BTreeMap<ServiceKey, String>>,
     names: RefCell<BTreeMap<String, Result<Names, String>>>,
-    removed: RefCell<BTreeSet<Key>>,
+    removed: RefCell<BTreeSet<ServiceKey>>,
 }
 
 impl Siblings {
@@ -58,13 +57,13 @@ impl Siblings {
 
     /// Whether a service of this pass declares it as active.
     #[must_use]
-    pub fn is_claimed(&self, key: &Key) -> bool {
+    pub fn is_claimed(&self, key: &ServiceKey) -> bool {
         self.owners.borrow().contains_key(key)
     }
 
     /// The other service that a compose service is left to: it claimed it in this pass, or ran it
     /// before and still declares it.
-    fn owner(&self, pass: &Pass<'_>, name: &str, key: &Key) -> Option<String> {
+    fn owner(&self, pass: &Pass<'_>, name: &str, key: &ServiceKey) -> Option<String> {
         if let Some(owner) = self.owners.borrow().get(key) {
             return Some(owner.clone());
         }
@@ -144,21 +143,25 @@ impl Siblings {
     /// Whether a plan may say this: of an orphan that two services see only the first removes it.
     pub fn is_first_to_remove(&self, action: &Action) -> bool {
         let removes = action.step == Step::Remove && action.reason == Reason::Orphan;
-        !removes || self.removed.borrow_mut().insert(key(action))
+        !removes || self.removed.borrow_mut().insert(action.key())
     }
 }
 
 /// The compose services of active profiles.
-fn declared(stacks: &Stacks) -> impl Iterator<Item = Key> {
+fn declared(stacks: &Stacks) -> impl Iterator<Item = ServiceKey> {
     let of = |stack: &Stack| {
         let project = stack.project().to_owned();
         let model = stack.model();
-        model.services().map(|(name, _)| (project.clone(), name.clone())).collect::<Vec<Key>>()
+        model
+            .services()
+            .map(|(name, _)| ServiceKey::new(&project, name))
+            .collect::<Vec<ServiceKey>>()
     };
     stacks.list.iter().flat_map(of)
 }
 
-fn declared_twice((project, compose_service): &Key, owner: &str, name: &str) -> Problem {
+fn declared_twice(key: &ServiceKey, owner: &str, name: &str) -> Problem {
+    let ServiceKey { project, service: compose_service } = key;
     Problem::setup(
         Cause::DeclaredTwice,
         format!(

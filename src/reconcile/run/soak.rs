@@ -4,11 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::{Deeds, Run};
-use crate::decide::plan::{Lifetime, makes};
+use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::looping;
-use crate::reconcile::preflight::obstacles::{Key, key, restarts, starts_again};
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::verify::{Subject, Verdict, restarting, soak};
 
@@ -20,7 +19,7 @@ impl Run<'_> {
     /// When we are asked to stop, or the engine does not answer.
     pub(super) fn soak(&self, deeds: &mut Deeds) -> Result<(), Problem> {
         let (good, started) = Self::made_and_started(deeds);
-        let watched: Vec<Key> = good.iter().cloned().chain(started).collect();
+        let watched: Vec<ServiceKey> = good.iter().cloned().chain(started).collect();
         if watched.is_empty() {
             return Ok(());
         }
@@ -52,16 +51,15 @@ impl Run<'_> {
     pub(super) fn find_loops(&self, deeds: &mut Deeds) -> Result<Option<Problem>, Problem> {
         let mut first_seen = None;
         for container in looping(self.host, &deeds.sight.containers)? {
-            let key = (container.project.clone(), container.compose_service.clone());
-            if deeds.verdicts.contains_key(&key) || self.effective().1.of(&key.0, &key.1).is_none()
-            {
+            let key = container.key();
+            if deeds.verdicts.contains_key(&key) || self.effective().1.service(&key).is_none() {
                 continue;
             }
-            let is_new = |other: &Key| deeds.sight.of(other).any(Container::is_young);
+            let is_new = |other: &ServiceKey| deeds.sight.of(other).any(Container::is_young);
             let has_new_company = self.below(&key).iter().any(is_new);
             // Its code is known between two lives alone, and the same trouble has the same words.
-            let problem = restarting(&key.1, &container.name, 0);
-            match self.record.service(&key.0, &key.1) {
+            let problem = restarting(&key.service, &container.name, 0);
+            match self.record.service(&key) {
                 Some(_) if has_new_company => drop(deeds.verdicts.insert(key, Verdict::Starting)),
                 Some(_) => drop(deeds.verdicts.insert(key, Verdict::Bad(problem))),
                 None => first_seen = first_seen.or(Some(problem)),
@@ -72,22 +70,23 @@ impl Run<'_> {
 
     /// What is up and meant to last: of what this run made, or an earlier one that did not see it to be good;
     /// and of what had ended and was started again, which may end again as soon.
-    fn made_and_started(deeds: &Deeds) -> (Vec<Key>, Vec<Key>) {
-        let is_up = |key: &Key| {
+    fn made_and_started(deeds: &Deeds) -> (Vec<ServiceKey>, Vec<ServiceKey>) {
+        let is_up = |key: &ServiceKey| {
             deeds.verdicts.get(key) == Some(&Verdict::Good) && !deeds.sight.is_completed(key)
         };
-        let made = deeds.tried.iter().filter(|action| makes(action)).map(key);
-        let made: BTreeSet<Key> = made.chain(deeds.sight.unproven.iter().cloned()).collect();
-        let started = deeds.tried.iter().filter(|action| starts_again(action) && !restarts(action));
-        let started = started.map(key).filter(|key| !made.contains(key));
+        let made = deeds.tried.iter().filter(|action| action.makes()).map(Action::key);
+        let made: BTreeSet<ServiceKey> = made.chain(deeds.sight.unproven.iter().cloned()).collect();
+        let started =
+            deeds.tried.iter().filter(|action| action.starts_again() && !action.restarts());
+        let started = started.map(Action::key).filter(|key| !made.contains(key));
         let started = started.filter(is_up).collect();
         (made.into_iter().filter(is_up).collect(), started)
     }
 
-    fn lasting(&self, key: &Key, deeds: &Deeds) -> Subject {
-        let declared = self.effective().1.of(&key.0, &key.1);
+    fn lasting(&self, key: &ServiceKey, deeds: &Deeds) -> Subject {
+        let declared = self.effective().1.service(key);
         Subject {
-            name: key.1.clone(),
+            name: key.service.clone(),
             lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
             is_none: declared.is_some_and(|declared| declared.replicas == 0),
             must_end: false,

@@ -4,13 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::{Purpose, Run};
-use crate::decide::plan::{Action, Reason, Step, makes};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::images::pull::Failed;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::exposure::not_accepted;
-use crate::reconcile::preflight::obstacles::{Key, key};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::containment::not_allowed;
 
@@ -27,14 +26,16 @@ impl Run<'_> {
         (failed, tried): (&Failed, &[Action]),
         report: &mut ServiceReport,
     ) -> Result<(), Problem> {
-        let waits =
-            |key: &Key| self.in_force.as_ref().is_some_and(|kept| kept.waits.get(key).is_some());
-        let is_up = |key: &Key| sight.of(key).any(|container| container.state == State::Running);
-        let is_tried = |key: &Key| tried.iter().any(|tried| super::key(tried) == *key);
+        let waits = |key: &ServiceKey| {
+            self.in_force.as_ref().is_some_and(|kept| kept.waits.get(key).is_some())
+        };
+        let is_up =
+            |key: &ServiceKey| sight.of(key).any(|container| container.state == State::Running);
+        let is_tried = |key: &ServiceKey| tried.iter().any(|tried| tried.belongs_to(key));
         let down = |action: &&Action| {
-            let key = key(action);
-            let known = self.record.service(&key.0, &key.1).is_some();
-            let is_wanted = makes(action) || self.asks_too_much(&[*action]).is_some();
+            let key = action.key();
+            let known = self.record.service(&key).is_some();
+            let is_wanted = action.makes() || self.asks_too_much(&[*action]).is_some();
             is_wanted && known && !waits(&key) && !is_up(&key) && !is_tried(&key)
         };
         let down: Vec<Action> = report.actions.iter().filter(down).cloned().collect();
@@ -44,13 +45,13 @@ impl Run<'_> {
         let (unset, doomed) = (self.unset(&down), self.doomed(sight, &down)?);
         let obstacle = |action: &Action| {
             let image = action.image.declared.as_ref().filter(|_| action.pull);
-            let unset = unset.as_ref().filter(|unset| unset.refused.contains(&key(action)));
+            let unset = unset.as_ref().filter(|unset| unset.refused.contains(&action.key()));
             let lost = image.and_then(|image| failed.get(image));
-            let lost = lost.or(unset.map(|unset| &unset.problem)).or(doomed.get(&key(action)));
+            let lost = lost.or(unset.map(|unset| &unset.problem)).or(doomed.get(&action.key()));
             lost.cloned().or_else(|| self.asks_too_much(&[action]))
         };
-        let unmade: Vec<(Key, Problem)> =
-            down.iter().filter_map(|action| Some((key(action), obstacle(action)?))).collect();
+        let unmade: Vec<(ServiceKey, Problem)> =
+            down.iter().filter_map(|action| Some((action.key(), obstacle(action)?))).collect();
         let Some((_, first)) = unmade.first() else { return Ok(()) };
         report.error.get_or_insert_with(|| first.clone());
         self.unmade.extend(unmade.iter().map(|(key, _)| key.clone()));
@@ -58,10 +59,10 @@ impl Run<'_> {
         *sight = self.look()?;
         let mut healed = BTreeSet::new();
         for fresh in self.plan(sight)? {
-            let key = key(&fresh);
+            let key = fresh.key();
             let heals = fresh.step != Step::Nothing && !fresh.pull && self.unmade.contains(&key);
             let mut planned = report.actions.iter_mut().filter(|_| heals);
-            if let Some(planned) = planned.find(|planned| super::key(planned) == key) {
+            if let Some(planned) = planned.find(|planned| planned.key() == key) {
                 *planned = fresh;
                 healed.insert(key);
             }
@@ -75,7 +76,7 @@ impl Run<'_> {
     /// Why some of these are refused, if they ask for more of the host than is allowed or accepted.
     pub(super) fn asks_too_much(&self, actions: &[&Action]) -> Option<Problem> {
         let refused = actions.iter().filter(|action| action.reason == Reason::Refused);
-        let refused: Vec<Key> = refused.map(|action| key(action)).collect();
+        let refused: Vec<ServiceKey> = refused.map(|action| action.key()).collect();
         not_allowed(&self.desired, refused.iter().cloned())
             .or_else(|| not_accepted(&self.desired, &self.record, &refused))
     }

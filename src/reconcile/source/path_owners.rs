@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::config::Service;
+use crate::decide::plan::ServiceKey;
 use crate::git::Move;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::state::{Record, StateDir};
 
 /// Who uses which paths, and has which compose services.
@@ -15,7 +15,7 @@ pub struct Ownership {
     /// Service name to the paths it uses; a folder stands for all below it.
     used: BTreeMap<String, BTreeSet<String>>,
     /// Compose services to those whose record has them, in the order of the configuration.
-    kept: BTreeMap<Key, Vec<String>>,
+    kept: BTreeMap<ServiceKey, Vec<String>>,
     /// The configuration file: never held back, or a broken one could not be mended by a push.
     config: Option<PathBuf>,
 }
@@ -41,7 +41,7 @@ impl Ownership {
             all.add(name, paths);
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
-                    let key = (project.clone(), compose_service);
+                    let key = ServiceKey::new(&project, &compose_service);
                     all.kept.entry(key).or_default().push(name.to_owned());
                 }
             }
@@ -51,7 +51,7 @@ impl Ownership {
 
     /// The services whose record has a compose service, in the order of the configuration.
     #[must_use]
-    pub fn keepers(&self, compose_service: &Key) -> &[String] {
+    pub fn keepers(&self, compose_service: &ServiceKey) -> &[String] {
         self.kept.get(compose_service).map_or(&[], Vec::as_slice)
     }
 

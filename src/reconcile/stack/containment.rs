@@ -13,14 +13,13 @@ use crate::config::value::name::normalised_project;
 use crate::config::value::path::normal;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Service, tree_top};
-use crate::decide::plan::Desired;
+use crate::decide::plan::{Desired, ServiceKey};
 use crate::docker::compose::Scope;
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::asks;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::reconcile::preflight::{Data, writes};
 use crate::reconcile::resolve::DEADLINE;
 use crate::reconcile::resolve::survey::{Authors, Reached, Reading};
@@ -315,12 +314,12 @@ pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
 
 /// Why compose services are refused that ask for more than they may have; nothing if none of them does.
 #[must_use]
-pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = Key>) -> Option<Problem> {
+pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = ServiceKey>) -> Option<Problem> {
     let (mut asked, mut all) = (Vec::new(), BTreeSet::new());
     for key in keys {
-        let beyond = desired.of(&key.0, &key.1).map_or(&[][..], |one| one.policy.beyond.as_slice());
+        let beyond = desired.service(&key).map_or(&[][..], |one| one.policy.beyond.as_slice());
         if !beyond.is_empty() {
-            asked.push(format!("{} asks this host for {}", key.1, beyond.join(", ")));
+            asked.push(format!("{} asks this host for {}", key.service, beyond.join(", ")));
             all.extend(beyond);
         }
     }

@@ -10,7 +10,7 @@ use super::Stacks;
 use crate::config::value::choice;
 use crate::config::{ImageCheck, Reason, Service};
 use crate::decide::plan::{
-    Changes, Desired, DesiredService, Fetch, FilesAction, Heal, Policy, Waits,
+    Changes, Desired, DesiredService, Fetch, FilesAction, Heal, Policy, ServiceKey, Waits,
 };
 use crate::decide::window::{self, Opening, Window};
 use crate::problem::{Cause, Problem};
@@ -184,15 +184,13 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     if waits.all.is_some() {
         return Moving::Nothing;
     }
-    let stays = |project: &str, name: &str, service: &DesiredService| {
-        let waits = waits.of.contains_key(&(project.to_owned(), name.to_owned()));
-        waits || service.policy.changes != Changes::Allowed
-    };
+
     let (mut staying, mut moving) = (Vec::new(), Vec::new());
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
-            let list =
-                if stays(&stack.project, name, service) { &mut staying } else { &mut moving };
+            let stays = waits.of.contains_key(&ServiceKey::new(&stack.project, name))
+                || service.policy.changes != Changes::Allowed;
+            let list = if stays { &mut staying } else { &mut moving };
             list.push(service);
         }
     }

@@ -7,15 +7,14 @@ use serde_json::{Map, Value, json};
 
 use super::{Stack, Stacks};
 use crate::decide::plan::{
-    Action, ContainerFact, Definition, Desired, Kind, Memory, Observed, Wait, Waits, dangers, plan,
-    put_off, resting,
+    Action, ContainerFact, Definition, Desired, Kind, Memory, Observed, ServiceKey, Wait, Waits,
+    dangers, plan, put_off, resting,
 };
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::Clients;
 use crate::reconcile::model::{NOT_DEFINITION, sha256};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::obstacles::Key;
 use crate::state::{Record, ServiceRecord};
 
 /// The parts of a recorded definition beside the service itself.
@@ -60,17 +59,17 @@ impl InForce {
     /// of its image.
     fn told_apart(&self, observed: &Observed, record: &Record, desired: &mut Desired) -> Observed {
         let mut observed = observed.clone();
-        for (project, name) in self.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
-            let past = record.projects.get(project).and_then(|past| past.services.get(name));
+        for key in self.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
+            let past = record.service(key);
             let mut all_in_force = true;
-            let mine = |c: &&mut ContainerFact| c.project == *project && c.compose_service == *name;
+            let mine = |c: &&mut ContainerFact| c.belongs_to(key);
             for container in observed.containers.iter_mut().filter(mine) {
                 let known = past.is_some_and(|past| past.containers.contains(&container.id));
                 container.definition = if known { Definition::Known } else { Definition::Foreign };
                 all_in_force &= past.is_some_and(|past| past.image_id == container.image_id);
             }
-            let stacks = desired.stacks.iter_mut().filter(|stack| stack.project == *project);
-            let declared = stacks.filter_map(|stack| stack.services.get_mut(name));
+            let stacks = desired.stacks.iter_mut().filter(|stack| stack.project == key.project);
+            let declared = stacks.filter_map(|stack| stack.services.get_mut(&key.service));
             for declared in declared {
                 declared.policy.on_image &= !all_in_force;
                 if let Some(past) = past {
@@ -96,7 +95,7 @@ impl Stacks {
     ) -> Result<Stacks, Problem> {
         let mut list = self.list.clone();
         let memory = self.memory(record);
-        let mut placed: BTreeSet<Key> = BTreeSet::new();
+        let mut placed: BTreeSet<ServiceKey> = BTreeSet::new();
         for stack in &mut list {
             let project = stack.project().to_owned();
             let (Some(recorded), Some(meant)) =
@@ -105,13 +104,13 @@ impl Stacks {
                 continue;
             };
             for (name, past) in &recorded.services {
-                let key = (project.clone(), name.clone());
+                let key = ServiceKey::new(&project, name);
                 let (Some(meant), Some(wait)) = (meant.services.get(name), waits.get(&key)) else {
                     continue;
                 };
                 let declared = stack.model().service(name).is_some();
                 // What git no longer declares goes where the rest of its project is.
-                let left = !self.declare_in(&project, name);
+                let left = !self.declare_in(&key);
                 if !past.definition["service"].is_object() || !(declared || left) {
                     continue;
                 }

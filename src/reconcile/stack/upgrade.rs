@@ -164,6 +164,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{Known, complete, sha256};
+    use crate::decide::plan::ServiceKey;
     use crate::state::{Record, ServiceRecord};
 
     fn files(list: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -190,7 +191,8 @@ mod tests {
     fn a_record_of_the_version_before_is_the_same_in_other_words() {
         let record = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(String::from_utf8(record.render()).unwrap(), GOLDEN, "and not written anew");
-        let [db, web] = ["db", "web"].map(|name| record.service("shop", name).unwrap());
+        let [db, web] =
+            ["db", "web"].map(|name| record.service(&ServiceKey::new("shop", name)).unwrap());
         let mut with_values = db.definition.clone();
         with_values["secrets"]["password"]["x-value"] = json!("s3c$$r");
         with_values["configs"]["level"]["x-value"] = json!("1");

@@ -3,7 +3,7 @@
 
 use super::super::action::{Action, Reason, Step};
 use super::super::types::{ContainerState, Desired, Observed};
-use super::{World, by_key, cut_off, key};
+use super::{World, by_key, cut_off};
 use crate::decide::plan::sharing::resolve;
 
 /// The plan after some of it turned out not to be possible: what would only have followed a parent
@@ -42,7 +42,7 @@ pub fn settle(planned: Vec<Action>, desired: &Desired, observed: &Observed) -> V
         if action.step == Step::Nothing {
             return action;
         }
-        let same = |going: &&Action| key(going) == key(&action);
+        let same = |going: &&Action| going.key() == action.key();
         let detail = format!(
             "waits for what it shares with others; wanted: {} ({})",
             action.step.name(),
@@ -73,12 +73,12 @@ impl World<'_> {
     /// Whether replacing a running parent would cut off a running dependent that was to be replaced
     /// with it and is not.
     fn leaves_behind(&self, parent: &Action, planned: &[Action], going: &[Action]) -> bool {
-        if parent.step != Step::Recreate || !self.runs(&key(parent)) {
+        if parent.step != Step::Recreate || !self.runs(&parent.key()) {
             return false;
         }
         let stays = |a: &&Action| {
-            let replaced = |g: &Action| key(g) == key(a) && g.step == Step::Recreate;
-            self.runs(&key(a)) && !going.iter().any(replaced)
+            let replaced = |g: &Action| g.key() == a.key() && g.step == Step::Recreate;
+            self.runs(&a.key()) && !going.iter().any(replaced)
         };
         planned.iter().filter(stays).any(|a| self.namespace(a, parent).is_some())
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::renamed::renamed_project;
-use crate::decide::plan::action::{Action, Reason, Step, makes};
+use crate::decide::plan::action::{Action, Reason, Step};
 use crate::decide::plan::mounts::{Mount, moved};
 use crate::decide::plan::types::{
     ContainerFact, ContainerState, Definition, Desired, DesiredStack, Memory, Observed,
@@ -79,7 +79,7 @@ impl Danger {
             (Kind::ProjectMismatch, Step::Remove) => true,
             // Else a person would be told to build it.
             (Kind::NotAllowed, Step::Nothing) => action.reason == Reason::NeedsBuild,
-            _ => makes(action),
+            _ => action.makes(),
         };
         self.project == action.project && named && does_it
     }

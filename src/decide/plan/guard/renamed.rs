@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::dangers::{Danger, Kind};
-use crate::decide::plan::action::{Action, Reason, Step, makes};
+use crate::decide::plan::action::{Action, Reason, Step};
+use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, Source, moved};
 use crate::decide::plan::policy::{turn, wanted};
 use crate::decide::plan::types::{
@@ -73,7 +74,8 @@ fn data_of(
     let containers = observed.containers.iter();
     let containers = containers.filter(|one| mine(&one.project, &one.compose_service));
     let there = containers.filter(|one| one.state != ContainerState::Absent);
-    let successor = desired.of(&renamed.to, name).map(|service| &service.mounts);
+    let successor =
+        desired.service(&ServiceKey::new(&renamed.to, name)).map(|service| &service.mounts);
     let said = |mount: &Mount| {
         let Mount { target, source } = mount;
         let Some(mounts) = successor else {
@@ -104,11 +106,11 @@ pub fn stay_as_one(actions: &mut [Action], desired: &Desired) {
     for renamed in &desired.renamed {
         let stays = |action: &&Action| {
             let waits = action.reason.puts_off() || action.reason == Reason::Observed;
-            let old = renamed.leaves(&action.project, &action.compose_service);
+            let old = renamed.leaves(&action.key());
             old && action.step == Step::Nothing && waits
         };
         let Some(stays) = actions.iter().find(stays).cloned() else { continue };
-        let made = |action: &&mut Action| action.project == renamed.to && makes(action);
+        let made = |action: &&mut Action| action.project == renamed.to && action.makes();
         for action in actions.iter_mut().filter(made) {
             let why = format!("{} of project {} stays", stays.compose_service, renamed.from);
             action.detail = format!("{why}; {}", wanted(action));

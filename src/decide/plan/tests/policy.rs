@@ -121,7 +121,7 @@ fn who_is_gone_is_made_again_as_far_as_it_is_to_be_healed() {
         assert_eq!(gone(|w| w.memory.projects.clear()), "start missing", "it was never there");
         assert_eq!(gone(|w| w.past().replicas = 0), "start missing", "git wants it now");
         let begun = |w: &mut World| {
-            w.observed.begun = [("p".to_owned(), "s".to_owned())].into();
+            w.observed.begun = [crate::decide::plan::ServiceKey::new("p", "s")].into();
         };
         assert_eq!(gone(begun), "start missing", "a change of ours was cut off");
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Obstacles, as_a_whole, before_pull, possible, replanned};
 use crate::decide::plan::{
     Action, Desired, DesiredService, DesiredStack, ImagePair, Lifetime, Mounts, Observed, Policy,
-    Reason, Renamed, Step,
+    Reason, Renamed, ServiceKey, Step,
 };
 use crate::decide::waves::{Condition, Dependencies};
 use crate::problem::{Cause, Problem};
@@ -77,7 +77,7 @@ fn names(actions: &[Action]) -> String {
 fn what_is_possible() {
     let desired = desired(&["a", "b"]);
     let problem = Problem::setup(Cause::UnsetVariable, "X", "");
-    let unset = Unset { problem: problem.clone(), refused: [("p".into(), "b".into())].into() };
+    let unset = Unset { problem: problem.clone(), refused: [ServiceKey::new("p", "b")].into() };
     let files = BTreeMap::from([("b".to_owned(), "1".to_owned())]);
     let past = ServiceRecord { files, ..ServiceRecord::default() };
     let project = ProjectRecord {
@@ -87,8 +87,8 @@ fn what_is_possible() {
     let projects = BTreeMap::from([("p".to_owned(), project)]);
     let record = Record { projects, ..Record::default() };
     let (none, lost) = (Failed::new(), failed("a"));
-    let doomed = Doomed::from([(("p".into(), "doomed".into()), problem.clone())]);
-    let delayed = Doomed::from([(("p".into(), "delayed".into()), problem)]);
+    let doomed = Doomed::from([(ServiceKey::new("p", "doomed"), problem.clone())]);
+    let delayed = Doomed::from([(ServiceKey::new("p", "delayed"), problem)]);
     let (free, both) = (held(&[]), held(&["a", "b"]));
     let (recreate, start) = (action("b", Step::Recreate), action("b", Step::Start));
     let cases = [
@@ -143,7 +143,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     let (none, desired, record, free) =
         (Failed::new(), Desired::default(), Record::default(), held(&[]));
     let doomed =
-        Doomed::from([(("p".into(), "job".into()), Problem::engine(Cause::PortTaken, "", ""))]);
+        Doomed::from([(ServiceKey::new("p", "job"), Problem::engine(Cause::PortTaken, "", ""))]);
     let after = |planned: &[Action], doomed: &Doomed, tried: &[Action]| {
         let (failed, unset, held, delayed) = (&none, None, &free, &Doomed::new());
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);
