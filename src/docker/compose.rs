@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::key_text::KeyText;
+use crate::problem::foreign::compose::without_warnings;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
@@ -164,10 +165,7 @@ impl<'a> Compose<'a> {
         if done.ok() {
             return Ok(done);
         }
-        // Warnings are not why, and name variables that may be the rest of a password.
-        let complaint = done.complaint();
-        let why = complaint.lines().filter(|line| !line.contains("level=warning"));
-        Err(unresolved::why(scope, &why.collect::<Vec<_>>().join("\n")))
+        Err(unresolved::why(scope, &without_warnings(&done.complaint())))
     }
 
     fn trouble(&self, error: &ExecError) -> Problem {

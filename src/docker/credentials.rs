@@ -14,6 +14,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use serde::Deserialize;
 
 use crate::docker::reference::HUB;
+use crate::problem::foreign::pull::has_no_credentials;
 use crate::secrets::{self, Secrets};
 use crate::sys::env;
 use crate::sys::exec::{Exec, ExecError, Job, whole_path};
@@ -25,8 +26,6 @@ const HUB_KEY: &str = "https://index.docker.io/v1/";
 const HELPER_DEADLINE: Duration = Duration::from_secs(20);
 /// No docker configuration comes near this.
 const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
-/// What a helper says for "I have nothing for this host".
-const NOT_FOUND: &str = "credentials not found";
 
 /// Who we are to one registry.
 #[derive(Clone, PartialEq, Eq)]
@@ -214,7 +213,7 @@ impl Keychain {
         if !done.ok() {
             // Helpers complain on standard output. It holds no secret when they fail.
             let said = format!("{} {}", done.text().trim(), done.complaint());
-            if said.contains(NOT_FOUND) {
+            if has_no_credentials(&said) {
                 return Ok(None);
             }
             return Err(CredentialsError::Refused(program, said.trim().to_owned()));

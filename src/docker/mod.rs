@@ -6,7 +6,6 @@ pub mod credentials;
 pub mod digest;
 pub mod dotenv;
 pub mod engine;
-pub mod error_hints;
 pub mod reference;
 pub mod registry;
 

@@ -2,7 +2,7 @@
 
 use super::credentials::CredentialsError;
 use super::engine::{EngineError, PullError, PullFailure};
-use super::error_hints::way_out;
+use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 
 impl From<EngineError> for Problem {
@@ -16,7 +16,7 @@ impl From<EngineError> for Problem {
             EngineError::Denied(_) => Cause::EngineDenied,
             EngineError::TooOld { .. } => Cause::EngineTooOld,
             EngineError::Refused { message, .. } => {
-                way_out(message).map_or(Cause::EngineRefused, |(reason, _)| reason)
+                diagnose(message).map_or(Cause::EngineRefused, |(reason, _)| reason)
             }
             _ => Cause::Engine,
         };

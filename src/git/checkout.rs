@@ -10,6 +10,7 @@ use super::filtered::Storage;
 use super::objects::{SUBMODULE, enter};
 use super::stash::PutAside;
 use super::{Commit, Git, Move, Standing};
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
 /// Where a move goes from and to, and what it carries.
@@ -90,8 +91,8 @@ impl Git<'_> {
         self.clear_submodules(moving, moves.save_as)?;
         let (mut free, mut stuck) = (moving.to_vec(), Vec::new());
         if let Err(problem) = self.check_out(&free, moves.target) {
-            let may_be_filter =
-                problem.cause == Cause::GitTimeout || problem.message.contains("smudge filter");
+            let may_be_filter = problem.cause == Cause::GitTimeout
+                || GitMessage::SmudgeFailed.is_in(&problem.message);
             if may_be_filter {
                 stuck = self.stuck(moves.target, &free, Storage::Asked)?;
             }

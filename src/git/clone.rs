@@ -10,6 +10,7 @@ use super::remote_url::check_url;
 use super::settings::check_way_to_tree;
 use super::unreachable::no_such_branch;
 use super::{Access, Git, Listing, Move, Moves, access, owner_of};
+use crate::problem::foreign::git::{GitMessage, lacks_branch};
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Exec;
 use crate::sys::files::Files;
@@ -95,7 +96,7 @@ impl<'a> Git<'a> {
         let fill = ["-c", "core.fsync=all", "read-tree", "--reset", "-u", "HEAD"];
         let done = fresh.run(&fill)?;
         // Files whose filter fails are looked after by the first move of the tree, as ever.
-        if !done.ok() && !done.complaint().contains("smudge filter") {
+        if !done.ok() && !GitMessage::SmudgeFailed.is_in(&done.complaint()) {
             return Err(fresh.failed(&fill, &done));
         }
         put(self.files(), &made, dir).map_err(|cause| cannot_make(dir, &cause))
@@ -160,7 +161,7 @@ impl<'a> Git<'a> {
             may_come(&fresh.list(&standing.head.tree)?)?;
             return Ok(made);
         }
-        if done.complaint().contains(&format!("Remote branch {} not found", source.branch)) {
+        if lacks_branch(&done.complaint(), source.branch) {
             return Err(no_such_branch(&super::redact(source.url), source.branch));
         }
         let problem = self.unreachable(&super::redact(source.url), source.branch, &done);

@@ -5,6 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use super::{Git, redact};
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Exit, Job};
@@ -213,7 +214,7 @@ impl Git<'_> {
                 resolution,
             ))
         };
-        if complaint.contains("unknown option") {
+        if GitMessage::UnknownOption.is_in(complaint) {
             // `fetch --no-write-fetch-head` is the youngest option we use.
             let first = complaint.lines().next().unwrap_or_default();
             return Some(Problem::setup(
@@ -222,12 +223,12 @@ impl Git<'_> {
                 "install git 2.29 or newer (`git --version` tells which one is there)",
             ));
         }
-        if complaint.contains("dubious ownership") {
+        if GitMessage::DubiousOwnership.is_in(complaint) {
             return failed(format!(
                 "let {top} and its .git belong to one user, and run renew as that user or as root"
             ));
         }
-        if complaint.contains(".lock': File exists") {
+        if GitMessage::Locked.is_in(complaint) {
             return Some(Problem::setup(
                 Cause::GitLocked,
                 format!("git {verb} in {top} failed: {complaint}"),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Git;
 use super::names::{Flaw, flaw_of};
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
 /// What a tree entry is.
@@ -191,9 +192,7 @@ impl Git<'_> {
         let done = self.run(&args)?;
         if !done.ok() {
             let said = done.complaint();
-            // Git's own words for a tree object that is none (tree-walk.c).
-            let broken = ["in tree entry", "too-short tree"].iter().any(|w| said.contains(w));
-            return Err(match broken {
+            return Err(match GitMessage::MalformedTree.is_in(&said) {
                 true => malformed(tree, &format!("cannot be read: {said}")),
                 false => self.failed(&args, &done),
             });

@@ -49,6 +49,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 pub use crate::secrets::hide_credentials as redact;
 use crate::sys;
@@ -200,7 +201,7 @@ impl<'a> Git<'a> {
         if !done.ok() {
             let args = ["rev-parse", "HEAD", "HEAD^{tree}", "--symbolic-full-name", "HEAD"];
             done = self.run(&args)?;
-            if done.complaint().contains("unknown revision") {
+            if GitMessage::UnknownRevision.is_in(&done.complaint()) {
                 // Git has told the id of a commit before it looked for the commit itself.
                 return Err(match done.text().lines().next() {
                     Some(id) if is_id(id) => self.damaged("rev-parse", &done.complaint()),

@@ -7,27 +7,10 @@ use std::io;
 use std::path::Path;
 
 use super::{Git, is_id};
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
-
-/// What git says of damage (object-file.c, packfile.c, read-cache.c, refs.c, index-pack.c of git).
-const DAMAGE: [&str; 14] = [
-    "cannot read existing object",
-    "is corrupt",
-    "index file corrupt",
-    "index file smaller than expected",
-    "bad signature 0x",
-    "inflate: data stream error",
-    "does not match index",
-    "is far too short to be a packfile",
-    "unable to read tree",
-    "unable to read sha1 file",
-    "bad tree object",
-    "bad object refs/",
-    "reference broken",
-    "failed to traverse parents",
-];
 
 impl Git<'_> {
     /// Does some work. When it is stopped by damage, fetches the branch anew into a place beside,
@@ -138,7 +121,7 @@ impl Git<'_> {
 
     /// The problem of damage, if a complaint is about some.
     pub(super) fn damage(&self, verb: &str, complaint: &str) -> Option<Problem> {
-        DAMAGE.iter().any(|words| complaint.contains(words)).then(|| self.damaged(verb, complaint))
+        GitMessage::Corrupt.is_in(complaint).then(|| self.damaged(verb, complaint))
     }
 
     /// The problem of damage, with the way out by hand.

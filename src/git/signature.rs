@@ -1,5 +1,7 @@
 //! Which signature a commit carries, and what the tools that check one say. Checks nothing itself.
 
+use crate::problem::foreign::git::KeygenMessage;
+
 use chrono::{DateTime, Utc};
 
 /// What kind of signature a commit carries.
@@ -105,12 +107,10 @@ fn time_in(committer: &[u8]) -> Option<DateTime<Utc>> {
 
 /// What ssh-keygen means when it does not accept a signature.
 pub(super) fn ssh_flaw(said: &str) -> Flaw {
-    let has = |words: &str| said.contains(words);
     match () {
-        // OpenSSH, sshsig.c: a listed key outside of its `valid-after` and `valid-before`.
-        () if has("key has expired") || has("key is not yet valid") => Flaw::Expired,
-        () if has("revoked") => Flaw::Revoked,
-        () if has("No principal matched") || has("is not permitted for use") => Flaw::Unknown,
+        () if KeygenMessage::Expired.is_in(said) => Flaw::Expired,
+        () if KeygenMessage::Revoked.is_in(said) => Flaw::Revoked,
+        () if KeygenMessage::UnknownSigner.is_in(said) => Flaw::Unknown,
         () => Flaw::Bad,
     }
 }

@@ -10,6 +10,7 @@ use super::Git;
 use super::permissions::{self, Guard};
 use super::signature::{Flaw, Format, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
 use super::temp_dir::Room;
+use crate::problem::foreign::git::KeygenMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::trust::{self, Owners, ReadError};
 
@@ -166,7 +167,7 @@ fn by_ssh_at(room: &Room<'_>, signed: &Signed, time: &[&str]) -> Result<Verdict,
     let find = ["-Y", "find-principals"];
     let found = room.run("ssh-keygen", &[&find[..], &files, time].concat(), b"")?;
     let mut said = found.complaint();
-    if said.contains("No user exists for uid") {
+    if KeygenMessage::NoAccount.is_in(&said) {
         return Err(Problem::setup(
             Cause::SignatureTool,
             format!("ssh-keygen does not work for a user without an account: {said}"),

@@ -2,22 +2,9 @@
 //! and never the remote itself.
 
 use super::{Git, redact};
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
-
-/// How git and ssh say that they were not let in.
-const DENIED: [&str; 6] = [
-    "unable to get password from user",
-    "Authentication failed",
-    "could not read Username",
-    "could not read Password",
-    "Permission denied",
-    "returned error: 403",
-];
-
-/// How git says that there is nothing at an address: on the web, and over ssh or in a folder.
-const NOT_THERE: [&str; 3] =
-    ["' not found", "does not appear to be a git repository", "returned error: 404"];
 
 impl Git<'_> {
     /// A remote by its name and its address, without what is secret in it.
@@ -43,8 +30,7 @@ impl Git<'_> {
     /// The problem of a fetch that failed. `remote` is what it is [called](Git::called).
     pub(super) fn unreachable(&self, remote: &str, branch: &str, done: &Done) -> Problem {
         let complaint = redact(&done.complaint());
-        let says = |words: &[&str]| words.iter().any(|words| complaint.contains(words));
-        if says(&["couldn't find remote ref"]) {
+        if GitMessage::NoRemoteRef.is_in(&complaint) {
             return no_such_branch(remote, branch);
         }
         if let Some(problem) = self.known_trouble("fetch", &complaint) {
@@ -52,7 +38,7 @@ impl Git<'_> {
         }
         let top = self.top.display();
         let name = remote.split(' ').next().unwrap_or(remote);
-        if says(&["Host key verification failed"]) {
+        if GitMessage::UntrustedHostKey.is_in(&complaint) {
             return Problem::setup(
                 Cause::GitHostKey,
                 format!("the host key of remote {remote} is not one that is trusted: {complaint}"),
@@ -60,7 +46,7 @@ impl Git<'_> {
                  repo.known_hosts_file (or the owner's known_hosts); an attacker looks like this",
             );
         }
-        if says(&DENIED) {
+        if GitMessage::Denied.is_in(&complaint) {
             let by_hand = || {
                 format!(
                     "make `git -C {top} fetch {name}` work without a question as the owner of \
@@ -73,15 +59,15 @@ impl Git<'_> {
                 self.means.hint.clone().unwrap_or_else(by_hand),
             );
         }
-        let way_out = match () {
-            () if says(&NOT_THERE) && name == remote => format!(
+        let way_out = match GitMessage::NoRepository.is_in(&complaint) {
+            true if name == remote => format!(
                 "add it (`git -C {top} remote add {name} URL`), or correct repo.remote or repo.url"
             ),
-            () if says(&NOT_THERE) => format!(
+            true => format!(
                 "check the address (`git -C {top} remote set-url {name} URL` corrects it); a \
                  server may say the same of a repository that we may not read"
             ),
-            () => "check the network and the git server".to_owned(),
+            false => "check the network and the git server".to_owned(),
         };
         Problem::setup(
             Cause::GitFetch,

@@ -9,6 +9,7 @@ use std::path::Path;
 use super::objects::{FILE, LINK};
 use super::{Blob, Git};
 use crate::problem::Problem;
+use crate::problem::foreign::git::GitMessage;
 use crate::sys::fs::Stamp;
 
 /// Whether line ends and filters of git attributes apply to what is hashed.
@@ -87,7 +88,7 @@ impl Git<'_> {
         let names: Vec<&OsStr> = files.iter().map(|(name, _, _)| *name).collect();
         let filtered = match self.hash_files(&names, Hashed::Filtered) {
             // As they are: a file whose filter fails is one that never went through it, or nobody can tell.
-            Err(problem) if problem.message.contains("clean filter") => {
+            Err(problem) if GitMessage::CleanFailed.is_in(&problem.message) => {
                 self.hash_files(&names, Hashed::Raw)?
             }
             hashed => hashed?,

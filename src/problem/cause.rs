@@ -37,13 +37,13 @@ pub enum Evidence {
 /// The time of the next attempt after a pull or an action has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
-    /// After the usual backoff.
+    /// After the usual back-off.
     Later,
     /// In the next run, since this host can check the pull without asking a registry.
     NextRun,
-    /// In the next run if a stopped container only has to be started, else after the backoff.
+    /// In the next run if a stopped container only has to be started, else after the back-off.
     NextStart,
-    /// After the backoff, unless the registry, which did not answer, reports another cause first.
+    /// After the back-off, unless the registry, which did not answer, reports another cause first.
     OnAnswer,
 }
 
@@ -217,5 +217,55 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.key())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Cause, Evidence, Owner, Retry};
+
+    fn keys(select: fn(&Cause) -> bool) -> String {
+        let selected = Cause::ALL.iter().filter(|cause| select(cause));
+        selected.map(Cause::key).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn consequences_and_their_causes() {
+        for (found, expected) in [
+            (
+                keys(Cause::speaks_against_target),
+                "exited restarting unhealthy local_url cut_off cannot_start",
+            ),
+            (keys(|c| c.evidence() == Evidence::AgainstService), "cannot_start"),
+            (keys(|c| c.evidence() == Evidence::Disturbed), "name_taken vanished"),
+            (keys(|c| c.retry() == Retry::NextRun), "image_reference disk_low"),
+            (keys(|c| c.retry() == Retry::OnAnswer), "pull_network pull_stalled pull_failed"),
+            (
+                keys(|c| c.retry() == Retry::NextStart),
+                "port_taken address_taken address_outside network_missing container_missing \
+                 runtime_missing device_missing mount_missing",
+            ),
+            (
+                keys(|c| c.owner() == Owner::Commit),
+                "git_tree_malformed git_tree_too_large state_in_commit",
+            ),
+            (
+                keys(|c| c.owner() == Owner::Engine),
+                "engine_not_running engine_denied engine_too_old engine_refused engine \
+                 engine_interrupted",
+            ),
+        ] {
+            assert_eq!(found, expected);
+        }
+    }
+
+    #[test]
+    fn every_key_is_read_back_even_an_unknown_one() {
+        for cause in Cause::ALL {
+            assert_eq!(Cause::from_key(cause.key()), *cause);
+        }
+        let unknown = Cause::from_key("of_a_later_version");
+        assert_eq!(unknown.key(), "of_a_later_version");
+        assert!(!unknown.speaks_against_target());
     }
 }

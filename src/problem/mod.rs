@@ -2,6 +2,7 @@
 //! about it, and what kind of trouble it is. Decides no exit code and prints nothing.
 
 mod cause;
+pub mod foreign;
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};

@@ -20,6 +20,7 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image, State};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
+use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::Clients;
 use crate::reconcile::pass::Pass;
 use crate::reconcile::record::attempt;
@@ -70,7 +71,7 @@ impl Observation {
     #[must_use]
     pub fn is_starting(&self, key: &ServiceKey) -> bool {
         self.of(key)
-            .any(|one| one.state == State::Running && one.status.contains("health: starting"))
+            .any(|one| one.state == State::Running && StatusText::HealthStarting.is_in(&one.status))
     }
 
     /// Their ids.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::decide::plan::Lifetime;
 use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
-use crate::docker::error_hints::way_out;
+use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 
@@ -192,7 +192,7 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
 
 /// What never ran did not end either: the engine would not start it, or nobody asked it to.
 fn not_started(name: &str, error: &str, look: String) -> Verdict {
-    match (error, way_out(error)) {
+    match (error, diagnose(error)) {
         ("", _) => bad(Cause::NotStarted, format!("{name} was made and not started"), look),
         // It is there itself, so another one is meant that it needs.
         (_, Some((reason, way))) if reason != Cause::Vanished => {

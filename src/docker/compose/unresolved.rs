@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::options::Scope;
+use crate::problem::foreign::compose::{is_remote_refused, missing_env_file};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::read_bounded;
-
-/// How compose says that it was not allowed to fetch a part of the stack, or took its address for a path.
-const REFUSED: [&str; 3] = ["remote resource is disabled", "/https:/", "/http:/"];
 
 /// How addresses begin from which compose takes files (its `remote` package).
 const ADDRESSES: [&str; 7] =
@@ -21,7 +19,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// the line and not the file.
 pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
     let files: Vec<String> = scope.files.iter().map(|file| file.display().to_string()).collect();
-    if REFUSED.iter().any(|words| complaint.contains(words)) {
+    if is_remote_refused(complaint) {
         let elsewhere = scope.files.iter().flat_map(|file| elsewhere(file));
         let elsewhere = elsewhere.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
         let what = if elsewhere.is_empty() { "another place" } else { &elsewhere.join(", ") };
@@ -33,7 +31,7 @@ pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
         );
     }
     let message = format!("compose cannot resolve {}: {complaint}", files.join(", "));
-    match lost_env_file(complaint) {
+    match missing_env_file(complaint) {
         Some(path) => Problem::setup(
             Cause::ComposeEnvFile,
             message,
@@ -47,16 +45,6 @@ pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
             message,
             "mend the compose file in git; until then the last good target stays in force",
         ),
-    }
-}
-
-/// The path in `env file PATH not found` and `Couldn't find env file: PATH`.
-fn lost_env_file(complaint: &str) -> Option<&str> {
-    let line = |lead: &str| complaint.lines().find_map(|line| line.split_once(lead));
-    let named = line("env file ").and_then(|(_, rest)| rest.split_once(" not found"));
-    match named {
-        Some((path, _)) => Some(path),
-        None => line("ouldn't find env file: ").map(|(_, path)| path.trim()),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::Compose;
 use super::options::{DependencyScales, Existing, Up};
 use crate::problem::Problem;
+use crate::problem::foreign::compose::touches_only;
 use crate::sys::exec::{Done, Job};
 
 impl Compose<'_> {
@@ -64,48 +65,4 @@ impl Compose<'_> {
 
 fn scales(below: &DependencyScales) -> Vec<String> {
     below.iter().flat_map(|(name, n)| ["--scale".to_owned(), format!("{name}={n}")]).collect()
-}
-
-/// Whether what compose foretells (`DRY-RUN MODE -  Container shop-db-1  Running`) is about these
-/// containers alone, after it has looked at the others: they run on, or stand still. Words that are not
-/// known are a no.
-fn touches_only(foretold: &str, own: &[&str], others: &[&str]) -> bool {
-    for line in foretold.lines() {
-        let fields: Vec<&str> = line
-            .split_whitespace()
-            .skip_while(|word| !matches!(*word, "Container" | "Network" | "Volume"))
-            .collect();
-        match fields[..] {
-            [] | ["Container", _, "Running" | "Created" | "Exited"] => {}
-            ["Container", name, ..] if own.contains(&name) => {}
-            _ => return false,
-        }
-    }
-    others.iter().all(|name| foretold.split_whitespace().any(|word| word == *name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::touches_only;
-
-    #[test]
-    fn compose_foretells_whom_it_touches() {
-        for (line, alone) in [
-            (" DRY-RUN MODE -  Container p-db-1  Running", true),
-            (" DRY-RUN MODE -  Container p-mig-1  Created", true),
-            (" DRY-RUN MODE -  Container p-web-1  Recreate", true),
-            ("DRY-RUN MODE - Container p-web-1 Recreated", true),
-            ("time=x level=warning msg=\"found orphan containers\"", true),
-            (" DRY-RUN MODE -  Container p-db-1  Recreate", false),
-            (" DRY-RUN MODE -  Container p-new-1  Creating", false),
-            (" DRY-RUN MODE -  Container p-db-1  Starting", false),
-            (" DRY-RUN MODE -  Network p_default  Removed", false),
-            (" DRY-RUN MODE -  Volume p_data  Created", false),
-        ] {
-            assert_eq!(touches_only(line, &["p-web-1"], &[]), alone, "{line}");
-        }
-        let both = "Container a Recreate\nContainer b Running\ncould not find the file";
-        assert!(touches_only(both, &["a"], &["b"]) && !touches_only(both, &["b"], &["a"]));
-        assert!(!touches_only(both, &["a"], &["b", "c"]), "compose did not get that far");
-    }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::docker::error_hints::way_out;
+use crate::problem::foreign::hints::diagnose;
 use crate::sys::http::HttpError;
 
 /// For what the engine alone knows.
@@ -85,7 +85,7 @@ impl EngineError {
             }
             EngineError::Cancelled => "run it again: the next run takes up what is left",
             EngineError::Refused { message, .. } => {
-                return way_out(message).map_or_else(|| SEE_LOG.to_owned(), |(_, way)| way);
+                return diagnose(message).map_or_else(|| SEE_LOG.to_owned(), |(_, way)| way);
             }
             EngineError::Unexpected { .. } => {
                 "see which engine listens there with `docker version`; renew works with docker \

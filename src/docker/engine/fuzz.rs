@@ -12,9 +12,9 @@ use super::logs::unframed;
 use super::pull::{PullAbort, PullBounds, classify, follow};
 use super::types::{Container, Image, Info, Inspected, NetworkInspected};
 use super::wire;
-use crate::docker::error_hints::way_out;
 use crate::docker::reference::Reference;
 use crate::fuzz::{Parser, seen};
+use crate::problem::foreign::hints::diagnose;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Head, LineStream};
 
@@ -22,7 +22,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "engine-answer",
         sources: &[
-            "docker/error_hints.rs",
+            "problem/foreign/hints.rs",
             "docker/engine/convert.rs",
             "docker/engine/client.rs",
             "docker/engine/types.rs",
@@ -70,7 +70,7 @@ fn answer(input: &[u8]) -> Option<u64> {
     let images = all::<wire::Image, Image>(input);
     let networks = all::<wire::Network, NetworkInspected>(input);
     let message = wire::message_in(input);
-    let words = (way_out(&message), parse_version(&message));
+    let words = (diagnose(&message), parse_version(&message));
     let found = (infos, containers, inspected, images, networks);
     match found {
         (None, None, None, None, None) => None,

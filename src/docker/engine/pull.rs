@@ -10,6 +10,8 @@ use super::error::EngineError;
 use super::wire;
 use crate::docker::credentials::RegistryAuth;
 use crate::docker::reference::Named;
+use crate::problem::Cause;
+use crate::problem::foreign::pull::{LayerStatus, pull_cause};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, LineStream, Method, escape};
@@ -213,7 +215,8 @@ struct Layer {
 impl Layers {
     /// Takes a line in; whether it moved anything on.
     fn note(&mut self, line: &wire::PullLine) -> bool {
-        if line.status.starts_with("Retrying in") {
+        let status = LayerStatus::from_text(&line.status);
+        if status == LayerStatus::Retrying {
             return false;
         }
         let layer = self.0.entry(line.id.clone()).or_default();
@@ -222,15 +225,13 @@ impl Layers {
         let (current, total) =
             line.progress_detail.as_ref().map_or((0, 0), |detail| (detail.current, detail.total));
         layer.current = current;
-        match line.status.as_str() {
-            "Downloading" => {
+        match status {
+            LayerStatus::Downloading => {
                 layer.downloaded = current;
                 layer.total = layer.total.max(total);
             }
-            "Download complete" | "Verifying Checksum" | "Pull complete" => {
-                layer.downloaded = layer.total;
-            }
-            _ => {}
+            LayerStatus::Downloaded | LayerStatus::Complete => layer.downloaded = layer.total,
+            LayerStatus::Retrying | LayerStatus::Present | LayerStatus::Other => {}
         }
         *layer != before
     }
@@ -244,80 +245,27 @@ impl Layers {
             sum.bytes = sum.bytes.saturating_add(layer.downloaded);
             sum.bytes_total = sum.bytes_total.saturating_add(layer.total);
             sum.layers_total += 1;
+            let status = LayerStatus::from_text(&layer.status);
             sum.layers +=
-                usize::from(matches!(layer.status.as_str(), "Pull complete" | "Already exists"));
+                usize::from(matches!(status, LayerStatus::Complete | LayerStatus::Present));
         }
         sum
     }
 }
 
-/// What a message of the engine about an image means. It has no codes for this; the words have been the
-/// same for many versions, and a message that is not known is passed on as it is.
+/// Converts an error message of the engine about `image`, keeping its text.
 pub(super) fn classify(message: &str, image: &Named) -> PullFailure {
-    let said = message.to_owned();
-    let judged = without_names(message, image);
-    let has = |words: &[&str]| words.iter().any(|word| judged.contains(word));
-    // In this order: a denial also says that the repository may not exist.
-    if has(&["no space left on device", "disk quota exceeded"]) {
-        PullFailure::NoSpace(said)
-    } else if has(&["no matching manifest for", "no match for platform"]) {
-        PullFailure::OtherPlatform(said)
-    } else if has(&["toomanyrequests", "too many requests", "rate limit"]) {
-        PullFailure::RateLimited(said)
-    } else if has(&[
-        "denied",
-        "unauthorized",
-        "no basic auth credentials",
-        "authentication required",
-    ]) {
-        PullFailure::Denied(said)
-    } else if has(&["no such host", "connection refused", "connection reset", "i/o timeout"])
-        || has(&["tls handshake", "network is unreachable", "no route to host", "eof"])
-        || has(&["deadline exceeded", "client.timeout", "server misbehaving", "broken pipe"])
-        || has(&["bad gateway", "service unavailable", "gateway timeout", "proxyconnect"])
-    {
-        PullFailure::Network(said)
-    } else if has(&["manifest unknown", "name unknown", "not found", "does not exist"]) {
-        PullFailure::NotFound(said)
-    } else {
-        PullFailure::Other(said)
-    }
-}
-
-/// Words that look like names and are none.
-const NO_NAMES: &[&str] = &["i/o", "client.timeout"];
-/// After these words comes a name, also where it is a plain word.
-const BEFORE_NAMES: &[&str] = &[
-    "for",
-    "repository",
-    "repository:",
-    "image",
-    "artifact",
-    "project",
-    "reference",
-    "tag",
-    "lookup",
-];
-
-/// A message in small letters, with `…` in the place of names: an image may be called `denied`, and its
-/// registry `geofence.example`. Whatever has a slash, a colon or a dot inside is an address, a path or a
-/// reference; of plain words those are names that the image has, where one is expected.
-fn without_names(message: &str, image: &Named) -> String {
-    let lower = message.to_ascii_lowercase();
-    let of_image =
-        |word: &str| image.repository().split('/').chain([image.target()]).any(|part| part == word);
-    let mut judged: Vec<&str> = Vec::new();
-    for word in lower.split(|c: char| c.is_whitespace() || "\"'<>()".contains(c)) {
-        let bare = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
-        let joined = bare.contains(['/', ':', '.', '@']) && !NO_NAMES.contains(&bare);
-        let expected = judged.last().is_some_and(|last| BEFORE_NAMES.contains(last));
-        if joined || expected && of_image(bare) {
-            judged.push("…");
-        } else if !word.is_empty() {
-            judged.push(word);
-        }
-    }
-    judged.join(" ")
+    let names: Vec<&str> = image.repository().split('/').chain([image.target()]).collect();
+    let failure = match pull_cause(message, &names) {
+        Cause::DiskFull => PullFailure::NoSpace,
+        Cause::ImagePlatform => PullFailure::OtherPlatform,
+        Cause::PullRateLimited => PullFailure::RateLimited,
+        Cause::PullDenied => PullFailure::Denied,
+        Cause::PullNetwork => PullFailure::Network,
+        Cause::ImageNotFound => PullFailure::NotFound,
+        _ => PullFailure::Other,
+    };
+    failure(message.to_owned())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 
 use crate::decide::plan::ServiceKey;
 use crate::docker::digest::Digest;
+use crate::problem::foreign::engine::StatusText;
 use crate::sys::http::Cidr;
 use crate::sys::ports::Port;
 
@@ -207,8 +208,7 @@ impl Container {
     /// `HumanDuration`: from "Less than a second" over "59 seconds" to "About a minute").
     #[must_use]
     pub fn is_young(&self) -> bool {
-        let up = self.status.starts_with("Up ");
-        up && (self.status.contains(" second") || self.status.contains("About a minute"))
+        StatusText::UpUnderTwoMinutes.is_in(&self.status)
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::git::fetch::FETCH;
 use crate::git::remote_url::check_url;
 use crate::git::{Commit, Git, redact};
+use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
 
@@ -162,7 +163,7 @@ impl<'a> Git<'a> {
         let by_hand = || {
             format!("let `git ls-remote {shown}` work without a question as the owner of the tree")
         };
-        let way_out = match complaint.contains("transport 'file' not allowed") {
+        let way_out = match GitMessage::FileTransport.is_in(&complaint) {
             true => "it lies on this machine, and whoever can push could name any repository here; if \
                      all of them may be deployed, run `git config --global protocol.file.allow always` \
                      as the owner of the tree"

@@ -9,7 +9,7 @@ use crate::decide::plan::{Action, ServiceKey};
 use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::{Container, State};
-use crate::docker::error_hints::way_out;
+use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::turns::{Turn, rounds};
 use crate::reconcile::preflight::{Claim, claimed};
@@ -175,7 +175,7 @@ pub fn tell(verdicts: &mut BTreeMap<String, Verdict>, complaints: &BTreeMap<&str
                 continue;
             }
         };
-        match way_out(words) {
+        match diagnose(words) {
             Some(hint) => (problem.cause, problem.resolution) = hint,
             None => {
                 "mend that in the compose file, or on this host"

@@ -13,7 +13,9 @@ use super::{Apply, Work};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step, Tie};
 use crate::docker::compose::{Existing, Scope, Up};
 use crate::docker::engine::{Container, Network, State};
-use crate::docker::error_hints::way_out;
+use crate::problem::foreign::compose::error_summary;
+use crate::problem::foreign::engine::taken_name;
+use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::variables;
@@ -100,12 +102,12 @@ impl Apply<'_> {
                 break;
             }
             // Before any line is left out: a secret may have several.
-            let words = last_words(&secrets::hide(&done.complaint()));
+            let words = error_summary(&secrets::hide(&done.complaint()));
             let taken = taken_name(&words);
             let in_the_way = taken.is_some() || matches!(done.exit, Exit::Signal(_));
             // A name that only compose gives, or a container that went away under its hands: the engine is still
             // at work on what another compose gave up, which may be the one that was asked for all at once.
-            let vanished = way_out(&words).is_some_and(|(reason, _)| reason == Cause::Vanished);
+            let vanished = diagnose(&words).is_some_and(|(reason, _)| reason == Cause::Vanished);
             let passes = vanished || taken.is_some_and(leftovers::is_temporary);
             match pause {
                 Some(pause) if passes || in_the_way && *pause == AGAIN_AFTER[0] => {
@@ -229,29 +231,6 @@ fn outside_a_network(work: &Work<'_>, name: &str, container: &Container) -> Opti
     Some(Problem::engine(Cause::NotConnected, message, resolution))
 }
 
-/// The name that somebody else's container has, if that is what the engine complains of.
-fn taken_name(words: &str) -> Option<&str> {
-    let (before, _) = words.split_once("is already in use by container")?;
-    Some(before.split('"').rev().nth(1).unwrap_or_default().trim_start_matches('/'))
-}
-
-/// The end of what compose printed, without its progress lines.
-fn last_words(complaint: &str) -> String {
-    let noise = |line: &&str| {
-        let line = line.trim();
-        // What is said of variables may name the rest of a password.
-        let of_variables = line.contains("level=warning") && line.contains("variable is not set");
-        line.is_empty()
-            || line.starts_with("Container ")
-            || line.starts_with("Network ")
-            || of_variables
-    };
-    let own =
-        |line: &'_ str| line.trim().trim_start_matches("Error response from daemon: ").to_owned();
-    let lines: Vec<String> = complaint.lines().filter(|line| !noise(line)).map(own).collect();
-    lines[lines.len().saturating_sub(5)..].join("; ")
-}
-
 impl Model<'_> {
     /// How long the slowest of the named services may take to stop: `stop_grace_period`, 10 s when
     /// not said (compose specification).
@@ -265,18 +244,5 @@ impl Model<'_> {
         };
         let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
         named.map(|(_, service)| of(service)).max().unwrap_or(STOP_GRACE)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::taken_name;
-
-    #[test]
-    fn whose_name_is_taken() {
-        let words = "Conflict. The container name \"/8c084e4d193b_p-a-1\" is already in use by \
-                     container \"9fa1\". You have to remove (or rename) that container";
-        assert_eq!(taken_name(words), Some("8c084e4d193b_p-a-1"));
-        assert_eq!(taken_name("port is already allocated"), None);
     }
 }

@@ -7,6 +7,7 @@ use super::{Apply, Work};
 use crate::decide::plan::{Action, Desired, DesiredStack, Kind, ServiceKey, changed_topology};
 use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected, State};
+use crate::problem::foreign::engine::is_network_gone;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::state::Record;
@@ -165,7 +166,7 @@ impl Apply<'_> {
         let same = past.zip(declared).is_some_and(|(past, declared)| {
             past.definition_sha256 == declared.definition && past.files == declared.files
         });
-        same && why.message.contains("network") && why.message.contains("not found")
+        same && is_network_gone(&why.message)
     }
 }
 

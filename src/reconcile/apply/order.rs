@@ -9,6 +9,7 @@ use crate::decide::plan::{
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
+use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
@@ -89,7 +90,7 @@ pub fn in_need(
         let mut needed = healthy.map(|name| ServiceKey::new(&action.project, name));
         let is_sick = |needed: &ServiceKey| {
             let mut all = sight.of(needed).filter(running);
-            !acts(needed) && all.any(|one| one.status.contains("unhealthy"))
+            !acts(needed) && all.any(|one| StatusText::Unhealthy.is_in(&one.status))
         };
         if let Some(ServiceKey { service: sick, .. }) = needed.find(is_sick) {
             let name = &action.compose_service;

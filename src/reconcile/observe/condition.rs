@@ -12,6 +12,7 @@ use crate::docker::engine::{
     Container, Engine, EventKind, HealthStatus, Inspected, State, first_event_time, project_events,
 };
 use crate::problem::Problem;
+use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::Clients;
 
 /// Who was restarted so often by its restart policy is in a loop.
@@ -87,7 +88,7 @@ pub fn failing(
         let acts = declared(desired, container).is_some_and(|one| one.policy.on_unhealthy);
         let key = container.key();
         // The words of the list are a hint that costs nothing; the verdict is asked for.
-        if !acts || unproven.contains(&key) || !container.status.contains("unhealthy") {
+        if !acts || unproven.contains(&key) || !StatusText::Unhealthy.is_in(&container.status) {
             continue;
         }
         let seen = host.engine()?.inspect(&container.id)?;
@@ -111,7 +112,7 @@ pub fn looping<'c>(
     let fresh = |one: &&Container| match one.state {
         State::Restarting => true,
         // docker/go-units `HumanDuration`: "Less than a second" up to "59 seconds".
-        State::Running => one.status.starts_with("Up ") && one.status.contains(" second"),
+        State::Running => StatusText::UpUnderOneMinute.is_in(&one.status),
         _ => false,
     };
     let mut found = Vec::new();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::decide::plan::{Action, Desired, Memory, ServiceKey, is_change};
+use crate::problem::foreign::compose::unset_variable;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::stack::Stacks;
 
@@ -47,12 +48,7 @@ pub fn refuse(
 /// The variables that compose set to a blank, or where they stand.
 #[must_use]
 pub fn unset_variables(complaint: &str, env_files: &[(PathBuf, String)]) -> Vec<String> {
-    let warnings = complaint.lines().filter(|line| line.contains("variable is not set"));
-    let named = warnings.filter_map(|line| {
-        let (_, rest) = line.split_once("The ")?;
-        let (name, _) = rest.split_once(" variable")?;
-        Some((name.trim_matches(|c| c == '"' || c == '\\'), None))
-    });
+    let named = complaint.lines().filter_map(unset_variable).map(|name| (name, None));
     let mut places: BTreeMap<&str, Option<String>> = named.collect();
     for (path, text) in env_files {
         for (number, line) in (1..).zip(text.lines()) {

@@ -6,6 +6,7 @@ use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait
 use crate::docker::engine::{Container, LogTail, State, log_tail};
 use crate::harmless::{one_line, uncoloured};
 use crate::problem::Problem;
+use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::looping;
 use crate::reconcile::verify::Verdict;
@@ -99,7 +100,7 @@ fn went_bad(container: &Container, fact: Option<ContainerState>) -> bool {
     match container.state {
         State::Restarting => true,
         // The words of the list are a hint, which is enough to listen.
-        State::Running => container.status.contains("unhealthy"),
+        State::Running => StatusText::Unhealthy.is_in(&container.status),
         _ => matches!(fact, Some(ContainerState::Exited(code)) if code != 0),
     }
 }

@@ -1,11 +1,9 @@
-//! What stands behind the words of compose and the engine, which have no codes for it: a key of ours and
-//! what a person can do. What is not known is passed on as it is. The only place that reads such words.
+//! Causes and resolutions for the error messages of compose and the engine.
 
 use crate::problem::Cause;
 
-/// What the words of a complaint show to be the cause, in the order in which they are looked for: parts of
-/// the words that all have to be there, the key, and the way out. As engines 20.10 to 28 (moby, libnetwork)
-/// and compose 2.26 to 2.40 say it.
+/// Phrases that must all occur, with their cause and resolution. The first match counts.
+/// Taken from engines 20.10 to 28 (moby, libnetwork) and compose 2.26 to 2.40.
 const CAUSES: &[(&[&str], Cause, &str)] = &[
     (&["bind: address already in use"], Cause::PortTaken, PORT),
     (&["bind host port", "address already in use"], Cause::PortTaken, PORT),
@@ -33,7 +31,7 @@ const CAUSES: &[(&[&str], Cause, &str)] = &[
     (&["is restarting, wait until the container is running"], Cause::ContainerMissing, PARENT),
     (&["join IPC of container"], Cause::ContainerMissing, PARENT),
     (&["Cannot link to a non running container"], Cause::ContainerMissing, PARENT),
-    // Compose had it a moment before.
+    // The container existed when compose listed it.
     (&["No such container"], Cause::Vanished, VANISHED),
     (&["removal of container", "already in progress"], Cause::Vanished, VANISHED),
     (&["is marked for removal"], Cause::Vanished, VANISHED),
@@ -64,43 +62,41 @@ const PLATFORM: &str = "the program is for another processor: push an image for 
 const DISK: &str = "docker's disk is full: free space there, see `docker system df` and \
                     `docker image prune`; renew tries again by itself";
 
-/// The key and the way out of a complaint, if it is a known one.
+/// Returns the cause and the resolution of a known error message.
 #[must_use]
-pub fn way_out(words: &str) -> Option<(Cause, String)> {
-    let says = |parts: &[&str]| parts.iter().all(|part| words.contains(part));
-    if let Some(name) = missing(words, "network ") {
-        let way =
+pub fn diagnose(message: &str) -> Option<(Cause, String)> {
+    if let Some(name) = missing(message, "network ") {
+        let resolution =
             format!("start what makes {name}; where nothing does, `docker network create {name}`");
-        return Some((Cause::NetworkMissing, way));
+        return Some((Cause::NetworkMissing, resolution));
     }
-    if let Some(name) = missing(words, "external volume ") {
-        let way =
+    if let Some(name) = missing(message, "external volume ") {
+        let resolution =
             format!("start what makes {name}; where nothing does, `docker volume create {name}`");
-        return Some((Cause::VolumeMissing, way));
+        return Some((Cause::VolumeMissing, resolution));
     }
-    let known = CAUSES.iter().find(|(parts, ..)| says(parts));
-    known.map(|(_, reason, way)| (reason.clone(), (*way).to_owned()))
+    let known = CAUSES.iter().find(|(parts, ..)| parts.iter().all(|part| message.contains(part)));
+    known.map(|(_, cause, resolution)| (cause.clone(), (*resolution).to_owned()))
 }
 
 /// The name in `network NAME not found`, `network NAME declared as external, but could not be found`
 /// and the like, with or without quotes.
-fn missing<'w>(words: &'w str, kind: &str) -> Option<&'w str> {
-    let mut found = words.match_indices(kind).filter_map(|(at, _)| {
-        let rest = words.get(at + kind.len()..)?;
+fn missing<'m>(message: &'m str, kind: &str) -> Option<&'m str> {
+    message.match_indices(kind).find_map(|(at, _)| {
+        let rest = message.get(at + kind.len()..)?;
         let (name, after) = rest.split_once(' ')?;
         let gone = after.starts_with("not found") || after.starts_with("declared as external, but");
         gone.then_some(name.trim_matches('"'))
-    });
-    found.next()
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::way_out;
+    use super::diagnose;
 
     #[test]
     fn known_complaints() {
-        for (words, wanted) in [
+        for (message, wanted) in [
             ("listen tcp4 0.0.0.0:80: bind: address already in use", "port_taken: see who"),
             ("Bind for 0.0.0.0:80 failed: port is already allocated", "port_taken: see who"),
             (
@@ -164,9 +160,10 @@ mod tests {
             ("a network of strange words", "none"),
             ("", "none"),
         ] {
-            let found = way_out(words).map(|(reason, way)| format!("{reason}: {way}"));
+            let found =
+                diagnose(message).map(|(cause, resolution)| format!("{cause}: {resolution}"));
             let found = found.unwrap_or_else(|| "none".to_owned());
-            assert!(found.starts_with(wanted), "{words}: {found}");
+            assert!(found.starts_with(wanted), "{message}: {found}");
         }
     }
 }

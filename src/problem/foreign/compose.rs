@@ -1,0 +1,72 @@
+//! Errors, warnings and progress lines of docker compose.
+
+const WARNING: &str = "level=warning";
+const UNSET: &str = "variable is not set";
+
+/// Returns true if compose was not allowed to fetch a remote file, or took its URL for a path.
+#[must_use]
+pub fn is_remote_refused(output: &str) -> bool {
+    ["remote resource is disabled", "/https:/", "/http:/"]
+        .iter()
+        .any(|phrase| output.contains(phrase))
+}
+
+/// Returns the path in `env file PATH not found` or `Couldn't find env file: PATH`.
+#[must_use]
+pub fn missing_env_file(output: &str) -> Option<&str> {
+    match rest_of_line(output, "env file ").and_then(|rest| rest.split_once(" not found")) {
+        Some((path, _)) => Some(path),
+        None => rest_of_line(output, "ouldn't find env file: ").map(str::trim),
+    }
+}
+
+fn rest_of_line<'o>(output: &'o str, phrase: &str) -> Option<&'o str> {
+    output.lines().find_map(|line| Some(line.split_once(phrase)?.1))
+}
+
+/// Returns the name in `The "NAME" variable is not set`.
+#[must_use]
+pub fn unset_variable(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("The ")?;
+    let (name, _) = rest.split_once(" variable")?;
+    line.contains(UNSET).then_some(name.trim_matches(['"', '\\']))
+}
+
+/// Removes warnings. They explain no failure, and may name a part of a password as a variable.
+#[must_use]
+pub fn without_warnings(output: &str) -> String {
+    output.lines().filter(|line| !line.contains(WARNING)).collect::<Vec<_>>().join("\n")
+}
+
+/// Joins the last five lines of a failed `compose up`, without progress lines.
+#[must_use]
+pub fn error_summary(output: &str) -> String {
+    let mut lines = Vec::new();
+    for line in output.lines().map(str::trim) {
+        let is_progress = line.starts_with("Container ") || line.starts_with("Network ");
+        // The name of an unset variable may be a part of a password.
+        let names_variable = line.contains(WARNING) && line.contains(UNSET);
+        if !line.is_empty() && !is_progress && !names_variable {
+            lines.push(line.trim_start_matches("Error response from daemon: "));
+        }
+    }
+    lines[lines.len().saturating_sub(5)..].join("; ")
+}
+
+/// Returns true if a dry run (`DRY-RUN MODE - Container shop-db-1 Running`) mentions all `others`
+/// and changes only the `own` containers. An unknown verb counts as a change.
+#[must_use]
+pub fn touches_only(dry_run: &str, own: &[&str], others: &[&str]) -> bool {
+    for line in dry_run.lines() {
+        let event: Vec<&str> = line
+            .split_whitespace()
+            .skip_while(|word| !matches!(*word, "Container" | "Network" | "Volume"))
+            .collect();
+        match event.as_slice() {
+            [] | ["Container", _, "Running" | "Created" | "Exited"] => {}
+            ["Container", name, ..] if own.contains(name) => {}
+            _ => return false,
+        }
+    }
+    others.iter().all(|name| dry_run.split_whitespace().any(|word| word == *name))
+}

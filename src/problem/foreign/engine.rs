@@ -1,0 +1,44 @@
+//! Error messages of the docker engine, and the status text in its list of containers.
+
+/// A fact in the status text of a container, such as `Up 5 seconds (health: starting)`.
+/// Durations are those of `HumanDuration` in docker/go-units.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StatusText {
+    /// The health check fails.
+    Unhealthy,
+    /// The health check has no result yet.
+    HealthStarting,
+    /// The container has run for less than a minute.
+    UpUnderOneMinute,
+    /// The container has run for less than two minutes.
+    UpUnderTwoMinutes,
+}
+
+impl StatusText {
+    /// Returns true if `status` states this fact.
+    #[must_use]
+    pub fn is_in(self, status: &str) -> bool {
+        let is_up = status.starts_with("Up ");
+        match self {
+            Self::Unhealthy => status.contains("unhealthy"),
+            Self::HealthStarting => status.contains("health: starting"),
+            Self::UpUnderOneMinute => is_up && status.contains(" second"),
+            Self::UpUnderTwoMinutes => {
+                is_up && (status.contains(" second") || status.contains("About a minute"))
+            }
+        }
+    }
+}
+
+/// Returns the container name that the engine reports as already in use.
+#[must_use]
+pub fn taken_name(message: &str) -> Option<&str> {
+    let (before, _) = message.split_once("is already in use by container")?;
+    Some(before.split('"').rev().nth(1).unwrap_or_default().trim_start_matches('/'))
+}
+
+/// Returns true if a container did not start because its network was removed.
+#[must_use]
+pub fn is_network_gone(message: &str) -> bool {
+    message.contains("network") && message.contains("not found")
+}
