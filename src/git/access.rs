@@ -1,38 +1,27 @@
-//! With which credentials a remote is reached: an ssh key, pinned host keys, a token. A secret never
-//! enters an argument, an environment or git's configuration: ssh and a shell read it from its file.
+//! Credentials for a remote: an ssh key, pinned host keys, a token. A secret never enters an
+//! argument, an environment or git's configuration: ssh and a shell read it from its file.
 
 use std::path::{Path, PathBuf};
 
-use super::Git;
+use super::handle::{Git, Means};
+use super::login::{helper_for, is_plain_host, quoted};
 use super::permissions::{self, Guard};
+use super::redact;
 use super::remote_url::{Way, is_loopback, way_of};
 use crate::problem::{Cause, Problem};
 use crate::secrets::{self, Secrets};
 use crate::sys::files::Files;
 
-/// Credentials for one repository, as files. What is not given comes from the tree owner's own git
-/// and ssh configuration.
+/// The credential files of one repository. For a file that is not given, the git and ssh
+/// configuration of the tree's owner applies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Access {
+pub struct CredentialFiles {
     /// Private key for ssh. With it, ssh tries no other key and reads no configuration.
     pub ssh_key_file: Option<PathBuf>,
     /// The host keys that ssh trusts. With it, ssh trusts no other and reads no configuration.
     pub known_hosts_file: Option<PathBuf>,
     /// A token for https, alone in its file. It is sent to the host of the remote and nowhere else.
     pub token_file: Option<PathBuf>,
-}
-
-/// What git is told about credentials.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Means {
-    /// `GIT_SSH_COMMAND`.
-    pub(super) ssh: Option<String>,
-    /// Settings, each `name=value`.
-    pub(super) settings: Vec<String>,
-    /// What to look at when the remote refuses.
-    pub(super) hint: Option<String>,
-    /// Why there are no credentials, though there should be: the remote is not asked without them.
-    pub(super) lacking: Option<Problem>,
 }
 
 /// A token is one line of text; the longest in use (signed JSON) stay well below this.
@@ -42,60 +31,59 @@ const TOKEN_BYTES_MAX: u64 = 64 << 10;
 /// one that GitHub asks of installation tokens.
 const TOKEN_USER: &str = "x-access-token";
 
-impl Git<'_> {
-    /// The same tree, reached with these credentials. Asks git for the address of the remote when
-    /// there is a token.
-    ///
-    /// # Errors
-    /// When a file is missing, open to others, not readable for the user that git runs as, or not
-    /// for this kind of remote.
-    pub fn with_access(mut self, remote: &str, access: &Access) -> Result<Self, Problem> {
-        let mut url = String::new();
-        if access.token_file.is_some() {
-            // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
-            let told = self.check(&["ls-remote", "--get-url", "--", remote])?;
-            url = told.text().trim_end().to_owned();
-        }
-        self.means = self.means_for(&url, access)?;
-        Ok(self)
+/// Adds credentials to the handle. With a token, this asks git for the URL of the remote.
+///
+/// # Errors
+/// When a file is missing, open to others, not readable for the user that git runs as, or not
+/// for this kind of remote.
+pub fn with_credentials<'a>(
+    mut git: Git<'a>,
+    remote: &str,
+    access: &CredentialFiles,
+) -> Result<Git<'a>, Problem> {
+    let mut url = String::new();
+    if access.token_file.is_some() {
+        // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
+        let told = git.check(&["ls-remote", "--get-url", "--", remote])?;
+        url = told.text().trim_end().to_owned();
     }
-
-    /// The same without the credentials that it should have: what needs no remote goes on.
-    #[must_use]
-    pub fn lacking_access(mut self, problem: Problem) -> Self {
-        self.means.lacking = Some(problem);
-        self
-    }
-
-    /// What git is told to reach `url` with these credentials.
-    pub(super) fn means_for(&self, url: &str, access: &Access) -> Result<Means, Problem> {
-        let reader = self.reader();
-        let mut means = Means::default();
-        if let Some(key) = &access.ssh_key_file {
-            permissions::check("repo.ssh_key_file", key, Guard::Secret, reader)?;
-            means.hint = Some(format!("let the server accept the key {}", key.display()));
-        }
-        if let Some(known) = &access.known_hosts_file {
-            permissions::check("repo.known_hosts_file", known, Guard::Public, reader)?;
-        }
-        if access.ssh_key_file.is_some() || access.known_hosts_file.is_some() {
-            means.ssh = Some(ssh_command(access)?);
-        }
-        if let Some(token) = &access.token_file {
-            permissions::check("repo.token_file", token, Guard::Secret, reader)?;
-            check_token(self.files(), token)?;
-            means.settings = token_settings(url, token)?;
-            means.hint = Some(format!(
-                "check that the token in {} is valid and may read the repository",
-                token.display()
-            ));
-        }
-        Ok(means)
-    }
+    git.means = credentials_for(&git, &url, access)?;
+    Ok(git)
 }
 
-/// An ssh that asks nothing, reads no configuration and shares no connection (`ssh_config(5)`).
-fn ssh_command(access: &Access) -> Result<String, Problem> {
+/// Checks the credential files, and builds the settings with which git reaches `url`.
+pub(super) fn credentials_for(
+    git: &Git<'_>,
+    url: &str,
+    access: &CredentialFiles,
+) -> Result<Means, Problem> {
+    let reader = permissions::git_user(git);
+    let mut means = Means::default();
+    if let Some(key) = &access.ssh_key_file {
+        permissions::check("repo.ssh_key_file", key, Guard::Secret, reader)?;
+        means.hint = Some(format!("let the server accept the key {}", key.display()));
+    }
+    if let Some(known) = &access.known_hosts_file {
+        permissions::check("repo.known_hosts_file", known, Guard::Public, reader)?;
+    }
+    if access.ssh_key_file.is_some() || access.known_hosts_file.is_some() {
+        means.ssh = Some(ssh_command(access)?);
+    }
+    if let Some(token) = &access.token_file {
+        permissions::check("repo.token_file", token, Guard::Secret, reader)?;
+        check_token(git.files(), token)?;
+        means.settings = token_settings(url, token)?;
+        means.hint = Some(format!(
+            "check that the token in {} is valid and may read the repository",
+            token.display()
+        ));
+    }
+    Ok(means)
+}
+
+/// Builds an ssh command that never prompts, reads no configuration and shares no connection
+/// (`ssh_config(5)`).
+fn ssh_command(access: &CredentialFiles) -> Result<String, Problem> {
     let mut words: Vec<String> = ["ssh", "-F", "/dev/null"].map(str::to_owned).to_vec();
     let mut option = |text: String| words.extend(["-o".to_owned(), quoted(&text)]);
     for fixed in [
@@ -123,7 +111,7 @@ fn ssh_command(access: &Access) -> Result<String, Problem> {
     Ok(words.join(" "))
 }
 
-/// A path as ssh takes it in an option: it expands `%` and `${}`, and a quote ends the path.
+/// Escapes a path for an ssh option: ssh expands `%` and `${}`, and a quote ends the path.
 fn ssh_path(path: &Path) -> Result<String, Problem> {
     match path.to_str() {
         Some(text) if !text.contains(['"', '$', '\\']) && !text.contains(char::is_control) => {
@@ -137,12 +125,8 @@ fn ssh_path(path: &Path) -> Result<String, Problem> {
     }
 }
 
-/// A word of a shell command.
-pub(super) fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
-
-/// Refuses a token that is none, before it fails in ways that are hard to read.
+/// Refuses a malformed token, which would later fail obscurely, and registers a good one as a
+/// secret.
 fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
     let shown = path.display();
     let content = files.read(path, TOKEN_BYTES_MAX).map_err(|cause| {
@@ -166,23 +150,20 @@ fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
     Ok(())
 }
 
-/// A credential helper, in place of all others, that reads the token for the host of the remote.
+/// Builds the settings that make git read the token from its file, for the host of `url` only.
 fn token_settings(url: &str, token: &Path) -> Result<Vec<String>, Problem> {
     let refused = |why: String| {
         let way_out = "use an https address, or remove repo.token_file";
         Err(Problem::setup(Cause::GitCredentials, why, way_out))
     };
     let Way::Http { protocol, host } = way_of(url) else {
-        return refused(format!(
-            "repo.token_file is for https, and the remote is {}",
-            super::redact(url)
-        ));
+        return refused(format!("repo.token_file is for https, and the remote is {}", redact(url)));
     };
     if protocol != "https" && !is_loopback(&host) {
         return refused(format!("the token would go unencrypted to {host}"));
     }
     if !is_plain_host(&host) {
-        return refused(format!("the remote {} has no plain host name", super::redact(url)));
+        return refused(format!("the remote {} has no plain host name", redact(url)));
     }
     let Some(path) = token.to_str() else {
         return refused(format!("the path {} is not UTF-8", token.display()));
@@ -201,34 +182,15 @@ fn token_settings(url: &str, token: &Path) -> Result<Vec<String>, Problem> {
     ])
 }
 
-/// Whether a host can be named in a shell command.
-pub(super) fn is_plain_host(host: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-_:[]".contains(c);
-    !host.is_empty() && host.chars().all(is_plain)
-}
-
-/// The settings of a credential helper, in place of all others, that gives its answer for this host alone. The
-/// answer is shell; `$u` is set where git knows the user.
-pub(super) fn helper_for(protocol: &str, host: &str, answer: &str) -> [String; 2] {
-    let helper = format!(
-        "!f() {{ test \"$1\" = get || return 0; p= h= u=; \
-         while IFS= read -r line && test -n \"$line\"; do case \"$line\" in \
-         protocol={protocol}) p=1;; {host}) h=1;; username=*) u=1;; esac; done; \
-         test \"$p$h\" = 11 || return 0; {answer}; }}; f",
-        host = quoted(&format!("host={host}")),
-    );
-    ["credential.helper=".to_owned(), format!("credential.helper={helper}")]
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::{Path, PathBuf};
 
-    use super::{Access, quoted, ssh_command, ssh_path, token_settings};
+    use super::{CredentialFiles, quoted, ssh_command, ssh_path, token_settings};
 
     #[test]
     fn ssh_gets_what_was_given_and_nothing_else() {
-        let access = Access {
+        let access = CredentialFiles {
             ssh_key_file: Some(PathBuf::from("/etc/it's/100%")),
             known_hosts_file: Some(PathBuf::from("/etc/my hosts")),
             token_file: None,
@@ -245,7 +207,7 @@ mod tests {
         ] {
             assert!(command.contains(part), "{part} is not in {command}");
         }
-        let only_hosts = Access { ssh_key_file: None, ..access };
+        let only_hosts = CredentialFiles { ssh_key_file: None, ..access };
         assert!(!ssh_command(&only_hosts).unwrap().contains("Identit"));
         for path in ["/a\"b", "/a${HOME}", "/a\nb", "/a\\b"] {
             assert!(ssh_path(Path::new(path)).is_err(), "{path}");

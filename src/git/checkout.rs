@@ -1,210 +1,269 @@
-//! Moving the working tree to the target, path by path. What would vanish is saved first; untracked
-//! files are never touched: one in the way stops the move, by name.
+//! Moves the working tree and its submodules to the target, path by path. Saves local work first
+//! and never touches an untracked file: one that is in the way stops the move.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::filtered::Storage;
-use super::objects::{SUBMODULE, enter};
-use super::stash::PutAside;
-use super::{Commit, Git, Move, Standing};
+use super::filtered::{self, Storage};
+use super::handle::Git;
+use super::index::enter;
+use super::moves::{Move, Moves, movable};
+use super::objects::{Blob, Commit, SUBMODULE};
+use super::stash::{self, SavedWork};
+use super::submodules::connected::{self, Store};
+use super::submodules::gitmodules;
+use super::submodules::updates::{self, Going};
+use super::{differences, in_the_way, partial_checkout};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
-/// Where a move goes from and to, and what it carries.
-#[derive(Debug)]
-pub struct Moves<'m> {
-    /// Where the tree stands.
-    pub from: &'m Standing,
-    /// Where it goes.
-    pub target: &'m Commit,
-    /// The paths that move. One that cannot move without a held one, because a file becomes a
-    /// folder or the other way round, stays with it.
-    pub moving: Vec<&'m Move>,
-    /// The paths that stay for now; only the index learns of their target.
-    pub held: Vec<&'m Move>,
-    /// The last part of the name under which local work is saved: a time.
-    pub save_as: &'m str,
+/// The id of the empty tree in SHA-1 and SHA-256 (`git hash-object -t tree /dev/null`).
+const EMPTY_TREES: [&str; 2] = [
+    "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
+    "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
+];
+
+/// Moves files, index and branch to the target. Returns the local work that had to be saved.
+///
+/// # Errors
+/// When an untracked file is in the way (nothing was moved then), or git fails.
+pub fn follow(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Problem> {
+    let (moving, mut stuck) = split_by_filter(git, moves)?;
+    in_the_way::check(git, &moving, moves.target)?;
+    let saved = stash::save_local_work(git, moves, &moving)?;
+    stuck.extend(write_paths(git, moves, &moving)?);
+    let leaves = moving.iter().any(|change| change.to.is_none());
+    let stays = !moves.staying.is_empty() || !stuck.is_empty();
+    if moves.from.head.id != moves.target.id || leaves || stays {
+        update_index(git, moves, &stuck)?;
+    }
+    if moves.from.head.id != moves.target.id {
+        let [to, from] = [&moves.target.id, &moves.from.head.id];
+        git.check(&["update-ref", "-m", "renew: follow", &moves.from.branch, to, from])?;
+    }
+    Ok(saved)
 }
 
-impl Git<'_> {
-    /// Moves the tree. Returns what local work was put aside, if any would have vanished.
-    ///
-    /// # Errors
-    /// When an untracked file is in the way (nothing was moved then), or git fails.
-    pub fn follow(&self, moves: &Moves<'_>) -> Result<Option<PutAside>, Problem> {
-        let (moving, mut stuck) = self.able(moves)?;
-        self.refuse_obstacles(&moving, moves.target)?;
-        let saved = self.save_local_work(moves, &moving)?;
-        stuck.extend(self.bring_files(moves, &moving)?);
-        let leaves = moving.iter().any(|change| change.to.is_none());
-        let stays = !moves.held.is_empty() || !stuck.is_empty();
-        if moves.from.head.id != moves.target.id || leaves || stays {
-            self.mend_index(moves, &stuck)?;
+/// Restores single paths from an earlier commit, without moving the branch. Returns the local edits
+/// that had to be saved. The next [`follow`] corrects the index.
+///
+/// # Errors
+/// When an untracked file is in the way (nothing was moved then), or git fails.
+pub fn go_back(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Problem> {
+    Ok(restore_paths(git, moves)?.0)
+}
+
+/// Like [`go_back`], and also returns whether every path was written.
+fn restore_paths(git: &Git<'_>, moves: &Moves<'_>) -> Result<(Option<SavedWork>, bool), Problem> {
+    let (moving, mut stuck) = split_by_filter(git, moves)?;
+    in_the_way::check(git, &moving, moves.target)?;
+    let saved = stash::save_edits(git, moves, &moving)?;
+    stuck.extend(write_paths(git, moves, &moving)?);
+    Ok((saved, stuck.is_empty()))
+}
+
+/// Splits the movable paths into those that can be written and those whose filter is known to fail.
+/// The latter stay unchanged, and block only the services that use them.
+fn split_by_filter<'m>(
+    git: &Git<'_>,
+    moves: &Moves<'m>,
+) -> Result<(Vec<&'m Move>, Vec<&'m Move>), Problem> {
+    let moving = movable(moves);
+    let stuck = filtered::failing_if_declared(git, moves.target, &moving)?;
+    stuck.iter().for_each(|change| tell_stuck(change));
+    Ok((moving.into_iter().filter(|change| !stuck.contains(change)).collect(), stuck))
+}
+
+/// Writes the target's version of these paths, including the content of submodules. Returns the
+/// paths whose filter turned out to fail.
+fn write_paths<'m>(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    moving: &[&'m Move],
+) -> Result<Vec<&'m Move>, Problem> {
+    clear_submodules(git, moving, moves.save_as)?;
+    let (mut free, mut stuck) = (moving.to_vec(), Vec::new());
+    if let Err(problem) = check_out(git, &free, moves.target) {
+        let may_be_filter =
+            problem.cause == Cause::GitTimeout || GitMessage::SmudgeFailed.is_in(&problem.message);
+        if may_be_filter {
+            stuck = filtered::failing(git, moves.target, &free, Storage::Asked)?;
         }
-        if moves.from.head.id != moves.target.id {
-            let [to, from] = [&moves.target.id, &moves.from.head.id];
-            self.check(&["update-ref", "-m", "renew: follow", &moves.from.branch, to, from])?;
+        if stuck.is_empty() {
+            return Err(problem);
         }
-        Ok(saved)
-    }
-
-    /// Takes single paths to an earlier commit; the branch stays where it is. Local edits in them are
-    /// saved first; returns what they were. The index is mended by the next [`Git::follow`].
-    ///
-    /// # Errors
-    /// When an untracked file is in the way (nothing was moved then), or git fails.
-    pub fn go_back(&self, moves: &Moves<'_>) -> Result<Option<PutAside>, Problem> {
-        Ok(self.take_paths(moves)?.0)
-    }
-
-    /// As [`Git::go_back`], and says whether every path came.
-    pub(super) fn take_paths(
-        &self,
-        moves: &Moves<'_>,
-    ) -> Result<(Option<PutAside>, bool), Problem> {
-        let (moving, mut stuck) = self.able(moves)?;
-        self.refuse_obstacles(&moving, moves.target)?;
-        let saved = self.save_edits(moves, &moving)?;
-        stuck.extend(self.bring_files(moves, &moving)?);
-        Ok((saved, stuck.is_empty()))
-    }
-
-    /// The paths that can move, and those whose filter is known to fail: these stay as they are. Whoever needs
-    /// one is refused, and nobody else.
-    fn able<'m>(&self, moves: &Moves<'m>) -> Result<(Vec<&'m Move>, Vec<&'m Move>), Problem> {
-        let moving = movable(moves);
-        let stuck = self.stuck_at_once(moves.target, &moving)?;
         stuck.iter().for_each(|change| tell_stuck(change));
-        Ok((moving.into_iter().filter(|change| !stuck.contains(change)).collect(), stuck))
+        free.retain(|change| !stuck.contains(change));
+        check_out(git, &free, moves.target)?;
     }
+    move_submodules(git, &free, moves.target, moves.save_as)?;
+    Ok(stuck)
+}
 
-    /// Brings these paths to the target, submodules with all that they have. Returns those whose filter fails
-    /// after all.
-    fn bring_files<'m>(
-        &self,
-        moves: &Moves<'_>,
-        moving: &[&'m Move],
-    ) -> Result<Vec<&'m Move>, Problem> {
-        self.clear_submodules(moving, moves.save_as)?;
-        let (mut free, mut stuck) = (moving.to_vec(), Vec::new());
-        if let Err(problem) = self.check_out(&free, moves.target) {
-            let may_be_filter = problem.cause == Cause::GitTimeout
-                || GitMessage::SmudgeFailed.is_in(&problem.message);
-            if may_be_filter {
-                stuck = self.stuck(moves.target, &free, Storage::Asked)?;
-            }
-            if stuck.is_empty() {
-                return Err(problem);
-            }
-            stuck.iter().for_each(|change| tell_stuck(change));
-            free.retain(|change| !stuck.contains(change));
-            self.check_out(&free, moves.target)?;
-        }
-        self.move_submodules(&free, moves.target, moves.save_as)?;
-        Ok(stuck)
+/// Brings files and index to the target in these paths, and only in these.
+fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
+    if moving.is_empty() {
+        return Ok(());
     }
-
-    /// Brings files and index to the target in these paths, and only in these.
-    fn check_out(&self, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
-        if moving.is_empty() {
-            return Ok(());
-        }
-        let coming: BTreeSet<&Path> = moving
-            .iter()
-            .filter(|change| change.to.is_some())
-            .map(|change| Path::new(&change.name))
-            .collect();
-        let repositories: BTreeSet<OsString> = self.repositories_here().into_iter().collect();
-        let (mut feed, mut linked) = (Vec::new(), Vec::new());
-        for change in moving {
-            // Git would look into it: only the index learns of its commit here.
-            if repositories.contains(&change.name) {
-                let (mode, oid) = match &change.to {
-                    Some(to) if to.mode == SUBMODULE => (&*to.mode, to.oid.clone()),
-                    Some(_) | None => ("0", "0".repeat(target.id.len())),
-                };
-                enter(&mut linked, (mode, &oid), &change.name);
-                if change.to.as_ref().is_none_or(|to| to.mode == SUBMODULE) {
-                    continue;
-                }
-            }
-            // A folder that gives way to a file takes its files with it; git knows them no longer.
-            let above = Path::new(&change.name).ancestors().skip(1);
-            if change.to.is_none() && above.into_iter().any(|above| coming.contains(above)) {
+    let coming: BTreeSet<&Path> = moving
+        .iter()
+        .filter(|change| change.to.is_some())
+        .map(|change| Path::new(&change.name))
+        .collect();
+    let repositories: BTreeSet<OsString> = gitmodules::populated_paths(git).into_iter().collect();
+    let (mut feed, mut linked) = (Vec::new(), Vec::new());
+    for change in moving {
+        // A checkout would read the repository in this folder, so only the index is updated.
+        if repositories.contains(&change.name) {
+            let (mode, oid) = match &change.to {
+                Some(to) if to.mode == SUBMODULE => (&*to.mode, to.oid.clone()),
+                Some(_) | None => ("0", "0".repeat(target.id.len())),
+            };
+            enter(&mut linked, (mode, &oid), &change.name);
+            if change.to.as_ref().is_none_or(|to| to.mode == SUBMODULE) {
                 continue;
             }
-            feed.extend_from_slice(change.name.as_bytes());
-            feed.push(0);
         }
-        let args = [
-            "checkout",
-            "--quiet",
-            "--no-overlay",
-            "--pathspec-from-file=-",
-            "--pathspec-file-nul",
-            &target.id,
-        ];
-        if !linked.is_empty() {
-            self.check_fed(&["update-index", "-z", "--index-info"], Some(linked))?;
+        // A file that replaces a folder removes the folder's files; git would not find their paths.
+        let above = Path::new(&change.name).ancestors().skip(1);
+        if change.to.is_none() && above.into_iter().any(|above| coming.contains(above)) {
+            continue;
         }
-        if !feed.is_empty() {
-            self.checkout_begins(target);
-            self.check_fed(&args, Some(feed))?;
-            self.checkout_is_whole();
-        }
-        Ok(())
+        feed.extend_from_slice(change.name.as_bytes());
+        feed.push(0);
     }
+    let args = [
+        "checkout",
+        "--quiet",
+        "--no-overlay",
+        "--pathspec-from-file=-",
+        "--pathspec-file-nul",
+        &target.id,
+    ];
+    if !linked.is_empty() {
+        git.check_fed(&["update-index", "-z", "--index-info"], Some(linked))?;
+    }
+    if !feed.is_empty() {
+        partial_checkout::mark_started(git, target);
+        git.check_fed(&args, Some(feed))?;
+        partial_checkout::mark_finished(git);
+    }
+    Ok(())
+}
 
-    /// Teaches the index the target of changed files that stay, so that they look modified, and to
-    /// forget what neither the target nor the disk has. It keeps what it has of paths that come or
-    /// go later: what it forgot would never move again.
-    fn mend_index(&self, moves: &Moves<'_>, stuck: &[&Move]) -> Result<(), Problem> {
-        let mut feed = Vec::new();
-        for change in moves.held.iter().chain(stuck) {
-            let (Some(to), Some(indexed)) = (&change.to, &change.indexed) else { continue };
-            if to != indexed {
-                enter(&mut feed, (&to.mode, &to.oid), &change.name);
-            }
+/// Sets the index entries of staying files to the target, so that the files show as modified, and
+/// drops entries that are neither in the target nor on disk. Paths that are added or removed later
+/// keep their state: a file without an entry would never move again.
+fn update_index(git: &Git<'_>, moves: &Moves<'_>, stuck: &[&Move]) -> Result<(), Problem> {
+    let mut feed = Vec::new();
+    for change in moves.staying.iter().chain(stuck) {
+        let (Some(to), Some(indexed)) = (&change.to, &change.indexed) else { continue };
+        if to != indexed {
+            enter(&mut feed, (&to.mode, &to.oid), &change.name);
         }
-        let nothing = "0".repeat(moves.target.id.len());
-        for line in self.raw_diff(&["--cached", &moves.target.id])? {
-            if line.old.is_none() && self.top.join(&line.name).symlink_metadata().is_err() {
-                enter(&mut feed, ("0", &nothing), &line.name);
-            }
-        }
-        if feed.is_empty() {
-            return Ok(());
-        }
-        self.check_fed(&["update-index", "-z", "--index-info"], Some(feed))?;
-        Ok(())
     }
+    let nothing = "0".repeat(moves.target.id.len());
+    for line in differences::raw_diff(git, &["--cached", &moves.target.id])? {
+        if line.old.is_none() && git.top.join(&line.name).symlink_metadata().is_err() {
+            enter(&mut feed, ("0", &nothing), &line.name);
+        }
+    }
+    if feed.is_empty() {
+        return Ok(());
+    }
+    git.check_fed(&["update-index", "-z", "--index-info"], Some(feed))?;
+    Ok(())
+}
+
+/// Deletes the tracked files of removed submodules. Untracked files and commits are kept.
+fn clear_submodules(git: &Git<'_>, moving: &[&Move], save_as: &str) -> Result<(), Problem> {
+    for change in moving {
+        if let Some(store) = updates::removed_store(git, change) {
+            clear_submodule(git, &change.name, &store, save_as)?;
+        }
+    }
+    Ok(())
+}
+
+fn clear_submodule(
+    git: &Git<'_>,
+    path: &OsStr,
+    store: &Path,
+    save_as: &str,
+) -> Result<(), Problem> {
+    let module = connected::open_with_store(git, path, store.to_path_buf());
+    if connected::is_trusted(git, store)
+        && let Some(id) = connected::checked_out_id(&module)
+        && let Some(head) = module.commit(&id)?
+    {
+        // A move to its own head saves local edits.
+        move_submodule(&module, &head, None, save_as)?;
+        for path in gitmodules::followed_paths(&module) {
+            if let Store::Own(store) = connected::connection(&module, &path) {
+                clear_submodule(&module, &path, &store, save_as)?;
+            }
+        }
+        let empty = EMPTY_TREES.iter().find(|tree| tree.len() == id.len());
+        module.check(&["read-tree", "--reset", "-u", empty.unwrap_or(&EMPTY_TREES[0])])?;
+    }
+    connected::disconnect(git, path, store)
+}
+
+/// Brings submodules to the commits that the target names. `save_as` is for local work in them.
+fn move_submodules(
+    git: &Git<'_>,
+    moving: &[&Move],
+    target: &Commit,
+    save_as: &str,
+) -> Result<(), Problem> {
+    for Going { change, commit, module, address, name } in updates::list(git, moving, target)? {
+        let before = connected::connection(git, &change.name);
+        match &before {
+            Store::Own(store) if *store == module.git_dir => {
+                connected::write_git_file(git, &change.name, store)?;
+            }
+            Store::Foreign => continue,
+            Store::Own(_) | Store::Nothing => {
+                if let Store::Own(store) = &before {
+                    clear_submodule(git, &change.name, store, save_as)?;
+                }
+                if let Some(head) = connected::checked_out_id(&module) {
+                    stash::save_submodule_commits(&module, &head, None, save_as)?;
+                }
+                git.check(&["config", &format!("submodule.{name}.url"), &address])?;
+                connected::connect(git, &change.name, &module.git_dir)?;
+            }
+        }
+        move_submodule(&module, &commit, change.indexed.as_ref(), save_as)?;
+    }
+    Ok(())
+}
+
+/// Moves the submodule `git` to `target`. `known` is its entry in the parent's index.
+fn move_submodule(
+    git: &Git<'_>,
+    target: &Commit,
+    known: Option<&Blob>,
+    save_as: &str,
+) -> Result<(), Problem> {
+    partial_checkout::recover(git)?;
+    let (from, changes) = (updates::position(git, target)?, differences::list(git, target)?);
+    let (moving, staying) = (changes.iter().collect(), Vec::new());
+    let moves = Moves { from: &from, target, moving, staying, save_as };
+    let (put_aside, is_whole) = restore_paths(git, &moves)?;
+    match put_aside {
+        Some(put_aside) => stash::log_saved(git, &put_aside.reference),
+        None => stash::save_submodule_commits(git, &from.head.id, known, save_as)?,
+    }
+    // HEAD moves only once every file is written.
+    if is_whole && connected::checked_out_id(git).as_ref() != Some(&target.id) {
+        git.check(&["update-ref", "--no-deref", "-m", "renew: follow", "HEAD", &target.id])?;
+    }
+    Ok(())
 }
 
 fn tell_stuck(change: &Move) {
     log::info!("{} stays as it is: its filter fails", change.path);
-}
-
-/// The moving paths without those that lie above or below one that stays, or would lie there.
-pub(super) fn movable<'m>(moves: &Moves<'m>) -> Vec<&'m Move> {
-    let mut moving = moves.moving.clone();
-    let mut stays: Vec<&Move> = moves.held.clone();
-    let mut staying: BTreeSet<&Path> = BTreeSet::new();
-    let mut above_staying: BTreeSet<&Path> = BTreeSet::new();
-    while !stays.is_empty() {
-        for change in stays.drain(..) {
-            let path = Path::new(&change.name);
-            staying.insert(path);
-            above_staying.extend(path.ancestors().skip(1));
-        }
-        let (stay, go): (Vec<&Move>, Vec<&Move>) = moving.into_iter().partition(|change| {
-            let path = Path::new(&change.name);
-            above_staying.contains(path) || path.ancestors().any(|above| staying.contains(above))
-        });
-        stays = stay;
-        moving = go;
-    }
-    moving
 }

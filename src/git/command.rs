@@ -1,17 +1,18 @@
-//! How git is run: settings and environment that keep it from asking, hooking or working in the
-//! background, and what its refusals mean. Never runs anything but git.
+//! Runs git without prompts, hooks or background work, and turns its failures into problems. Never
+//! runs another program.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
-use super::{Git, redact};
+use super::handle::Git;
+use super::{login, redact};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Exit, Job};
 
-/// What every git process of ours is told: no hooks, no background work, no helpers that a tree
-/// could bring along, and an end to connections that carry nothing (git-config(1)).
+/// Settings of every git process: no hooks, no background work, no helpers that a tree could
+/// supply, and a timeout for stalled connections (git-config(1)).
 const SETTINGS: &[&str] = &[
     "core.hooksPath=/dev/null",
     "core.fsmonitor=false",
@@ -33,9 +34,9 @@ const SETTINGS: &[&str] = &[
 /// Git checks every object that a remote sends (git-config(1), `fetch.fsckObjects`).
 const CHECKS: &[&str] = &["fetch.fsckObjects=true", "transfer.fsckObjects=true"];
 
-/// What of an object is no reason to send back a whole history (git-fsck(1)). Old tools made commits and
-/// trees that are odd and harmless. The names in a tree are judged by `names.rs` for the one commit that
-/// is to be used: else whoever can push could stop a host for ever, by a commit that is taken back later.
+/// Findings of git-fsck(1) that do not fail a fetch. Old tools made odd but harmless commits and
+/// trees. `names.rs` checks the names in the target commit only: otherwise one bad commit, even a
+/// reverted one, would stop a host for ever.
 const LET_PASS: &[&str] = &[
     "badDate",
     "badDateOverflow",
@@ -73,23 +74,23 @@ const FILLING: &[&str] = &["cat-file", "checkout"];
 const READING: &[&str] =
     &["cat-file", "config", "diff-index", "diff-tree", "log", "ls-tree", "rev-parse", "show"];
 
-/// The tree owner's own ssh command, told to fail where it would ask: ssh asks on `/dev/tty`,
-/// whatever its standard input is. A shell runs this, with ssh's arguments behind it, and only when
-/// the remote is reached by ssh.
+/// The tree owner's ssh command, set to fail instead of prompting: ssh prompts on `/dev/tty`
+/// regardless of its standard input. For an ssh remote, a shell runs this with ssh's arguments
+/// appended.
 const SSH: &str = "f() { ssh=$(git config --get core.sshCommand || echo ssh); \
                    eval \"$ssh -o BatchMode=yes -o ConnectTimeout=20 \\\"\\$@\\\"\"; }; f";
 
-/// How a host is told to reach the outside (curl(1)); git gets them as we got them.
+/// The proxy variables (curl(1)), which are passed on to git unchanged.
 const PROXIES: &[&str] =
     &["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY", "no_proxy", "NO_PROXY"];
 
 impl Git<'_> {
-    /// Runs git; a non-zero exit is a result. One that was killed says nothing, neither yes nor no.
+    /// Runs git. A non-zero exit is a result; death by a signal is an error.
     pub(super) fn run<S: AsRef<OsStr>>(&self, args: &[S]) -> Result<Done, Problem> {
         self.run_fed(args, None)
     }
 
-    /// Runs git with something to read.
+    /// Like [`Git::run`], with standard input.
     pub(super) fn run_fed<S: AsRef<OsStr>>(
         &self,
         args: &[S],
@@ -98,17 +99,18 @@ impl Git<'_> {
         let mut job = self.environment(Job::new("git", self.deadline));
         job = job.arg("-C").arg(&self.top);
         let verb = verb(args);
-        let login = self.login(&verb, args)?;
+        let login = login::for_command(self, &verb, args)?;
         let own = self.means.settings.iter().chain(login.iter().flat_map(|login| &login.settings));
         for setting in SETTINGS.iter().copied().chain(own.map(String::as_str)) {
             job = job.arg("-c").arg(setting);
         }
         if self.runs_as_root() {
-            // Else git would open to a group again what was closed for root's sake.
+            // Otherwise git would make files group-writable again, which root cannot trust.
             job = job.arg("-c").arg("core.sharedRepository=false");
         }
         if FILLING.contains(&verb.as_str()) && self.common_dir().join("lfs/objects").is_dir() {
-            // What was fetched comes, and the rest stays a pointer: a checkout never waits for a server.
+            // Write the large files that were fetched, and leave pointers for the rest: a checkout
+            // never waits for a server.
             job = job.env("GIT_LFS_SKIP_SMUDGE", "0").env("GIT_LFS_SKIP_DOWNLOAD_ERRORS", "1");
             job = job.arg("-c").arg("lfs.url=file:///dev/null");
         }
@@ -135,12 +137,12 @@ impl Git<'_> {
         }
     }
 
-    /// Runs git and takes a non-zero exit for a failure.
+    /// Runs git and treats a non-zero exit as an error.
     pub(super) fn check<S: AsRef<OsStr>>(&self, args: &[S]) -> Result<Done, Problem> {
         self.check_fed(args, None)
     }
 
-    /// As [`Git::check`], with something to read.
+    /// Like [`Git::check`], with standard input.
     pub(super) fn check_fed<S: AsRef<OsStr>>(
         &self,
         args: &[S],
@@ -160,7 +162,8 @@ impl Git<'_> {
             .env("GIT_SSH_COMMAND", self.means.ssh.as_deref().unwrap_or(SSH))
             .env("GIT_SSH_VARIANT", "ssh")
             .env("GIT_OPTIONAL_LOCKS", "0")
-            // An id means what it says, to whoever signed it too (git-replace(1)).
+            // Replacements would change the content behind an id, even a signed one
+            // (git-replace(1)).
             .env("GIT_NO_REPLACE_OBJECTS", "1")
             .env("GIT_LITERAL_PATHSPECS", "1")
             .env("GIT_LFS_SKIP_SMUDGE", "1");
@@ -175,8 +178,8 @@ impl Git<'_> {
         job
     }
 
-    /// The object stores that a command reads besides the repository's own. Those of submodules are for
-    /// looking: what a fetch or a stash found there, it would leave out.
+    /// Returns the additional object stores of a command. Only reading commands get those of
+    /// submodules: a fetch or a stash would omit the objects that it found there.
     fn alternates_for(&self, verb: &str) -> OsString {
         let mut stores: Vec<PathBuf> = self.alternates.clone();
         if READING.contains(&verb) {
@@ -186,7 +189,7 @@ impl Git<'_> {
         stores.join(OsStr::new(":"))
     }
 
-    /// The problem of a git that said no.
+    /// Builds the problem for a git process that failed.
     pub(super) fn failed<S: AsRef<OsStr>>(&self, args: &[S], done: &Done) -> Problem {
         let complaint = redact(&done.complaint());
         let [verb, top] = [verb(args), self.top.display().to_string()];
@@ -204,7 +207,7 @@ impl Git<'_> {
         )
     }
 
-    /// Complaints of git whose way out is known, whatever it was doing.
+    /// Recognizes errors that any git command can report and that have a known resolution.
     pub(super) fn known_trouble(&self, verb: &str, complaint: &str) -> Option<Problem> {
         let top = self.top.display();
         let failed = |resolution: String| {
@@ -237,6 +240,26 @@ impl Git<'_> {
         }
         self.damage(verb, complaint)
     }
+
+    /// The problem of damage, if a complaint is about some.
+    pub(super) fn damage(&self, verb: &str, complaint: &str) -> Option<Problem> {
+        GitMessage::Corrupt.is_in(complaint).then(|| self.damaged(verb, complaint))
+    }
+
+    /// Builds the problem for a damaged repository, with instructions for a manual repair.
+    pub(super) fn damaged(&self, verb: &str, complaint: &str) -> Problem {
+        let top = self.top.display();
+        let complaint: Vec<&str> = complaint.lines().take(3).collect();
+        Problem::setup(
+            Cause::GitCorrupt,
+            format!("the repository in {top} is damaged: git {verb}: {}", complaint.join(", ")),
+            format!(
+                "as the owner of the tree: `git clone --no-checkout URL {top}.new`, \
+                 `mv {top}/.git {top}/.git.damaged`, `mv {top}.new/.git {top}/.git`, \
+                 `git -C {top} reset`; files stay as they are, and refs/renew/saved in .git.damaged"
+            ),
+        )
+    }
 }
 
 /// A path as `GIT_ALTERNATE_OBJECT_DIRECTORIES` takes it when it has a colon in it (git(1)).
@@ -248,7 +271,7 @@ fn quoted(path: &Path) -> OsString {
     }
 }
 
-/// Has git check what it is sent.
+/// Adds the settings that make git check the objects it receives.
 fn checking(mut job: Job) -> Job {
     for setting in CHECKS {
         job = job.arg("-c").arg(setting);

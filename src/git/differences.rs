@@ -1,169 +1,129 @@
-//! In which paths the working tree differs from a commit. Looks at content, not at times, and
-//! changes nothing, not even the index.
+//! Finds the paths in which the working tree differs from a commit. Compares content, not times,
+//! and changes nothing, not even the index.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
-use super::objects::SUBMODULE;
-use super::worktree_hash::OnDisk;
-use super::{Blob, Commit, Git};
+use super::handle::Git;
+use super::index;
+use super::moves::Move;
+use super::objects::{Blob, Commit, SUBMODULE};
+use super::submodules::{connected, gitmodules, updates};
+use super::worktree_hash::{self, OnDisk};
 use crate::problem::{Cause, Problem};
 
-/// One path in which the working tree differs from the target.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Move {
-    /// The path inside the repository.
-    pub path: String,
-    /// What it is in the target; nothing when the target does not have it.
-    pub to: Option<Blob>,
-    /// What it is in the index, if the index has it.
-    pub(super) indexed: Option<Blob>,
-    /// What its file was, if it had to be looked into; it was expected to be as in the target.
-    pub(super) on_disk: Option<Box<OnDisk>>,
-    /// The path to the byte: a name need not be UTF-8.
-    pub(super) name: OsString,
-    /// Whether the file is as in the target already, and only the index says otherwise.
-    pub(super) in_place: bool,
+/// Lists the tracked paths in which the working tree differs from `target`. Costs one git process
+/// if there are none.
+///
+/// # Errors
+/// When git cannot compare, or a merge is in progress.
+pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
+    let raw = raw_diff(git, &[&target.id])?;
+    let submodules = gitmodules::followed_paths(git);
+    if raw.is_empty() && submodules.is_empty() {
+        return Ok(Vec::new());
+    }
+    let names: BTreeSet<&OsStr> =
+        raw.iter().map(|line| &line.name).chain(&submodules).map(OsString::as_os_str).collect();
+    let index = index::read(git, &|name| names.contains(name))?;
+    if let Some(name) = &index.conflict {
+        return Err(unmerged(git, name));
+    }
+    // Git also lists files that were only touched or copied with the tree, so hash them.
+    let doubtful: Vec<(&OsStr, &Blob)> = raw
+        .iter()
+        .filter(|line| is_zero(&line.new.oid))
+        .filter_map(|line| Some((line.name.as_os_str(), line.old.as_ref()?)))
+        .filter(|(_, blob)| blob.mode != SUBMODULE)
+        .collect();
+    let disk = worktree_hash::hash_paths(git, &doubtful)?;
+    let to_move = |line: &RawLine| Move {
+        path: line.name.to_string_lossy().into_owned(),
+        to: line.old.clone(),
+        indexed: index.paths.get(&line.name).cloned(),
+        on_disk: disk.get(line.name.as_os_str()).cloned().map(Box::new),
+        name: line.name.clone(),
+        in_place: is_in_place(git, line, disk.get(line.name.as_os_str())),
+    };
+    let is_settled = |line: &&RawLine| {
+        // Index and file may be what the commit says after all.
+        index.paths.get(&line.name) == line.old.as_ref()
+            && is_in_place(git, line, disk.get(line.name.as_os_str()))
+    };
+    let mut moves: Vec<Move> = raw.iter().filter(|l| !is_settled(l)).map(to_move).collect();
+    for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
+        // The index matches the target, but the submodule's folder may not.
+        let Some(blob) = index.paths.get(&name).filter(|b| b.mode == SUBMODULE) else {
+            continue;
+        };
+        if connected::is_at_commit(git, &name, blob) {
+            continue;
+        }
+        let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
+        let path = name.to_string_lossy().into_owned();
+        let change = Move { path, to, indexed, on_disk: None, name, in_place: false };
+        if updates::is_possible(git, &change, target)? {
+            moves.push(change);
+        }
+    }
+    Ok(moves)
 }
 
-impl Move {
-    /// Whether the file itself is otherwise than in the target. After an undo it is not, though the index
-    /// has what the branch says: to write it once more would only give it another inode and time.
-    #[must_use]
-    pub fn is_of_the_file(&self) -> bool {
-        !self.in_place
-    }
-
-    /// The same once the index was taught its target, as [`Git::follow`] does for what stays. Nothing
-    /// where that may settle it: the file is as in the target already, or somebody else's to move.
-    #[must_use]
-    pub fn taught(&self) -> Option<Move> {
-        let elsewhere = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
-        if self.on_disk.is_some() || elsewhere {
-            return None;
-        }
-        let mut taught = self.clone();
-        if let (Some(to), Some(indexed)) = (&self.to, &mut taught.indexed) {
-            indexed.clone_from(to);
-        }
-        Some(taught)
+/// Returns true if a path on disk matches the commit, regardless of the index.
+fn is_in_place(git: &Git<'_>, line: &RawLine, on_disk: Option<&OnDisk>) -> bool {
+    let Some(old) = &line.old else { return false };
+    match old.mode == SUBMODULE {
+        true => connected::is_at_commit(git, &line.name, old),
+        false => old.mode == line.new.mode && on_disk.is_some_and(|file| file.oid == old.oid),
     }
 }
 
-impl Git<'_> {
-    /// Every tracked path in which the working tree differs from `target`; one git process when
-    /// there is none.
-    ///
-    /// # Errors
-    /// When git cannot compare, or a merge is in progress.
-    pub fn differences(&self, target: &Commit) -> Result<Vec<Move>, Problem> {
-        let raw = self.raw_diff(&[&target.id])?;
-        let submodules = self.named_here();
-        if raw.is_empty() && submodules.is_empty() {
-            return Ok(Vec::new());
-        }
-        let names: BTreeSet<&OsStr> =
-            raw.iter().map(|line| &line.name).chain(&submodules).map(OsString::as_os_str).collect();
-        let index = self.index(&|name| names.contains(name))?;
-        if let Some(name) = &index.conflict {
-            return Err(self.unmerged(name));
-        }
-        // A file that was only touched, or copied with the tree, is listed too: look inside.
-        let doubtful: Vec<(&OsStr, &Blob)> = raw
-            .iter()
-            .filter(|line| is_zero(&line.new.oid))
-            .filter_map(|line| Some((line.name.as_os_str(), line.old.as_ref()?)))
-            .filter(|(_, blob)| blob.mode != SUBMODULE)
-            .collect();
-        let disk = self.disk_oids(&doubtful)?;
-        let to_move = |line: &RawLine| Move {
-            path: line.name.to_string_lossy().into_owned(),
-            to: line.old.clone(),
-            indexed: index.paths.get(&line.name).cloned(),
-            on_disk: disk.get(line.name.as_os_str()).cloned().map(Box::new),
-            name: line.name.clone(),
-            in_place: self.is_in_place(line, disk.get(line.name.as_os_str())),
-        };
-        let is_settled = |line: &&RawLine| {
-            // Index and file may be what the commit says after all.
-            index.paths.get(&line.name) == line.old.as_ref()
-                && self.is_in_place(line, disk.get(line.name.as_os_str()))
-        };
-        let mut moves: Vec<Move> = raw.iter().filter(|l| !is_settled(l)).map(to_move).collect();
-        for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
-            // The index has what the target has; the folder may not.
-            let Some(blob) = index.paths.get(&name).filter(|b| b.mode == SUBMODULE) else {
-                continue;
-            };
-            if self.is_submodule_at(&name, blob) {
-                continue;
-            }
-            let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
-            let path = name.to_string_lossy().into_owned();
-            let change = Move { path, to, indexed, on_disk: None, name, in_place: false };
-            if self.can_come(&change, target)? {
-                moves.push(change);
-            }
-        }
-        Ok(moves)
+/// Runs `git diff-index --raw` with `args`. For a submodule with a repository in its folder, only
+/// the index is compared: git would read that repository's settings, which a container may have
+/// corrupted.
+pub(super) fn raw_diff(git: &Git<'_>, args: &[&str]) -> Result<Vec<RawLine>, Problem> {
+    let fixed = ["diff-index", "--raw", "-z", "--no-abbrev", "--no-renames"];
+    let submodules = match args.contains(&"--cached") {
+        true => Vec::new(),
+        false => gitmodules::populated_paths(git),
+    };
+    if submodules.is_empty() {
+        let done = git.check(&[&fixed[..], args, &["--"]].concat())?;
+        return Ok(parse_raw(&done.stdout));
     }
+    let words = |more: &[&str]| -> Vec<OsString> {
+        fixed.iter().chain(args).chain(more).map(OsString::from).collect()
+    };
+    let mut with_magic = git.clone();
+    with_magic.env.push(("GIT_LITERAL_PATHSPECS".to_owned(), "0".into()));
+    let but = submodules.iter().map(|path| {
+        let mut but = OsString::from(":(exclude,literal)");
+        but.push(path);
+        but
+    });
+    let done = with_magic.check(&words(&["--", "."]).into_iter().chain(but).collect::<Vec<_>>())?;
+    let mut lines = parse_raw(&done.stdout);
+    let these = words(&["--cached", "--"]).into_iter().chain(submodules);
+    lines.extend(parse_raw(&git.check(&these.collect::<Vec<_>>())?.stdout));
+    Ok(lines)
+}
 
-    /// Whether a path is what the commit says, whatever the index has.
-    fn is_in_place(&self, line: &RawLine, on_disk: Option<&OnDisk>) -> bool {
-        let Some(old) = &line.old else { return false };
-        match old.mode == SUBMODULE {
-            true => self.is_submodule_at(&line.name, old),
-            false => old.mode == line.new.mode && on_disk.is_some_and(|file| file.oid == old.oid),
-        }
-    }
-
-    /// `git diff-index --raw` of the working tree against a commit, with more arguments. Of submodules with a
-    /// repository in their folder only the index is compared: what is in there may be a container's, and git
-    /// would read its settings, and fail where they are nonsense.
-    pub(super) fn raw_diff(&self, args: &[&str]) -> Result<Vec<RawLine>, Problem> {
-        let fixed = ["diff-index", "--raw", "-z", "--no-abbrev", "--no-renames"];
-        let submodules = match args.contains(&"--cached") {
-            true => Vec::new(),
-            false => self.repositories_here(),
-        };
-        if submodules.is_empty() {
-            let done = self.check(&[&fixed[..], args, &["--"]].concat())?;
-            return Ok(parse_raw(&done.stdout));
-        }
-        let words = |more: &[&str]| -> Vec<OsString> {
-            fixed.iter().chain(args).chain(more).map(OsString::from).collect()
-        };
-        let mut git = self.clone();
-        git.env.push(("GIT_LITERAL_PATHSPECS".to_owned(), "0".into()));
-        let but = submodules.iter().map(|path| {
-            let mut but = OsString::from(":(exclude,literal)");
-            but.push(path);
-            but
-        });
-        let done = git.check(&words(&["--", "."]).into_iter().chain(but).collect::<Vec<_>>())?;
-        let mut lines = parse_raw(&done.stdout);
-        let these = words(&["--cached", "--"]).into_iter().chain(submodules);
-        lines.extend(parse_raw(&self.check(&these.collect::<Vec<_>>())?.stdout));
-        Ok(lines)
-    }
-
-    fn unmerged(&self, name: &OsStr) -> Problem {
-        let top = self.top.display();
-        Problem::setup(
-            Cause::Unmerged,
-            format!("{} has a merge conflict in {top}", name.to_string_lossy()),
-            format!("finish that merge, or give it up: `git -C {top} merge --abort`"),
-        )
-    }
+fn unmerged(git: &Git<'_>, name: &OsStr) -> Problem {
+    let top = git.top.display();
+    Problem::setup(
+        Cause::Unmerged,
+        format!("{} has a merge conflict in {top}", name.to_string_lossy()),
+        format!("finish that merge, or give it up: `git -C {top} merge --abort`"),
+    )
 }
 
 /// One record of `git diff-index --raw -z`: the old side is the commit, the new side the files.
 #[derive(Debug)]
 pub(super) struct RawLine {
-    /// What the commit has.
+    /// The entry in the commit.
     pub(super) old: Option<Blob>,
-    /// What the tree or the index has; its object id is zero when the file has to be looked at.
+    /// The entry in the working tree or the index. Its id is zero if the file has to be hashed.
     pub(super) new: Blob,
     /// The path.
     pub(super) name: OsString,

@@ -1,5 +1,5 @@
-//! The parsers of git's words and objects, for `tests/fuzz`: whoever can push wrote what is in them. Runs no
-//! git.
+//! The parsers of git's output and objects, for `tests/fuzz`: anybody who can push controls their
+//! input. Runs no git.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -10,18 +10,18 @@ use ureq::http::Uri;
 
 use super::differences::parse_raw;
 use super::filtered::changed;
-use super::listing::{Entry, Kind, Listing, flaw_in_tree};
-use super::names::flaw_of;
-use super::objects::{Tracked, parse_batch, parse_index};
+use super::index::parse_index;
+use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
+use super::names::{flaw_of, is_plain};
+use super::objects::{is_id, parse_batch};
 use super::redact;
 use super::remote_url::{Way, check_url, way_of};
 use super::signature::{openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
 use super::status::settled;
-use super::submodules::connected::paths_in;
 use super::submodules::fetch::resolved;
-use super::submodules::{place_of, read_described};
+use super::submodules::gitmodules::{paths_in, place_of, read_described};
+use super::tracked::Tracked;
 use super::trust::classify;
-use super::{is_id, is_plain};
 use crate::fuzz::{Parser, seen, text};
 
 pub(crate) const PARSERS: &[Parser] = &[
@@ -34,7 +34,11 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "submodules",
-        sources: &["git/submodules.rs", "git/submodules/connected.rs", "git/submodules/fetch.rs"],
+        sources: &[
+            "git/submodules/gitmodules.rs",
+            "git/submodules/connected.rs",
+            "git/submodules/fetch.rs",
+        ],
         words: &["[submodule \"", "path = ", "url = ../", "../", "submodule.x.path\n", ".git"],
         pace_us: 5,
         read: submodules,
@@ -48,7 +52,14 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "git-words",
-        sources: &["git/differences.rs", "git/filtered.rs", "git/status.rs", "git/objects.rs"],
+        sources: &[
+            "git/differences.rs",
+            "git/filtered.rs",
+            "git/status.rs",
+            "git/objects.rs",
+            "git/index.rs",
+            "git/tracked.rs",
+        ],
         words: &[
             "# branch.oid ",
             "# branch.ab +0 -0",
@@ -82,14 +93,14 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
 ];
 
-/// What a listing has is what it was made of, and no path of one that is accepted leaves the tree.
+/// A listing survives a round trip, and no path of an accepted listing leaves the tree.
 fn tree_listing(input: &[u8]) -> Option<u64> {
     let listing = Listing::parse(input.to_vec()).ok()?;
     let bomb = listing.bomb();
     if listing.flaw().is_some() {
         return None;
     }
-    let all: Vec<Entry<'_>> = listing.entries().collect();
+    let all: Vec<TreeEntry<'_>> = listing.entries().collect();
     let mut written = String::new();
     for entry in &all {
         assert_eq!(listing.entry(entry.path), Some(*entry), "an entry is found by its path");
@@ -98,11 +109,11 @@ fn tree_listing(input: &[u8]) -> Option<u64> {
             assert!(is_plain(Path::new(entry.path)), "{:?} leaves the tree", entry.path);
         }
         let mode = match entry.kind {
-            Kind::File => "100644 blob",
-            Kind::Program => "100755 blob",
-            Kind::Link => "120000 blob",
-            Kind::Submodule => "160000 commit",
-            Kind::Folder => "040000 tree",
+            EntryKind::File => "100644 blob",
+            EntryKind::Program => "100755 blob",
+            EntryKind::Link => "120000 blob",
+            EntryKind::Submodule => "160000 commit",
+            EntryKind::Folder => "040000 tree",
         };
         written.push_str(&format!("{mode} {} {}\t{}\0", entry.oid, entry.size, entry.path));
     }
@@ -111,7 +122,7 @@ fn tree_listing(input: &[u8]) -> Option<u64> {
     seen(&(bomb, all))
 }
 
-/// Each name of a tree that is accepted is that of one thing in its folder.
+/// Each name in an accepted tree is a single, unique path component.
 fn tree_object(input: &[u8]) -> Option<u64> {
     const ID_BYTES: usize = 20;
     if flaw_in_tree(input, ID_BYTES).is_some() {
@@ -130,7 +141,7 @@ fn tree_object(input: &[u8]) -> Option<u64> {
     seen(&names)
 }
 
-/// What several commands of git print of names that strangers chose.
+/// The output of git commands that print untrusted names.
 fn git_words(input: &[u8]) -> Option<u64> {
     let lossy = text(input);
     let names: BTreeSet<&[u8]> =
@@ -170,7 +181,7 @@ fn commit(input: &[u8]) -> Option<u64> {
     seen(&signed)
 }
 
-/// Lists of signers, and what the tools say that check signatures.
+/// Lists of signers, and the output of the tools that check signatures.
 fn signers(input: &[u8]) -> Option<u64> {
     let said = text(input);
     if openpgp_is_good(&said) {
@@ -183,7 +194,7 @@ fn signers(input: &[u8]) -> Option<u64> {
     classify(input.to_vec()).and_then(|signers| seen(&(signers, flaws)))
 }
 
-/// No submodule lies outside of the tree, and no git directory of one outside of those kept for them.
+/// No submodule lies outside the tree, and no submodule's git directory outside `modules`.
 fn submodules(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let paths = paths_in(&text);
@@ -198,8 +209,7 @@ fn submodules(input: &[u8]) -> Option<u64> {
     seen(&(paths, &places, urls.collect::<Vec<_>>()))
 }
 
-/// No address that is accepted runs a program, whose host it is read in one way only, and none is shown with
-/// its password.
+/// An accepted URL runs no program and has an unambiguous host. No URL is shown with its password.
 fn remote_address(input: &[u8]) -> Option<u64> {
     let url = text(input);
     let shown = redact(&url);
@@ -211,13 +221,13 @@ fn remote_address(input: &[u8]) -> Option<u64> {
         let mut parts = behind.split(|c: char| c == '/' || c.is_whitespace());
         parts.next().is_some_and(|authority| authority.contains('@'))
     };
-    // `ssh://git@host` says an account and no secret.
+    // `ssh://git@host` names an account, which is no secret.
     let is_account = |behind: &str| {
         let user = behind.split('@').next().unwrap_or_default();
         let is_web = url.to_ascii_lowercase().contains("http");
         user == "git" || !is_web && !user.contains(':')
     };
-    // What looks like two texts of JSON is read as such.
+    // Input that looks like two JSON strings is read as two.
     let is_one = !url.contains(r#"",""#);
     if is_one && behind(&url).is_some_and(|behind| has_user(&behind) && !is_account(&behind)) {
         let is_hidden = behind(&shown).is_some_and(|behind| behind.starts_with("***@"));

@@ -1,115 +1,143 @@
-//! What lies in the way of incoming paths. Untracked files are never touched: one in the way stops
-//! the move, by name, before anything has changed, unless a checkout of ours left it half written.
+//! Finds untracked files in the way of incoming paths, before anything changes. Such a file is
+//! never touched and stops the move, unless an interrupted checkout of renew left it half written.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-use super::objects::{LINK, SUBMODULE};
-use super::{Blob, Commit, Git, Move};
+use super::handle::Git;
+use super::moves::Move;
+use super::objects::{Blob, Commit, LINK, SUBMODULE};
+use super::submodules::connected::{self, Store};
+use super::submodules::updates::{self, Going};
+use super::{differences, partial_checkout, worktree_hash};
 use crate::problem::{Cause, Problem};
 
-/// What is on disk where a path shall come.
+/// The state on disk of a path that is about to be written.
 enum Place<'m> {
-    /// Nothing, or only what the move itself takes away.
+    /// Nothing, or only files that the move itself replaces or removes.
     Free,
-    /// An untracked file or link; fine if it is what comes anyway.
+    /// An untracked file or link. It is harmless if it equals this incoming blob.
     Untracked(&'m Blob),
     /// Something that must not be touched.
     Taken(PathBuf),
 }
 
-impl Git<'_> {
-    /// Refuses a move that would overwrite or delete what git does not know.
-    ///
-    /// # Errors
-    /// The first untracked path in the way, by name; or git fails.
-    pub fn refuse_obstacles(&self, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
-        let leaves = moving.iter().filter(|change| change.to.is_none());
-        let leaves = leaves.map(|change| PathBuf::from(&change.name));
-        let leaving = leaves.chain(self.leaving_with_submodules(moving)?).collect();
-        let mut untracked = Vec::new();
-        for change in moving {
-            match self.place(change, &leaving) {
-                Place::Free => {}
-                Place::Untracked(to) => untracked.push((*change, to)),
-                Place::Taken(by) => return Err(self.in_the_way(&by, change)),
+/// Refuses a move that would overwrite or delete an untracked file.
+///
+/// # Errors
+/// The first untracked path in the way, by name; or git fails.
+pub fn check(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
+    let leaves = moving.iter().filter(|change| change.to.is_none());
+    let leaves = leaves.map(|change| PathBuf::from(&change.name));
+    let leaving = leaves.chain(updates::removed_paths(git, moving)?).collect();
+    let mut untracked = Vec::new();
+    for change in moving {
+        match inspect(git, change, &leaving) {
+            Place::Free => {}
+            Place::Untracked(to) => untracked.push((*change, to)),
+            Place::Taken(by) => return Err(obstacle(git, &by, change)),
+        }
+    }
+    let wanted: Vec<(&OsStr, &Blob)> =
+        untracked.iter().map(|(change, to)| (change.name.as_os_str(), *to)).collect();
+    let disk = worktree_hash::hash_paths(git, &wanted)?;
+    let mut whole = true;
+    for (change, to) in untracked {
+        let is_it = disk.get(change.name.as_os_str()).is_some_and(|file| file.oid == to.oid);
+        if !is_it {
+            whole = false;
+            if !partial_checkout::is_half_written(git, Path::new(&change.name), to) {
+                return Err(obstacle(git, Path::new(&change.name), change));
             }
         }
-        let wanted: Vec<(&OsStr, &Blob)> =
-            untracked.iter().map(|(change, to)| (change.name.as_os_str(), *to)).collect();
-        let disk = self.disk_oids(&wanted)?;
-        let mut whole = true;
-        for (change, to) in untracked {
-            let is_it = disk.get(change.name.as_os_str()).is_some_and(|file| file.oid == to.oid);
-            if !is_it {
-                whole = false;
-                if !self.is_torn(Path::new(&change.name), to) {
-                    return Err(self.in_the_way(Path::new(&change.name), change));
-                }
+    }
+    if whole {
+        partial_checkout::mark_finished(git);
+    }
+    check_submodules(git, moving, target)
+}
+
+fn inspect<'m>(git: &Git<'_>, change: &'m Move, leaving: &BTreeSet<PathBuf>) -> Place<'m> {
+    let Some(to) = &change.to else { return Place::Free };
+    let path = Path::new(&change.name);
+    for above in path.ancestors().skip(1).filter(|above| *above != Path::new("")) {
+        let meta = git.top.join(above).symlink_metadata();
+        match meta.is_ok_and(|meta| !meta.is_dir()) {
+            // A link that the move removes must not be followed.
+            true if leaving.contains(above) => return Place::Free,
+            true => return Place::Taken(above.to_path_buf()),
+            false => {}
+        }
+    }
+    let Ok(meta) = git.top.join(path).symlink_metadata() else { return Place::Free };
+    if meta.is_dir() {
+        // `check_submodules` inspects the content of a submodule.
+        let is_submodule = to.mode == SUBMODULE;
+        let foreign = if is_submodule { None } else { first_untracked_below(git, path, leaving) };
+        return foreign.map_or(Place::Free, Place::Taken);
+    }
+    if leaving.contains(path) {
+        return Place::Free;
+    }
+    let kind_fits = if to.mode == LINK { meta.is_symlink() } else { meta.is_file() };
+    match (&change.indexed, kind_fits) {
+        // A tracked file may be replaced: local work in it is saved first.
+        (Some(_), _) if meta.is_file() || meta.is_symlink() => Place::Free,
+        (None, true) => Place::Untracked(to),
+        (Some(_) | None, _) => Place::Taken(path.to_path_buf()),
+    }
+}
+
+/// Returns the first path below a folder that the move does not remove. Empty folders do not count.
+fn first_untracked_below(
+    git: &Git<'_>,
+    folder: &Path,
+    leaving: &BTreeSet<PathBuf>,
+) -> Option<PathBuf> {
+    let Ok(entries) = git.files().list(&git.top.join(folder)) else {
+        return Some(folder.to_path_buf());
+    };
+    let mut paths: Vec<_> =
+        entries.iter().filter_map(|entry| Some(folder.join(entry.file_name()?))).collect();
+    paths.sort();
+    paths.into_iter().find_map(|path| match git.top.join(&path).symlink_metadata() {
+        Ok(meta) if meta.is_dir() => first_untracked_below(git, &path, leaving),
+        Ok(_) if leaving.contains(path.as_path()) => None,
+        Ok(_) | Err(_) => Some(path),
+    })
+}
+
+fn obstacle(git: &Git<'_>, by: &Path, change: &Move) -> Problem {
+    Problem::setup(
+        Cause::UntrackedInTheWay,
+        format!(
+            "{} is not tracked by git, and the target brings {}",
+            git.top.join(by).display(),
+            change.path
+        ),
+        "move it away or delete it; nothing was changed",
+    )
+}
+
+/// Applies [`check`] inside the submodules that move.
+fn check_submodules(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
+    for Going { change, commit, mut module, .. } in updates::list(git, moving, target)? {
+        match connected::connection(git, &change.name) {
+            Store::Own(store) if store == module.git_dir => {}
+            // The folder is checked later, once the files of its old store are removed.
+            Store::Own(_) | Store::Foreign => continue,
+            // The index of the store does not describe this folder.
+            Store::Nothing => {
+                let none = module.git_dir.join("index.none-yet");
+                module.env.push(("GIT_INDEX_FILE".to_owned(), none));
             }
         }
-        if whole {
-            self.checkout_is_whole();
-        }
-        self.refuse_in_submodules(moving, target)
-    }
-
-    fn place<'m>(&self, change: &'m Move, leaving: &BTreeSet<PathBuf>) -> Place<'m> {
-        let Some(to) = &change.to else { return Place::Free };
-        let path = Path::new(&change.name);
-        for above in path.ancestors().skip(1).filter(|above| *above != Path::new("")) {
-            let meta = self.top.join(above).symlink_metadata();
-            match meta.is_ok_and(|meta| !meta.is_dir()) {
-                // A link that leaves must not be looked through.
-                true if leaving.contains(above) => return Place::Free,
-                true => return Place::Taken(above.to_path_buf()),
-                false => {}
-            }
-        }
-        let Ok(meta) = self.top.join(path).symlink_metadata() else { return Place::Free };
-        if meta.is_dir() {
-            // What lies in one is looked at with it.
-            let is_submodule = to.mode == SUBMODULE;
-            let foreign = if is_submodule { None } else { self.foreign_below(path, leaving) };
-            return foreign.map_or(Place::Free, Place::Taken);
-        }
-        if leaving.contains(path) {
-            return Place::Free;
-        }
-        let kind_fits = if to.mode == LINK { meta.is_symlink() } else { meta.is_file() };
-        match (&change.indexed, kind_fits) {
-            // What git tracks may be replaced: local work in it is saved before.
-            (Some(_), _) if meta.is_file() || meta.is_symlink() => Place::Free,
-            (None, true) => Place::Untracked(to),
-            (Some(_) | None, _) => Place::Taken(path.to_path_buf()),
+        if module.top.is_dir() {
+            let changes = differences::list(&module, &commit)?;
+            let changes: Vec<&Move> = changes.iter().collect();
+            check(&module, &changes, &commit)?;
         }
     }
-
-    /// The first thing below a folder that does not leave with this move; empty folders may go.
-    fn foreign_below(&self, folder: &Path, leaving: &BTreeSet<PathBuf>) -> Option<PathBuf> {
-        let Ok(entries) = self.files().list(&self.top.join(folder)) else {
-            return Some(folder.to_path_buf());
-        };
-        let mut paths: Vec<_> =
-            entries.iter().filter_map(|entry| Some(folder.join(entry.file_name()?))).collect();
-        paths.sort();
-        paths.into_iter().find_map(|path| match self.top.join(&path).symlink_metadata() {
-            Ok(meta) if meta.is_dir() => self.foreign_below(&path, leaving),
-            Ok(_) if leaving.contains(path.as_path()) => None,
-            Ok(_) | Err(_) => Some(path),
-        })
-    }
-
-    fn in_the_way(&self, by: &Path, change: &Move) -> Problem {
-        Problem::setup(
-            Cause::UntrackedInTheWay,
-            format!(
-                "{} is not tracked by git, and the target brings {}",
-                self.top.join(by).display(),
-                change.path
-            ),
-            "move it away or delete it; nothing was changed",
-        )
-    }
+    Ok(())
 }

@@ -1,16 +1,15 @@
-//! What the tree of a commit has, by path. Whoever can push wrote it: a tree with a path that git itself
-//! would never make is refused here, before anything of it is used. Writes nothing.
+//! The paths of a commit's tree, and the checks that refuse a malformed or oversized tree before it
+//! is used: anybody who can push controls it. Runs no git.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use super::Git;
-use super::names::{Flaw, flaw_of};
-use crate::problem::foreign::git::GitMessage;
+use super::names::{PathFlaw, flaw_of};
 use crate::problem::{Cause, Problem};
 
-/// What a tree entry is.
+/// The type of a tree entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum EntryKind {
     /// A regular file.
     File,
     /// A regular file that may be executed.
@@ -25,73 +24,73 @@ pub enum Kind {
 
 /// One path of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entry<'l> {
+pub struct TreeEntry<'l> {
     /// The path, from the root of the repository.
     pub path: &'l str,
-    /// What it is.
-    pub kind: Kind,
+    /// Its type.
+    pub kind: EntryKind,
     /// Object id of its content.
     pub oid: &'l str,
     /// Its size in bytes; 0 for a folder or a submodule.
     pub size: u64,
 }
 
-/// More paths than the largest repositories that people check out have (the Linux kernel: 90,000), and
-/// few enough to be held in memory on a small host.
+/// More paths than the largest repositories that people check out have (the Linux kernel: 90,000),
+/// and few enough to be held in memory on a small host.
 const PATHS_MAX: usize = 300_000;
 
-/// So many bytes may a commit take on the disk only by having the same content under several names. Such
-/// bytes cost whoever pushes them nothing: a pack of a few kilobytes fills any disk.
+/// The most disk space that a commit may take by repeating content under several names. Repeats
+/// cost an attacker nothing: a pack of a few kilobytes can fill any disk.
 const REPEATED_BYTES_MAX: u64 = 1 << 30;
 
-/// So many names may one content have. Empty files and licences come near a few thousand.
+/// The most names that one content may have. Empty files and licences reach a few thousand.
 const NAMES_OF_ONE_MAX: u64 = 50_000;
 
-/// What a tree has. It is kept as git told it, since a repository may have a hundred thousand paths.
+/// The entries of a tree. They are kept as git printed them, since there may be a hundred thousand.
 #[derive(Debug, Default)]
 pub struct Listing {
     /// Records of `<mode> <type> <oid> <size>\t<path>\0`.
     text: String,
-    /// Where records begin, in the order of their paths.
+    /// The offsets of the records, sorted by path.
     starts: Vec<u32>,
     /// The folders that are submodules whose files are listed.
     pub(super) submodules: Vec<String>,
-    /// The submodules that could not be had, and why.
+    /// The submodules that are not available, with the reason.
     pub(super) lacking: BTreeMap<String, Problem>,
 }
 
 impl Listing {
-    /// All that it has, in the order of the paths.
-    pub fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+    /// Iterates over the entries, sorted by path.
+    pub fn entries(&self) -> impl Iterator<Item = TreeEntry<'_>> {
         self.starts.iter().filter_map(|start| self.record(*start))
     }
 
-    /// What a path is.
+    /// Returns the entry at `path`.
     #[must_use]
-    pub fn entry(&self, path: &str) -> Option<Entry<'_>> {
+    pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
         let path_at = |start: &u32| self.record(*start).map_or("", |entry| entry.path);
         let place = self.starts.binary_search_by(|start| path_at(start).cmp(path)).ok()?;
         self.record(self.starts[place])
     }
 
-    fn record(&self, start: u32) -> Option<Entry<'_>> {
+    fn record(&self, start: u32) -> Option<TreeEntry<'_>> {
         read_record(self.text.get(start as usize..)?.split('\0').next()?)
     }
 
-    /// Reads what `git ls-tree -r -t -z -l` says.
-    pub(super) fn parse(bytes: Vec<u8>) -> Result<Listing, Flaw> {
+    /// Parses the output of `git ls-tree -r -t -z -l`.
+    pub(super) fn parse(bytes: Vec<u8>) -> Result<Listing, PathFlaw> {
         let text = String::from_utf8(bytes).map_err(|error| {
             let (valid, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
             let before = valid.rsplit(|byte| matches!(byte, 0 | b'\t')).next().unwrap_or_default();
             let after = rest.split(|byte| *byte == 0).next().unwrap_or_default();
-            Flaw::new(&[before, after].concat(), "is not UTF-8")
+            PathFlaw::new(&[before, after].concat(), "is not UTF-8")
         })?;
         let mut starts = Vec::new();
         let mut at = 0;
         for record in text.split_terminator('\0') {
-            let odd = || Flaw::new(record.as_bytes(), "is of a kind that git does not know");
+            let odd = || PathFlaw::new(record.as_bytes(), "is of a kind that git does not know");
             read_record(record).ok_or_else(odd)?;
-            // A listing is never longer than what a child may say (`sys::pipes`).
+            // The limit on a child's output (`sys::pipes`) keeps offsets small enough.
             starts.push(u32::try_from(at).map_err(|_| odd())?);
             at += record.len() + 1;
         }
@@ -99,14 +98,14 @@ impl Listing {
         let path = |start: &u32| listing.record(*start).map_or("", |entry| entry.path);
         starts.sort_by(|a, b| path(a).cmp(path(b)));
         if let Some(pair) = starts.windows(2).find(|pair| path(&pair[0]) == path(&pair[1])) {
-            return Err(Flaw::new(path(&pair[0]).as_bytes(), "is there twice"));
+            return Err(PathFlaw::new(path(&pair[0]).as_bytes(), "is there twice"));
         }
         listing.starts = starts;
         listing.starts.shrink_to_fit();
         Ok(listing)
     }
 
-    /// The same if it has no flaw as a whole, and not too much.
+    /// Returns the listing unless it is inconsistent or too large.
     pub(super) fn within_limits(self, tree: &str) -> Result<Listing, Problem> {
         if self.starts.len() > PATHS_MAX {
             return Err(too_large(tree, &format!("has more than {PATHS_MAX} paths")));
@@ -118,16 +117,16 @@ impl Listing {
         }
     }
 
-    /// What is wrong with the paths as a whole: one that lies in no folder, or bytes without number.
-    pub(super) fn flaw(&self) -> Option<Flaw> {
+    /// Finds a path whose parent is not a folder of the tree.
+    pub(super) fn flaw(&self) -> Option<PathFlaw> {
         let orphan = self.entries().find(|entry| {
             let above = entry.path.rsplit_once('/').map(|(above, _)| above);
-            above.is_some_and(|above| self.entry(above).is_none_or(|e| e.kind != Kind::Folder))
+            above.is_some_and(|above| self.entry(above).is_none_or(|e| e.kind != EntryKind::Folder))
         });
-        orphan.map(|entry| Flaw::new(entry.path.as_bytes(), "lies in no folder of its tree"))
+        orphan.map(|entry| PathFlaw::new(entry.path.as_bytes(), "lies in no folder of its tree"))
     }
 
-    /// The content that has too many names, if one has.
+    /// Describes content that is repeated beyond the limits, if there is any.
     pub(super) fn bomb(&self) -> Option<String> {
         let oid = |start: &u32| self.record(*start).map_or("", |entry| entry.oid);
         let mut starts = self.starts.clone();
@@ -135,7 +134,7 @@ impl Listing {
         let mut repeated_bytes = 0_u64;
         for same in starts.chunk_by(|a, b| oid(a) == oid(b)) {
             let Some(first) = self.record(same[0]) else { continue };
-            if first.kind == Kind::Folder {
+            if first.kind == EntryKind::Folder {
                 continue;
             }
             let names = same.len() as u64;
@@ -158,85 +157,76 @@ impl Listing {
     }
 }
 
+impl Listing {
+    /// Returns the submodule at or above `path`.
+    #[must_use]
+    pub fn submodule_of(&self, path: &str) -> Option<&str> {
+        let holds = |submodule: &&String| Path::new(path).starts_with(submodule);
+        // The commit itself names only the outermost submodule.
+        self.submodules.iter().filter(holds).min_by_key(|path| path.len()).map(String::as_str)
+    }
+
+    /// Returns true if every followed submodule is available.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.lacking.is_empty()
+    }
+
+    /// Returns the reason why a submodule is not available, if it is known.
+    #[must_use]
+    pub fn lacks(&self, submodule: &str) -> Option<&Problem> {
+        self.lacking.get(submodule)
+    }
+}
+
+impl TreeEntry<'_> {
+    /// Formats the entry as a record of `git ls-tree`, under another path.
+    pub(super) fn record(&self, path: &str) -> String {
+        let mode = match self.kind {
+            EntryKind::File => "100644 blob",
+            EntryKind::Program => "100755 blob",
+            EntryKind::Link => "120000 blob",
+            EntryKind::Submodule => "160000 commit",
+            EntryKind::Folder => "040000 tree",
+        };
+        format!("{mode} {} {}\t{path}\0", self.oid, self.size)
+    }
+}
+
 /// `<mode> <type> <oid> <size>\t<path>`.
-fn read_record(record: &str) -> Option<Entry<'_>> {
+fn read_record(record: &str) -> Option<TreeEntry<'_>> {
     let (head, path) = record.split_once('\t')?;
     let mut fields = head.split_ascii_whitespace();
     let (mode, _type, oid) = (fields.next()?, fields.next()?, fields.next()?);
     let size = fields.next()?.parse().unwrap_or(0);
-    // Git itself looks at the kind and at the bit of the owner only (`canon_mode` in its cache.h).
+    // Git itself reads only the type and the owner's execute bit (`canon_mode` in its cache.h).
     let kind = match (mode.get(..3)?, u32::from_str_radix(mode.get(3..)?, 8).ok()? & 0o100) {
-        ("100", 0) => Kind::File,
-        ("100", _) => Kind::Program,
-        ("120", _) => Kind::Link,
-        ("160", _) => Kind::Submodule,
-        ("040", _) => Kind::Folder,
+        ("100", 0) => EntryKind::File,
+        ("100", _) => EntryKind::Program,
+        ("120", _) => EntryKind::Link,
+        ("160", _) => EntryKind::Submodule,
+        ("040", _) => EntryKind::Folder,
         _ => return None,
     };
-    Some(Entry { path, kind, oid, size })
+    Some(TreeEntry { path, kind, oid, size })
 }
 
-impl Git<'_> {
-    /// All paths of a tree, with those of its submodules if they are brought.
-    ///
-    /// # Errors
-    /// `git_tree_malformed` when it has a path that no tree of git may have, `git_tree_too_large` when
-    /// it is made to fill disks; or git cannot read the tree.
-    pub fn list(&self, tree: &str) -> Result<Listing, Problem> {
-        self.with_their_files(tree, self.list_own(tree)?)
-    }
-
-    /// All paths that a tree itself has.
-    pub(super) fn list_own(&self, tree: &str) -> Result<Listing, Problem> {
-        let args = ["ls-tree", "-r", "-t", "-z", "-l", "--full-tree", tree];
-        let done = self.run(&args)?;
-        if !done.ok() {
-            let said = done.complaint();
-            return Err(match GitMessage::MalformedTree.is_in(&said) {
-                true => malformed(tree, &format!("cannot be read: {said}")),
-                false => self.failed(&args, &done),
-            });
-        }
-        let listing =
-            Listing::parse(done.stdout).map_err(|flaw| malformed(tree, &flaw.to_string()))?;
-        self.check_names(tree, &listing)?;
-        listing.within_limits(tree)
-    }
-
-    /// Looks into the tree objects themselves: in a listing a name with a slash in it looks like a file
-    /// in a folder.
-    fn check_names(&self, tree: &str, listing: &Listing) -> Result<(), Problem> {
-        let folders = listing.entries().filter(|entry| entry.kind == Kind::Folder);
-        let mut above: BTreeMap<&str, &str> =
-            folders.map(|entry| (entry.oid, entry.path)).collect();
-        above.insert(tree, "");
-        let mut flaw = None;
-        self.read_objects(above.keys().copied(), |oid, content| {
-            if flaw.is_none() {
-                flaw = flaw_in_tree(content, oid.len() / 2)
-                    .map(|found| found.below(above.get(oid).copied().unwrap_or_default()));
-            }
-        })?;
-        flaw.map_or(Ok(()), |flaw| Err(malformed(tree, &flaw.to_string())))
-    }
-}
-
-/// What is wrong with the names in a raw tree object: records of `<mode> <name>\0<oid in bytes>`.
-pub(super) fn flaw_in_tree(mut content: &[u8], oid_bytes: usize) -> Option<Flaw> {
+/// Finds a forbidden name in a raw tree object, which has records of `<mode> <name>\0<binary oid>`.
+pub(super) fn flaw_in_tree(mut content: &[u8], oid_bytes: usize) -> Option<PathFlaw> {
     let mut names: BTreeSet<&[u8]> = BTreeSet::new();
     while !content.is_empty() {
         let Some(end) = content.iter().position(|byte| *byte == 0) else {
-            return Some(Flaw::new(content, "has no end"));
+            return Some(PathFlaw::new(content, "has no end"));
         };
         let name = content[..end].splitn(2, |byte| *byte == b' ').nth(1).unwrap_or_default();
         if let Some(flaw) = flaw_of(name) {
             return Some(flaw);
         }
         if !names.insert(name) {
-            return Some(Flaw::new(name, "is there twice"));
+            return Some(PathFlaw::new(name, "is there twice"));
         }
         let Some(rest) = content.get(end + 1 + oid_bytes..) else {
-            return Some(Flaw::new(name, "names no whole object"));
+            return Some(PathFlaw::new(name, "names no whole object"));
         };
         content = rest;
     }
@@ -262,7 +252,7 @@ fn too_large(tree: &str, what: &str) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use super::{Kind, Listing, NAMES_OF_ONE_MAX, flaw_in_tree};
+    use super::{EntryKind, Listing, NAMES_OF_ONE_MAX, flaw_in_tree};
 
     #[test]
     fn tree_listings_are_read() {
@@ -272,12 +262,12 @@ mod tests {
         let listing = Listing::parse(text.into()).unwrap();
         let all: Vec<_> = listing.entries().map(|e| (e.path, e.kind, e.oid, e.size)).collect();
         let expected = [
-            ("a b.yml", Kind::File, "aa", 12),
-            ("dir", Kind::Folder, "ee", 0),
-            ("dir.x", Kind::File, "ff", 1),
-            ("dir/run\twith tab", Kind::Program, "dd", 5),
-            ("link", Kind::Link, "bb", 3),
-            ("sub", Kind::Submodule, "cc", 0),
+            ("a b.yml", EntryKind::File, "aa", 12),
+            ("dir", EntryKind::Folder, "ee", 0),
+            ("dir.x", EntryKind::File, "ff", 1),
+            ("dir/run\twith tab", EntryKind::Program, "dd", 5),
+            ("link", EntryKind::Link, "bb", 3),
+            ("sub", EntryKind::Submodule, "cc", 0),
         ];
         assert_eq!(all, expected);
         assert!(expected.iter().all(|(path, ..)| listing.entry(path).unwrap().path == *path));

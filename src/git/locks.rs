@@ -1,11 +1,11 @@
-//! Locks that a killed git left behind. Removes none that is young, or that some git may still hold.
+//! Locks that a killed git left behind. Removes none that is young, or that some git may still
+//! hold.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use super::Git;
+use super::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys::clock::Clock;
 use crate::sys::env::process_name;
@@ -19,115 +19,113 @@ const STALE_S: i64 = 600;
 const LOCKABLE: [&str; 7] =
     ["index", "HEAD", "ORIG_HEAD", "FETCH_HEAD", "config", "packed-refs", "shallow"];
 
-impl Git<'_> {
-    /// Does some work. When it is stopped by a lock of git, removes the locks that are stale and
-    /// does it once more. The caller holds `renew.lock`, so no other renew is at work.
-    ///
-    /// # Errors
-    /// What the work says, with the age of the lock when it is not stale yet.
-    pub fn past_stale_locks<T>(
-        &self,
-        clock: &dyn Clock,
-        mut work: impl FnMut(&Self) -> Result<T, Problem>,
-    ) -> Result<T, Problem> {
-        match work(self) {
-            Err(problem) if problem.cause == Cause::GitLocked => {
-                self.clear_stale_locks(clock, &problem)?;
-                work(self)
-            }
-            outcome => outcome,
+/// Runs `work`. If a git lock stops it, removes stale locks and runs it once more. The caller holds
+/// `renew.lock`, so no other renew is active.
+///
+/// # Errors
+/// The error of `work`, with the age of the lock if it is not stale yet.
+pub fn retry_if_stale<'a, T>(
+    git: &Git<'a>,
+    clock: &dyn Clock,
+    mut work: impl FnMut(&Git<'a>) -> Result<T, Problem>,
+) -> Result<T, Problem> {
+    match work(git) {
+        Err(problem) if problem.cause == Cause::GitLocked => {
+            remove_stale(git, clock, &problem)?;
+            work(git)
+        }
+        outcome => outcome,
+    }
+}
+
+/// Removes the locks and unfinished objects of a git that renew started and that was killed.
+/// `since` is the time of its process record, in seconds since 1970; older files stay. The caller
+/// holds `renew.lock` and has ended that git.
+pub fn remove_leftovers(git: &Git<'_>, since: i64) {
+    let mut left = lock_files(git);
+    find_unfinished(git.files(), &git.common_dir().join("objects"), &mut left);
+    for dir in git.module_dirs() {
+        find_unfinished(git.files(), &dir.join("objects"), &mut left);
+    }
+    // The record is written again once the process is known; a lock may be older than that.
+    let is_of_it = |path: &PathBuf| {
+        path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since.saturating_sub(1))
+    };
+    for path in left.into_iter().filter(is_of_it) {
+        if holder_of(git, &path).is_none() && git.files().remove(&path).is_ok() {
+            log::warn!("removed {}, which a killed git of ours left", path.display());
         }
     }
+}
 
-    /// Removes what a git of ours left that was killed: locks and unfinished objects that are not
-    /// older than its record, made at `since` (seconds since 1970). The caller holds `renew.lock`,
-    /// and has ended that git.
-    pub fn clear_left(&self, since: i64) {
-        let mut left = self.locks();
-        find_unfinished(self.files(), &self.common_dir().join("objects"), &mut left);
-        for dir in self.module_dirs() {
-            find_unfinished(self.files(), &dir.join("objects"), &mut left);
-        }
-        // The record is written again once the process is known; a lock may be older than that.
-        let is_of_it = |path: &PathBuf| {
-            path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since.saturating_sub(1))
-        };
-        for path in left.into_iter().filter(is_of_it) {
-            if self.holder_of(&path).is_none() && self.files().remove(&path).is_ok() {
-                log::warn!("removed {}, which a killed git of ours left", path.display());
-            }
+fn remove_stale(git: &Git<'_>, clock: &dyn Clock, problem: &Problem) -> Result<(), Problem> {
+    let now = clock.now().timestamp();
+    let mut removed = 0;
+    let mut kept = Vec::new();
+    for lock in lock_files(git) {
+        // A lock that has vanished was in use.
+        let Ok(meta) = lock.symlink_metadata() else { continue };
+        let age = now.saturating_sub(meta.mtime());
+        let shown = lock.display();
+        if age <= STALE_S {
+            kept.push(format!("{shown} is {} s old", age.max(0)));
+        } else if let Some(holder) = holder_of(git, &lock) {
+            kept.push(format!("{shown} may be held by process {holder}"));
+        } else if let Err(cause) = git.files().remove(&lock) {
+            kept.push(format!("{shown} cannot be removed: {cause}"));
+        } else {
+            log::warn!("removed {shown}, the lock of a git that is gone, {age} s old");
+            removed += 1;
         }
     }
-
-    fn clear_stale_locks(&self, clock: &dyn Clock, problem: &Problem) -> Result<(), Problem> {
-        let now = clock.now().timestamp();
-        let mut removed = 0;
-        let mut kept = Vec::new();
-        for lock in self.locks() {
-            // One that vanished was in use.
-            let Ok(meta) = lock.symlink_metadata() else { continue };
-            let age = now.saturating_sub(meta.mtime());
-            let shown = lock.display();
-            if age <= STALE_S {
-                kept.push(format!("{shown} is {} s old", age.max(0)));
-            } else if let Some(holder) = self.holder_of(&lock) {
-                kept.push(format!("{shown} may be held by process {holder}"));
-            } else if let Err(cause) = self.files().remove(&lock) {
-                kept.push(format!("{shown} cannot be removed: {cause}"));
-            } else {
-                log::warn!("removed {shown}, the lock of a git that is gone, {age} s old");
-                removed += 1;
-            }
-        }
-        if removed > 0 || kept.is_empty() {
-            return Ok(());
-        }
-        Err(Problem::setup(
-            Cause::GitLocked,
-            format!("{}; {}", problem.message, kept.join(", ")),
-            format!(
-                "wait: once a lock is {} minutes old and no git works in {}, it is removed",
-                STALE_S / 60,
-                self.top.display()
-            ),
-        ))
+    if removed > 0 || kept.is_empty() {
+        return Ok(());
     }
+    Err(Problem::setup(
+        Cause::GitLocked,
+        format!("{}; {}", problem.message, kept.join(", ")),
+        format!(
+            "wait: once a lock is {} minutes old and no git works in {}, it is removed",
+            STALE_S / 60,
+            git.top.display()
+        ),
+    ))
+}
 
-    fn locks(&self) -> Vec<PathBuf> {
-        let mut found = Vec::new();
-        let mut dirs = vec![self.git_dir.clone(), self.common_dir()];
-        dirs.dedup();
-        dirs.extend(self.module_dirs());
-        for dir in dirs {
-            let named = LOCKABLE.iter().map(|name| dir.join(format!("{name}.lock")));
-            found.extend(named.filter(|path| path.symlink_metadata().is_ok()));
-            find_locks(self.files(), &dir.join("refs"), &mut found);
-        }
-        found
+fn lock_files(git: &Git<'_>) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    let mut dirs = vec![git.git_dir.clone(), git.common_dir()];
+    dirs.dedup();
+    dirs.extend(git.module_dirs());
+    for dir in dirs {
+        let named = LOCKABLE.iter().map(|name| dir.join(format!("{name}.lock")));
+        found.extend(named.filter(|path| path.symlink_metadata().is_ok()));
+        find_locks(git.files(), &dir.join("refs"), &mut found);
     }
+    found
+}
 
-    /// A process that has the lock open, or a git that works in this tree: git may close a lock
-    /// that it still holds, such as that of the index while somebody writes a commit message.
-    fn holder_of(&self, lock: &Path) -> Option<u32> {
-        let processes = fs::read_dir("/proc").ok()?.flatten();
-        processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(|pid: &u32| {
-            let proc = Path::new("/proc").join(pid.to_string());
-            let open = fs::read_dir(proc.join("fd"));
-            let mut open = open.into_iter().flatten().flatten();
-            open.any(|fd| fs::read_link(fd.path()).is_ok_and(|path| path == lock))
-                || self.is_git_here(&proc)
-        })
+/// A process that has the lock open, or a git that works in this tree: git may close a lock
+/// that it still holds, such as that of the index while somebody writes a commit message.
+fn holder_of(git: &Git<'_>, lock: &Path) -> Option<u32> {
+    let processes = fs::read_dir("/proc").ok()?.flatten();
+    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(|pid: &u32| {
+        let proc = Path::new("/proc").join(pid.to_string());
+        let open = fs::read_dir(proc.join("fd"));
+        let mut open = open.into_iter().flatten().flatten();
+        open.any(|fd| fs::read_link(fd.path()).is_ok_and(|path| path == lock))
+            || is_git_here(git, &proc)
+    })
+}
+
+fn is_git_here(git: &Git<'_>, proc: &Path) -> bool {
+    if !process_name(proc).starts_with("git") {
+        return false;
     }
-
-    fn is_git_here(&self, proc: &Path) -> bool {
-        if !process_name(proc).starts_with("git") {
-            return false;
-        }
-        match fs::read_link(proc.join("cwd")) {
-            Ok(cwd) => [&self.top, &self.git_dir].iter().any(|dir| cwd.starts_with(dir)),
-            // Of another user, it might work here; one that has ended does not.
-            Err(cause) => cause.kind() == io::ErrorKind::PermissionDenied,
-        }
+    match fs::read_link(proc.join("cwd")) {
+        Ok(cwd) => [&git.top, &git.git_dir].iter().any(|dir| cwd.starts_with(dir)),
+        // Another user's git may be working here; a process that has ended is not.
+        Err(cause) => cause.kind() == io::ErrorKind::PermissionDenied,
     }
 }
 

@@ -1,79 +1,38 @@
-//! Credentials in the address of a remote, as `git clone https://TOKEN@host/x` leaves them in `.git/config`. Git
-//! passes the address on to a program of its own as an argument, where everybody reads it who may list processes.
-//! So git gets it without them from us, and asks for them. Changes no configuration.
+//! Credential helpers, and logins in a remote's URL as `git clone https://TOKEN@host/x` leaves them
+//! in `.git/config`. Git passes the URL to a child as an argument, where every user can read it. So
+//! renew gives git the URL without the login, and a helper that supplies it. Runs no git and
+//! changes no configuration.
 
 use std::ffi::OsStr;
 
-use super::Git;
-use super::access::{helper_for, is_plain_host, quoted};
+use super::handle::Git;
 use super::remote_url::{Way, has_login, user_of, way_of};
 use crate::problem::Problem;
 use crate::sys::exec::Job;
 
-/// No configuration that people write comes near.
+/// Far above the size of any hand-written configuration.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// What the credential helper answers: what git itself reads out of the address, which goes through pipes alone
-/// (git-credential(1)). A token that stands there alone is a user without a password, unless the owner's own helpers
-/// know one. `REMOTE` is the name of the remote.
+/// The answer of the credential helper: the login that git reads from the URL, passed through pipes
+/// only (git-credential(1)). A bare token is a user without a password, unless the owner's helpers
+/// know one. `REMOTE` stands for the name of the remote.
 const ANSWER: &str = "own='env -u GIT_CONFIG_PARAMETERS git -c core.askPass= -c credential.interactive=false'; \
                       url=$($own ls-remote --get-url -- REMOTE); \
                       printf 'url=%s\\n\\n' \"$url\" | $own credential fill 2>/dev/null || \
                       { u=${url#*://}; printf 'username=%s\\npassword=\\n' \"${u%%@*}\"; }";
 
-/// How git asks a remote whose address has a login.
+/// The changes to a git command that keep the login in its remote's URL out of the process list.
 pub(super) struct Login {
-    /// Which argument names the remote.
+    /// The position of the argument that names the remote.
     place: usize,
     /// The address without the login.
     address: String,
-    /// What git is told so that it asks for it, each `name=value`.
+    /// The settings of the helper that supplies the login, each `name=value`.
     pub(super) settings: Vec<String>,
 }
 
-impl Git<'_> {
-    /// The same for the remote that git is to ask with these arguments, if its address has one.
-    pub(super) fn login<S: AsRef<OsStr>>(
-        &self,
-        verb: &str,
-        args: &[S],
-    ) -> Result<Option<Login>, Problem> {
-        let asks_remote = ["fetch", "ls-remote"].contains(&verb);
-        let only_looks = args.iter().any(|arg| arg.as_ref() == "--get-url");
-        let place = args.iter().position(|arg| arg.as_ref() == "--").map(|dashes| dashes + 1);
-        let remote = place.and_then(|place| Some((place, args.get(place)?.as_ref().to_str()?)));
-        let Some((place, remote)) = remote.filter(|_| asks_remote && !only_looks) else {
-            return Ok(None);
-        };
-        if !self.may_have_login() {
-            return Ok(None);
-        }
-        // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
-        let told = self.run(&["ls-remote", "--get-url", "--", remote])?;
-        let url = told.text().trim_end().to_owned();
-        let mut login = login_of(&url, remote);
-        // A token of the configuration goes before a user without a password.
-        let has_token =
-            self.means.settings.iter().any(|one| one.starts_with("credential.helper=!"));
-        if has_token && user_of(&url).is_some_and(|user| !user.contains(':')) {
-            let settings = login.iter_mut().map(|login| &mut login.1);
-            settings.for_each(|all| all.retain(|one| !one.starts_with("credential.")));
-        }
-        Ok(login.map(|(address, settings)| Login { place, address, settings }))
-    }
-
-    /// Whether a configuration of git has such an address, or includes another that may. It costs no process.
-    fn may_have_login(&self) -> bool {
-        self.config_files().iter().any(|path| {
-            let text = self.files().read(path, BYTES_MAX).unwrap_or_default();
-            let text = String::from_utf8_lossy(&text);
-            text.to_ascii_lowercase().contains("[includ") || has_login(&text)
-        })
-    }
-}
-
 impl Login {
-    /// The job with its arguments, the address in the place of the remote's name.
+    /// Adds `args` to the job, with the address instead of the remote's name.
     pub(super) fn enter<S: AsRef<OsStr>>(&self, job: Job, args: &[S]) -> Job {
         let args = args.iter().enumerate().map(|(place, arg)| match place == self.place {
             true => OsStr::new(&self.address),
@@ -83,7 +42,45 @@ impl Login {
     }
 }
 
-/// The address of a remote without its login, and the settings with which git asks for that.
+/// The same for the remote that git is to ask with these arguments, if its address has one.
+pub(super) fn for_command<S: AsRef<OsStr>>(
+    git: &Git<'_>,
+    verb: &str,
+    args: &[S],
+) -> Result<Option<Login>, Problem> {
+    let asks_remote = ["fetch", "ls-remote"].contains(&verb);
+    let only_looks = args.iter().any(|arg| arg.as_ref() == "--get-url");
+    let place = args.iter().position(|arg| arg.as_ref() == "--").map(|dashes| dashes + 1);
+    let remote = place.and_then(|place| Some((place, args.get(place)?.as_ref().to_str()?)));
+    let Some((place, remote)) = remote.filter(|_| asks_remote && !only_looks) else {
+        return Ok(None);
+    };
+    if !may_have_login(git) {
+        return Ok(None);
+    }
+    // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
+    let told = git.run(&["ls-remote", "--get-url", "--", remote])?;
+    let url = told.text().trim_end().to_owned();
+    let mut login = login_of(&url, remote);
+    // `repo.token_file` takes precedence over a user without a password.
+    let has_token = git.means.settings.iter().any(|one| one.starts_with("credential.helper=!"));
+    if has_token && user_of(&url).is_some_and(|user| !user.contains(':')) {
+        let settings = login.iter_mut().map(|login| &mut login.1);
+        settings.for_each(|all| all.retain(|one| !one.starts_with("credential.")));
+    }
+    Ok(login.map(|(address, settings)| Login { place, address, settings }))
+}
+
+/// Returns true if a configuration file has a URL with a login, or includes another file.
+fn may_have_login(git: &Git<'_>) -> bool {
+    git.config_files().iter().any(|path| {
+        let text = git.files().read(path, BYTES_MAX).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
+        text.to_ascii_lowercase().contains("[includ") || has_login(&text)
+    })
+}
+
+/// Splits a URL into the address without its login, and the settings that supply the login.
 fn login_of(url: &str, remote: &str) -> Option<(String, Vec<String>)> {
     let Way::Http { protocol, host } = way_of(url) else { return None };
     let user = user_of(url)?;
@@ -94,10 +91,34 @@ fn login_of(url: &str, remote: &str) -> Option<(String, Vec<String>)> {
     let mut settings =
         helper_for(protocol, &host, &ANSWER.replace("REMOTE", &quoted(remote))).to_vec();
     if !address.contains('=') {
-        // Or it might be rewritten to what it was.
+        // Otherwise the owner's `insteadOf` could put the login back.
         settings.push(format!("url.{address}.insteadOf={address}"));
     }
     Some((address, settings))
+}
+
+/// Quotes a text as one word of a shell command.
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// Returns true if a host name is safe to use in a shell command.
+pub(super) fn is_plain_host(host: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-_:[]".contains(c);
+    !host.is_empty() && host.chars().all(is_plain)
+}
+
+/// Builds the settings of a credential helper that replaces all others and answers for `host` only.
+/// `answer` is shell code, in which `$u` is set if git knows the user.
+pub(super) fn helper_for(protocol: &str, host: &str, answer: &str) -> [String; 2] {
+    let helper = format!(
+        "!f() {{ test \"$1\" = get || return 0; p= h= u=; \
+         while IFS= read -r line && test -n \"$line\"; do case \"$line\" in \
+         protocol={protocol}) p=1;; {host}) h=1;; username=*) u=1;; esac; done; \
+         test \"$p$h\" = 11 || return 0; {answer}; }}; f",
+        host = quoted(&format!("host={host}")),
+    );
+    ["credential.helper=".to_owned(), format!("credential.helper={helper}")]
 }
 
 #[cfg(test)]

@@ -1,32 +1,33 @@
-//! Which names a tree of git may have. A name is judged as the file system that is the least careful
-//! would read it, not only as ours does: the repository may lie on any.
+//! The names that a git tree may contain. A name must be safe on the most lenient file system,
+//! because the repository may lie on any.
 
 use std::fmt;
+use std::path::{Component, Path};
 
-/// What is wrong with a path of a tree.
+/// A path that a tree must not have, and the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Flaw {
+pub(super) struct PathFlaw {
     path: Vec<u8>,
     what: &'static str,
 }
 
-impl Flaw {
-    pub(super) fn new(path: &[u8], what: &'static str) -> Flaw {
-        Flaw { path: path.to_vec(), what }
+impl PathFlaw {
+    pub(super) fn new(path: &[u8], what: &'static str) -> PathFlaw {
+        PathFlaw { path: path.to_vec(), what }
     }
 
-    /// The same of a name in this folder.
-    pub(super) fn below(self, folder: &str) -> Flaw {
+    /// Prefixes the path with `folder`.
+    pub(super) fn below(self, folder: &str) -> PathFlaw {
         match folder {
             "" => self,
-            _ => Flaw { path: [folder.as_bytes(), b"/", &self.path].concat(), what: self.what },
+            _ => PathFlaw { path: [folder.as_bytes(), b"/", &self.path].concat(), what: self.what },
         }
     }
 }
 
-impl fmt::Display for Flaw {
+impl fmt::Display for PathFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Whoever pushed it chose the name: nothing of it reaches a terminal as it is.
+        // The name is untrusted, so it is escaped before it reaches a terminal.
         match std::str::from_utf8(&self.path) {
             Ok(path) => write!(f, "{path:?} {}", self.what),
             Err(_) => write!(f, "\"{}\" {}", self.path.escape_ascii(), self.what),
@@ -34,9 +35,9 @@ impl fmt::Display for Flaw {
     }
 }
 
-/// What is wrong with one name of a tree.
-pub(super) fn flaw_of(name: &[u8]) -> Option<Flaw> {
-    let flaw = |what| Some(Flaw::new(name, what));
+/// Checks one name of a tree.
+pub(super) fn flaw_of(name: &[u8]) -> Option<PathFlaw> {
+    let flaw = |what| Some(PathFlaw::new(name, what));
     if name.contains(&b'/') {
         return flaw("has a slash in one name");
     }
@@ -57,17 +58,41 @@ fn is_git_on_hfs(name: &str) -> bool {
     name.chars().filter(|c| !ignored(c)).map(|c| c.to_ascii_lowercase()).eq(".git".chars())
 }
 
-/// NTFS takes no notice of case and of dots and spaces at the end; `git~1` is the short name of `.git`,
-/// and a stream of a file comes after a colon (`is_ntfs_dotgit` in git's path.c).
+/// NTFS takes no notice of case and of dots and spaces at the end; `git~1` is the short name of
+/// `.git`, and a stream of a file comes after a colon (`is_ntfs_dotgit` in git's path.c).
 fn is_git_on_ntfs(name: &str) -> bool {
     let first = name.split(['\\', ':']).next().unwrap_or_default();
     let first = first.trim_end_matches(['.', ' ']);
     first.eq_ignore_ascii_case(".git") || first.eq_ignore_ascii_case("git~1")
 }
 
+/// Returns true if a path stays inside the repository: it has no root and no `..`.
+#[must_use]
+pub fn is_plain(path: &Path) -> bool {
+    path.components().all(|part| matches!(part, Component::Normal(_)))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::flaw_of;
+    use std::path::Path;
+
+    use super::{flaw_of, is_plain};
+
+    #[test]
+    fn plain_paths_stay_inside() {
+        let cases = [
+            ("a", true),
+            ("a/b c/.env", true),
+            ("a/..b", true),
+            ("/a", false),
+            ("../a", false),
+            ("a/../b", false),
+            ("./a", false),
+        ];
+        for (path, expected) in cases {
+            assert_eq!(is_plain(Path::new(path)), expected, "{path}");
+        }
+    }
 
     #[test]
     fn names_that_git_would_not_make_are_known() {

@@ -1,14 +1,12 @@
-//! Reading the index, and files out of the object store. Never touches the working tree.
+//! Reads commits and files from the object store. Never touches the working tree.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::collections::BTreeSet;
 
-use super::{Commit, Entry, Git};
+use super::handle::Git;
+use super::listing::TreeEntry;
 use crate::problem::Problem;
 
-/// What a path is in a commit or in the index.
+/// The mode and content of a path in a commit or in the index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Blob {
     /// Mode, in git's six digits.
@@ -17,93 +15,40 @@ pub struct Blob {
     pub oid: String,
 }
 
-/// What the index has.
-#[derive(Debug, Default)]
-pub(super) struct Index {
-    /// Its paths; one with a conflict stands for one of its sides.
-    pub(super) paths: BTreeMap<OsString, Blob>,
-    /// A path with a merge conflict, if there is one.
-    pub(super) conflict: Option<OsString>,
-}
-
 // Modes, as git-fast-import(1) lists them.
 pub(super) const FILE: &str = "100644";
 pub(super) const LINK: &str = "120000";
 pub(super) const SUBMODULE: &str = "160000";
 
-/// The paths of the index, as git told them: in the order of their bytes.
-#[derive(Debug)]
-pub struct Tracked {
-    text: Vec<u8>,
-    starts: Vec<usize>,
-}
-
-impl Tracked {
-    pub(super) fn read(text: Vec<u8>) -> Tracked {
-        let ends = text.iter().enumerate().filter(|(_, byte)| **byte == 0).map(|(at, _)| at + 1);
-        let starts = std::iter::once(0).chain(ends).filter(|start| *start < text.len()).collect();
-        Tracked { text, starts }
-    }
-
-    fn path(&self, start: usize) -> &[u8] {
-        self.text[start..].split(|byte| *byte == 0).next().unwrap_or_default()
-    }
-
-    /// Whether a path is tracked, or a folder with something that is.
-    #[must_use]
-    pub fn has(&self, path: &Path) -> bool {
-        let path = path.as_os_str().as_bytes();
-        let folder = [path, b"/"].concat();
-        let from = |bound: &[u8]| {
-            let place = self.starts.partition_point(|start| self.path(*start) < bound);
-            self.starts.get(place).map(|start| self.path(*start))
-        };
-        from(path) == Some(path) || from(&folder).is_some_and(|next| next.starts_with(&folder))
-    }
-}
-
-/// How much is asked of one `git cat-file`, in bytes: it is held in memory, whatever the repository has.
+/// The most content to request from one `git cat-file`, whose output is kept in memory.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
 
+/// A commit and its tree, by object id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Commit {
+    /// Object id of the commit.
+    pub id: String,
+    /// Object id of its tree.
+    pub tree: String,
+}
+
 impl Git<'_> {
-    /// The paths of the index.
+    /// Reads the contents of entries, a few megabytes at a time, and passes each to `take`.
     ///
     /// # Errors
-    /// When git cannot read the index.
-    pub fn tracked(&self) -> Result<Tracked, Problem> {
-        let mut text = self.check(&["ls-files", "-z"])?.stdout;
-        let below = self.tracked_in_submodules()?;
-        if !below.is_empty() {
-            let own = text.split(|byte| *byte == 0).filter(|path| !path.is_empty());
-            let below = below.iter().map(|path| path.as_os_str().as_bytes());
-            let mut all: Vec<&[u8]> = own.chain(below).collect();
-            all.sort();
-            text = all.join(&0);
-        }
-        Ok(Tracked::read(text))
-    }
-
-    /// The `wanted` paths of the index, their names to the byte. All of them may be a hundred thousand.
-    pub(super) fn index(&self, wanted: &dyn Fn(&OsStr) -> bool) -> Result<Index, Problem> {
-        Ok(parse_index(&self.check(&["ls-files", "-s", "-z"])?.stdout, wanted))
-    }
-
-    /// Reads the contents of several entries, a few megabytes at a time, and hands each on in turn.
-    ///
-    /// # Errors
-    /// When git cannot read one of them, or what `take` says.
+    /// When git cannot read an entry, or `take` fails.
     pub fn contents<'l, E: From<Problem>>(
         &self,
-        mut wanted: &[Entry<'l>],
-        mut take: impl FnMut(&Entry<'l>, &[u8]) -> Result<(), E>,
+        mut wanted: &[TreeEntry<'l>],
+        mut take: impl FnMut(&TreeEntry<'l>, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         while !wanted.is_empty() {
             let mut bytes = 0_u64;
-            let fits = |entry: &&Entry<'l>| {
+            let fits = |entry: &&TreeEntry<'l>| {
                 bytes = bytes.saturating_add(entry.size);
                 bytes <= BATCH_BYTES_MAX
             };
-            // One that is larger than a batch is a batch of its own.
+            // An entry that is larger than a batch is read alone.
             let count = wanted.iter().take_while(fits).count().max(1);
             let (batch, later) = wanted.split_at(count);
             let mut entries = batch.iter();
@@ -123,7 +68,7 @@ impl Git<'_> {
     ///
     /// # Errors
     /// When git cannot read it.
-    pub fn content(&self, entry: Entry<'_>) -> Result<Vec<u8>, Problem> {
+    pub fn content(&self, entry: TreeEntry<'_>) -> Result<Vec<u8>, Problem> {
         let mut whole = Vec::new();
         self.contents(&[entry], |_, content| {
             whole = content.to_vec();
@@ -141,11 +86,11 @@ impl Git<'_> {
         Ok(done.ok().then_some(done.stdout))
     }
 
-    /// Who wrote a commit, and the first line of its message.
+    /// Returns the author of a commit and the first line of its message.
     ///
     /// # Errors
     /// When git cannot read it.
-    pub fn about(&self, commit: &str) -> Result<(String, String), Problem> {
+    pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
         let done =
             self.check(&["show", "-s", "--no-show-signature", "--format=%an%x00%s", commit])?;
         let text = String::from_utf8_lossy(&done.stdout);
@@ -172,7 +117,7 @@ impl Git<'_> {
         Ok(pairs.map(|(id, tree)| Commit { id: id.to_owned(), tree: tree.to_owned() }).collect())
     }
 
-    /// Whether two commits differ in any of these paths; a folder stands for all below it.
+    /// Returns true if two commits differ at or below any of `paths`.
     ///
     /// # Errors
     /// When git cannot compare them.
@@ -183,12 +128,12 @@ impl Git<'_> {
     ) -> Result<bool, Problem> {
         let mut args = vec!["--literal-pathspecs", "diff-tree", "-r", "--name-only", one, other];
         args.push("--");
-        // An empty path is the whole repository, and so is none.
+        // The empty path means the whole repository, which git compares when given no path.
         args.extend(paths.iter().map(String::as_str).filter(|_| !paths.contains("")));
         Ok(!self.check(&args)?.stdout.is_empty())
     }
 
-    /// Reads objects in one process, and hands each on with its id, in the order of the ids.
+    /// Reads objects in one process, and passes each with its id to `take`, in the order of `oids`.
     pub(super) fn read_objects<'o>(
         &self,
         oids: impl Iterator<Item = &'o str>,
@@ -203,36 +148,27 @@ impl Git<'_> {
             return Ok(());
         }
         let done = self.check_fed(&["cat-file", "--batch"], Some(feed))?;
-        // It is asked for what a tree names: an object that is not there was lost.
+        // The ids come from a tree, so a missing object means damage.
         parse_batch(&done.stdout, take).ok_or_else(|| {
             self.damaged("cat-file", "it did not give every object it was asked for")
         })
     }
-}
 
-/// Adds a path to what `git update-index -z --index-info` reads. Mode 0 has it forgotten.
-pub(super) fn enter(feed: &mut Vec<u8>, (mode, oid): (&str, &str), name: &OsStr) {
-    feed.extend_from_slice(format!("{mode} {oid}\t").as_bytes());
-    feed.extend_from_slice(name.as_bytes());
-    feed.push(0);
-}
-
-/// Records of `<mode> <oid> <stage>\t<path>\0`; every stage but 0 is a side of a conflict.
-pub(super) fn parse_index(bytes: &[u8], wanted: &dyn Fn(&OsStr) -> bool) -> Index {
-    let mut index = Index::default();
-    for record in bytes.split(|byte| *byte == 0) {
-        let Some(tab) = record.iter().position(|byte| *byte == b'\t') else { continue };
-        let head = String::from_utf8_lossy(&record[..tab]);
-        let [mode, oid, stage] = head.split(' ').collect::<Vec<_>>()[..] else { continue };
-        let name = OsStr::from_bytes(&record[tab + 1..]).to_owned();
-        if stage != "0" {
-            index.conflict.get_or_insert_with(|| name.clone());
-        }
-        if wanted(&name) {
-            index.paths.insert(name, Blob { mode: mode.to_owned(), oid: oid.to_owned() });
+    /// The commit with this id, if the repository has it.
+    ///
+    /// # Errors
+    /// When git cannot be run.
+    pub fn commit(&self, id: &str) -> Result<Option<Commit>, Problem> {
+        let [commit, tree] = [format!("{id}^{{commit}}"), format!("{id}^{{tree}}")];
+        let done = self.run(&["rev-parse", &commit, &tree])?;
+        let text = done.text();
+        match text.lines().collect::<Vec<_>>()[..] {
+            [id, tree] if done.ok() => {
+                Ok(Some(Commit { id: id.to_owned(), tree: tree.to_owned() }))
+            }
+            _ => Ok(None),
         }
     }
-    index
 }
 
 /// Records of `<oid> <type> <size>\n<content>\n`; a missing object is `<oid> missing\n`.
@@ -250,40 +186,13 @@ pub(super) fn parse_batch(mut bytes: &[u8], mut take: impl FnMut(&str, &[u8])) -
     Some(())
 }
 
+pub(super) fn is_id(text: &str) -> bool {
+    text.len() >= 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{Tracked, parse_batch, parse_index};
-
-    #[test]
-    fn tracked_paths_and_their_folders_are_known() {
-        let tracked = Tracked::read(b"a-b\0a/x/1\0a/y\0a0\0b\0".to_vec());
-        for (path, expected) in [
-            ("a", true),
-            ("a/x", true),
-            ("a/x/1", true),
-            ("a/y", true),
-            ("a-b", true),
-            ("b", true),
-            ("a/z", false),
-            ("c", false),
-            ("a-", false),
-            ("a0/x", false),
-        ] {
-            assert_eq!(tracked.has(path.as_ref()), expected, "{path}");
-        }
-        assert!(!Tracked::read(Vec::new()).has("a".as_ref()));
-    }
-
-    #[test]
-    fn the_index_is_read() {
-        let index =
-            parse_index(b"100644 aa 0\ta\tb\x00100644 bb 2\tc\x00100644 cc 3\tc\0", &|_| true);
-        let names: Vec<_> = index.paths.keys().collect();
-        assert_eq!(names, ["a\tb", "c"]);
-        assert_eq!(index.paths["a\tb".as_ref() as &std::ffi::OsStr].oid, "aa");
-        assert_eq!(index.conflict, Some("c".into()));
-        assert_eq!(parse_index(b"", &|_| true).conflict, None);
-    }
+    use super::parse_batch;
 
     #[test]
     fn object_batches_are_read_to_the_byte() {

@@ -1,16 +1,15 @@
-//! Files of the host that git is given: who may read and who may write them. Reads no secret and
-//! changes nothing.
+//! Checks the owner and mode of key, token and signer files. Reads no secret and changes nothing.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
-use super::Git;
+use super::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::trust::{self, Owners};
 
-/// What a file is to us.
+/// The protection that a file needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Guard {
     /// Nobody but the user that git runs as may read it.
@@ -33,13 +32,11 @@ impl Reader {
     }
 }
 
-impl Git<'_> {
-    /// The user that git runs as.
-    pub(super) fn reader(&self) -> Reader {
-        match &self.identity {
-            Some(identity) => Reader { uid: identity.uid, gid: identity.gid },
-            None => Reader::ourselves(),
-        }
+/// The user that git runs as.
+pub(super) fn git_user(git: &Git<'_>) -> Reader {
+    match &git.identity {
+        Some(identity) => Reader { uid: identity.uid, gid: identity.gid },
+        None => Reader::ourselves(),
     }
 }
 
@@ -124,8 +121,9 @@ fn may_enter(dir: &Path, reader: Reader) -> bool {
     fs::metadata(dir).is_ok_and(|meta| has(&meta, reader, 0o1))
 }
 
-/// Whether somebody has a right (4 read, 1 enter) by mode. Children get no supplementary groups,
-/// so these three classes are all there is; for ourselves the kernel has answered already.
+/// Returns true if the mode grants `reader` a right (4 read, 1 enter). Children get no
+/// supplementary groups, so owner, group and others are the only cases. The kernel has already
+/// checked this process's own rights.
 fn has(meta: &Metadata, reader: Reader, right: u32) -> bool {
     if reader.uid == sys::env::effective_uid() {
         return true;

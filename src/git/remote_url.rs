@@ -1,11 +1,12 @@
-//! What the address of a remote means for credentials. Never keeps a password in it.
+//! Parses and checks the URL of a remote. Never accepts a password in `repo.url`.
 
+use super::redact;
 use crate::problem::{Cause, Problem};
 
-/// How a remote is reached.
+/// The transport by which git reaches a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Way {
-    /// Over http or https: protocol, and host with its port as git tells credential helpers.
+    /// Http or https, with protocol and host as git passes them to credential helpers.
     Http {
         /// `http` or `https`.
         protocol: &'static str,
@@ -30,15 +31,14 @@ pub(super) fn way_of(url: &str) -> Way {
     Way::Http { protocol, host: host.to_owned() }
 }
 
-/// Who asks, as the address of a remote says before its host: `user`, or `user:password`.
+/// Returns the part of a URL before the `@` of its host: `user` or `user:password`.
 pub(super) fn user_of(url: &str) -> Option<&str> {
     let (_, rest) = url.split_once("://")?;
     let authority = rest.split(|c: char| c.is_whitespace() || "/?#".contains(c)).next()?;
     authority.rsplit_once('@').map(|(user, _)| user)
 }
 
-/// Whether a text has an address for http with a password in it, or with what may be a token in the place of the
-/// user: the name of an account is short, and has digits at its end at the most.
+/// Returns true if a text contains an http URL with a password, or with a user that may be a token.
 pub(super) fn has_login(text: &str) -> bool {
     let is_name = |part: &str| {
         let letters = part.trim_end_matches(|c: char| c.is_ascii_digit());
@@ -52,7 +52,7 @@ pub(super) fn has_login(text: &str) -> bool {
     of_http.any(|url| user_of(url).is_some_and(|user| !is_account(user)))
 }
 
-/// Whether the host of a URL is this machine.
+/// Returns true if the host of a URL is this machine.
 pub(super) fn is_loopback(host: &str) -> bool {
     if let Some(rest) = host.strip_prefix('[') {
         return rest.split(']').next() == Some("::1");
@@ -65,7 +65,7 @@ pub(super) fn is_loopback(host: &str) -> bool {
 /// Refuses an address that git would take for an option or a program, or that carries a password.
 pub(super) fn check_url(url: &str) -> Result<(), Problem> {
     let bad = |why: &str, way_out: &str| {
-        let message = format!("repo.url {} {why}", super::redact(url));
+        let message = format!("repo.url {} {why}", redact(url));
         Err(Problem::setup(Cause::RepoUrl, message, way_out))
     };
     if url.is_empty() || url.starts_with('-') || url.chars().any(char::is_control) {

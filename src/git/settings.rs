@@ -1,11 +1,12 @@
-//! Whose settings git works with. A configuration of git names programs (`core.sshCommand`, `filter.*`,
-//! `credential.helper`, and more with each version), so where git runs as root, nobody else may be able to
-//! write any of it. Reads settings and writes nothing.
+//! Checks who can change git's configuration. It names programs (`core.sshCommand`, `filter.*`,
+//! `credential.helper`, and more with each version), so if git runs as root, only root may be able
+//! to write it. Writes nothing.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::Git;
+use super::discovery::git_dir_named_in;
+use super::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::Identity;
@@ -14,8 +15,8 @@ use crate::sys::trust::{self, Distrust, Owners};
 /// Git follows no deeper includes (`MAX_INCLUDE_DEPTH` in its config.c).
 const DEPTH_MAX: u32 = 10;
 
-/// The parts of a git directory, besides its settings, that decide what is checked out or that git writes in; and
-/// how many levels of each are judged.
+/// The other parts of a git directory that decide a checkout or that git writes to, each with the
+/// number of levels to check.
 const PARTS: [(&str, u32); 8] = [
     ("HEAD", 0),
     ("packed-refs", 0),
@@ -32,153 +33,128 @@ const BYTES_MAX: u64 = 1 << 20;
 
 const MEANWHILE: &str = "what runs is healed until then, and follows git no more";
 
-impl Git<'_> {
-    /// Refuses a repository that somebody else than root or its owner can change, or put in the place of `named`.
-    /// In a tree of somebody else git runs as them, and what they configured is theirs.
-    pub(super) fn check_settings(&self, named: &Path) -> Result<(), Problem> {
-        if let Some(owner) = self.identity {
-            check_way_to_tree(named, Some(owner))?;
-            return check_way_to_tree(&self.common_dir().join("config"), Some(owner));
-        }
-        if !self.runs_as_root() {
-            return Ok(());
-        }
-        self.believe(&self.top.join(".git"))?;
-        self.believe(named)?;
-        if let Some(written) = super::git_dir_named_in(&self.top) {
-            self.believe(&written)?;
-        }
-        self.believe(&self.git_dir.join("commondir"))?;
-        for file in self.config_files() {
-            self.check_file(&file, 0)?;
-        }
-        let common = self.common_dir();
-        if trust::is_private(&common) {
-            return Ok(());
-        }
-        for (part, levels) in PARTS {
-            let path = common.join(part);
-            trust::check_below(&path, levels)
-                .map_err(|distrust| self.open_to_others(&path, &distrust))?;
-        }
-        Ok(())
+/// Refuses a repository that anybody but root or its owner can change, or substitute at the path
+/// `named`. In another user's tree git runs as that user, whose configuration needs no check.
+pub(super) fn check(git: &Git<'_>, named: &Path) -> Result<(), Problem> {
+    if let Some(owner) = git.identity {
+        check_way_to_tree(named, Some(owner))?;
+        return check_way_to_tree(&git.common_dir().join("config"), Some(owner));
     }
-
-    /// The same of a git directory that this repository keeps for a submodule.
-    pub(super) fn check_settings_in(&self, store: &Path) -> Result<(), Problem> {
-        if !self.runs_as_root() {
-            return Ok(());
-        }
-        self.check_file(&store.join("config.worktree"), 0)?;
-        self.check_file(&store.join("config"), 0)
+    if !git.runs_as_root() {
+        return Ok(());
     }
-
-    pub(super) fn runs_as_root(&self) -> bool {
-        self.identity.is_none() && sys::env::effective_uid() == 0
+    check_root_only(git, &git.top.join(".git"))?;
+    check_root_only(git, named)?;
+    if let Some(written) = git_dir_named_in(&git.top) {
+        check_root_only(git, &written)?;
     }
-
-    /// The files from which git reads its settings (git-config(1), FILES).
-    pub(super) fn config_files(&self) -> [PathBuf; 5] {
-        [
-            PathBuf::from("/etc/gitconfig"),
-            self.home.join(".config/git/config"),
-            self.home.join(".gitconfig"),
-            self.common_dir().join("config"),
-            self.git_dir.join("config.worktree"),
-        ]
+    check_root_only(git, &git.git_dir.join("commondir"))?;
+    for file in git.config_files() {
+        check_file(git, &file, 0)?;
     }
-
-    /// The same tree where signatures decide what is deployed. It is believed only if it is renew's own: its owner
-    /// could change files and objects after their signature was checked.
-    #[must_use]
-    pub fn for_signed_commits(mut self) -> Self {
-        if let (Some(owner), None) = (self.identity, &self.distrust) {
-            let top = self.top.display();
-            self.distrust = Some(Problem::setup(
-                Cause::AllowedSigners,
-                format!(
-                    "repo.allowed_signers decides nothing in {top}: it belongs to user {}, who can change what was signed",
-                    owner.uid
-                ),
-                format!(
-                    "clone the repository anew as root, where only root can write; {MEANWHILE}"
-                ),
-            ));
-        }
-        self
+    let common = git.common_dir();
+    if trust::is_private(&common) {
+        return Ok(());
     }
-
-    /// The same tree for whoever only looks at it: what those others named runs as one of them, and nothing of it is
-    /// believed. So what runs can still be healed from what is recorded.
-    pub(super) fn read_by_stranger(mut self, problem: Problem) -> Result<Self, Problem> {
-        let way = self.git_dir.join("config");
-        let mut owners = way.ancestors().filter_map(|part| part.metadata().ok());
-        let other = owners.find(|meta| meta.uid() != 0);
-        self.identity = Some(other.map_or(Identity::NOBODY, |meta| Identity::of_owner(&meta)));
-        self.home = PathBuf::from("/nonexistent");
-        // It is not theirs, and they may read it all the same. Before 2.38 git does not take that from us.
-        self.means.settings.push("safe.directory=*".to_owned());
-        match self.run(&["rev-parse", "HEAD"]) {
-            Ok(done) if done.ok() => {
-                let way_out = format!("{}; {MEANWHILE}", problem.resolution);
-                Ok(Git { distrust: Some(problem.mended_by(way_out)), ..self })
-            }
-            _ => Err(problem),
-        }
+    for (part, levels) in PARTS {
+        let path = common.join(part);
+        trust::check_below(&path, levels)
+            .map_err(|distrust| open_to_others(git, &path, &distrust))?;
     }
+    Ok(())
+}
 
-    /// Why nothing that is read here may be deployed, if so: others could have written it.
-    #[must_use]
-    pub fn distrust(&self) -> Option<&Problem> {
-        self.distrust.as_ref()
+/// Checks the configuration in the git directory of a submodule.
+pub(super) fn check_submodule(git: &Git<'_>, store: &Path) -> Result<(), Problem> {
+    if !git.runs_as_root() {
+        return Ok(());
     }
+    check_file(git, &store.join("config.worktree"), 0)?;
+    check_file(git, &store.join("config"), 0)
+}
 
-    /// Judges a configuration with all that it includes, whether the condition for that holds or not.
-    fn check_file(&self, file: &Path, depth: u32) -> Result<(), Problem> {
-        self.believe(file)?;
-        let is_plain = match sys::fs::read_bounded(file, BYTES_MAX) {
-            Ok(text) => !text.to_ascii_lowercase().windows(7).any(|word| word == b"[includ"),
-            Err(_) => !file.is_file(),
-        };
-        if is_plain || depth > DEPTH_MAX {
-            return Ok(());
-        }
-        let name = file.to_string_lossy();
-        let keys = "^include(if\\..*)?\\.path$";
-        let args = ["config", "--file", &name, "--type=path", "-z", "--get-regexp", keys];
-        let found = self.run(&args)?.text();
-        for (_, path) in found.split('\0').filter_map(|record| record.split_once('\n')) {
-            let folder = file.parent().unwrap_or(Path::new("/"));
-            self.check_file(&folder.join(path), depth + 1)?;
-        }
-        Ok(())
-    }
-
-    /// Refuses a path that somebody else can change, or make where there is nothing yet.
-    fn believe(&self, path: &Path) -> Result<(), Problem> {
-        trust::check(path, Owners::Root).map_err(|distrust| self.open_to_others(path, &distrust))
-    }
-
-    fn open_to_others(&self, path: &Path, distrust: &Distrust) -> Problem {
-        let (top, common) = (self.top.display(), self.common_dir());
-        let mut way_out = distrust.way_out();
-        if path.starts_with(&common) && distrust.fix.is_some() {
-            way_out += &format!(", and the same for all that is in {}", common.display());
-        }
-        Problem::setup(
-            Cause::GitConfigOpen,
+/// Distrusts a tree that belongs to another user. Signed commits need this: the owner could change
+/// files and objects after their signature was checked.
+#[must_use]
+pub fn require_own_tree<'a>(mut git: Git<'a>) -> Git<'a> {
+    if let (Some(owner), None) = (git.identity, &git.distrust) {
+        let top = git.top.display();
+        git.distrust = Some(Problem::setup(
+            Cause::AllowedSigners,
             format!(
-                "git would run as root in {top}, with programs that others can name: {} {}",
-                path.display(),
-                distrust.why
+                "repo.allowed_signers decides nothing in {top}: it belongs to user {}, who can change what was signed",
+                owner.uid
             ),
-            way_out,
-        )
+            format!("clone the repository anew as root, where only root can write; {MEANWHILE}"),
+        ));
+    }
+    git
+}
+
+/// Opens a tree that failed [`check`] for reading only. Git runs as an unprivileged user, and
+/// nothing is deployed from the tree, but the current release can still be healed.
+pub(super) fn open_distrusted<'a>(mut git: Git<'a>, problem: Problem) -> Result<Git<'a>, Problem> {
+    let way = git.git_dir.join("config");
+    let mut owners = way.ancestors().filter_map(|part| part.metadata().ok());
+    let other = owners.find(|meta| meta.uid() != 0);
+    git.identity = Some(other.map_or(Identity::NOBODY, |meta| Identity::of_owner(&meta)));
+    git.home = PathBuf::from("/nonexistent");
+    // Lets that user read a tree that they do not own. Git before 2.38 ignores this setting here.
+    git.means.settings.push("safe.directory=*".to_owned());
+    match git.run(&["rev-parse", "HEAD"]) {
+        Ok(done) if done.ok() => {
+            let way_out = format!("{}; {MEANWHILE}", problem.resolution);
+            Ok(Git { distrust: Some(problem.mended_by(way_out)), ..git })
+        }
+        _ => Err(problem),
     }
 }
 
-/// Refuses a folder for a working tree that anybody but root and its `owner` could replace. One that is to be
-/// root's need not be there yet.
+/// Checks a configuration file and all files that it includes, even conditionally.
+fn check_file(git: &Git<'_>, file: &Path, depth: u32) -> Result<(), Problem> {
+    check_root_only(git, file)?;
+    let is_plain = match sys::fs::read_bounded(file, BYTES_MAX) {
+        Ok(text) => !text.to_ascii_lowercase().windows(7).any(|word| word == b"[includ"),
+        Err(_) => !file.is_file(),
+    };
+    if is_plain || depth > DEPTH_MAX {
+        return Ok(());
+    }
+    let name = file.to_string_lossy();
+    let keys = "^include(if\\..*)?\\.path$";
+    let args = ["config", "--file", &name, "--type=path", "-z", "--get-regexp", keys];
+    let found = git.run(&args)?.text();
+    for (_, path) in found.split('\0').filter_map(|record| record.split_once('\n')) {
+        let folder = file.parent().unwrap_or(Path::new("/"));
+        check_file(git, &folder.join(path), depth + 1)?;
+    }
+    Ok(())
+}
+
+/// Refuses a path that anybody but root can change or create.
+fn check_root_only(git: &Git<'_>, path: &Path) -> Result<(), Problem> {
+    trust::check(path, Owners::Root).map_err(|distrust| open_to_others(git, path, &distrust))
+}
+
+fn open_to_others(git: &Git<'_>, path: &Path, distrust: &Distrust) -> Problem {
+    let (top, common) = (git.top.display(), git.common_dir());
+    let mut way_out = distrust.way_out();
+    if path.starts_with(&common) && distrust.fix.is_some() {
+        way_out += &format!(", and the same for all that is in {}", common.display());
+    }
+    Problem::setup(
+        Cause::GitConfigOpen,
+        format!(
+            "git would run as root in {top}, with programs that others can name: {} {}",
+            path.display(),
+            distrust.why
+        ),
+        way_out,
+    )
+}
+
+/// Refuses a folder for a working tree that anybody but root and `owner` could replace. Without an
+/// owner, the folder need not exist yet.
 pub(super) fn check_way_to_tree(dir: &Path, owner: Option<Identity>) -> Result<(), Problem> {
     let verdict = match owner {
         Some(owner) => trust::check(dir, Owners::TreeOf(owner.uid)),

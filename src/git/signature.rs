@@ -1,10 +1,11 @@
-//! Which signature a commit carries, and what the tools that check one say. Checks nothing itself.
-
-use crate::problem::foreign::git::KeygenMessage;
+//! Extracts the signature of a commit, and reads the output of the tools that verify it. Verifies
+//! nothing itself.
 
 use chrono::{DateTime, Utc};
 
-/// What kind of signature a commit carries.
+use crate::problem::foreign::git::KeygenMessage;
+
+/// The format of a commit's signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
     /// Made by `ssh-keygen -Y sign`.
@@ -15,14 +16,14 @@ pub(super) enum Format {
     Other,
 }
 
-/// Why a signature does not count.
+/// The reason why a signature is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Flaw {
+pub(super) enum SignatureFlaw {
     /// It is not by one of the allowed keys.
     Unknown,
-    /// The key, or the signature, is past its end or before its beginning.
+    /// The key or the signature has expired, or is not valid yet.
     Expired,
-    /// The owner of the key has called it back.
+    /// The key is revoked.
     Revoked,
     /// It does not fit the commit, or is no signature at all.
     Bad,
@@ -31,24 +32,25 @@ pub(super) enum Flaw {
 /// A signed commit, taken apart.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Signed {
-    /// What kind of signature it is.
+    /// The format of the signature.
     pub(super) format: Format,
     /// The signature as the tool made it.
     pub(super) signature: Vec<u8>,
-    /// What it was made of: the commit without the signature.
+    /// The signed bytes: the commit without its signature.
     pub(super) payload: Vec<u8>,
-    /// When the commit says that it was made.
+    /// The committer date.
     pub(super) made_at: DateTime<Utc>,
 }
 
-/// Takes a raw commit object apart (gitformat-signature(5)); nothing when it has no signature.
+/// Splits a raw commit into signature and payload (gitformat-signature(5)); `None` if it is
+/// unsigned.
 ///
-/// No signature covers the headers that hold signatures, so whoever can push may add some to a signed
-/// commit. Which of them is checked must not be a matter of taste: a commit is signed once, in the header
-/// of its own hash, or it is not signed well.
+/// No signature covers the signature headers, so anybody who can push can add some to a signed
+/// commit. To leave no choice of which is checked, a commit must have exactly one, in the header
+/// for its own hash algorithm.
 ///
 /// # Errors
-/// Why the signature does not count.
+/// The reason why the signature is rejected.
 pub(super) fn take_apart(commit: &[u8], id: &str) -> Result<Option<Signed>, &'static str> {
     let own: &[u8] = if id.len() == 40 { b"gpgsig" } else { b"gpgsig-sha256" };
     let blank_line = commit.windows(2).position(|two| two == b"\n\n");
@@ -56,7 +58,7 @@ pub(super) fn take_apart(commit: &[u8], id: &str) -> Result<Option<Signed>, &'st
     let (mut payload, mut signature, mut made_at) = (Vec::new(), None::<Vec<u8>>, None);
     let mut in_signature = false;
     for line in head.split_inclusive(|byte| *byte == b'\n') {
-        // A line that begins with a blank goes on with the header before it.
+        // A line that begins with a space continues the previous header.
         if let (Some(more), true, Some(text)) =
             (line.strip_prefix(b" "), in_signature, &mut signature)
         {
@@ -72,7 +74,7 @@ pub(super) fn take_apart(commit: &[u8], id: &str) -> Result<Option<Signed>, &'st
             signature = Some(value.to_vec());
             continue;
         }
-        // Git leaves whatever begins like this out of what it checks.
+        // Git excludes every header with this prefix from the payload.
         if name.starts_with(b"gpgsig") {
             return Err("it has a signature in a header of another hash");
         }
@@ -92,7 +94,7 @@ pub(super) fn take_apart(commit: &[u8], id: &str) -> Result<Option<Signed>, &'st
     Ok(Some(Signed { format, signature, payload, made_at }))
 }
 
-/// The name of a header, and what stands behind the blank.
+/// Splits a header line into name and value.
 fn split_name(line: &[u8]) -> (&[u8], &[u8]) {
     let end = line.iter().position(|byte| *byte == b' ').unwrap_or(line.len());
     (&line[..end], line.get(end + 1..).unwrap_or_default())
@@ -105,42 +107,42 @@ fn time_in(committer: &[u8]) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(seconds.into(), 0)
 }
 
-/// What ssh-keygen means when it does not accept a signature.
-pub(super) fn ssh_flaw(said: &str) -> Flaw {
+/// Classifies the output of ssh-keygen for a rejected signature.
+pub(super) fn ssh_flaw(said: &str) -> SignatureFlaw {
     match () {
-        () if KeygenMessage::Expired.is_in(said) => Flaw::Expired,
-        () if KeygenMessage::Revoked.is_in(said) => Flaw::Revoked,
-        () if KeygenMessage::UnknownSigner.is_in(said) => Flaw::Unknown,
-        () => Flaw::Bad,
+        () if KeygenMessage::Expired.is_in(said) => SignatureFlaw::Expired,
+        () if KeygenMessage::Revoked.is_in(said) => SignatureFlaw::Revoked,
+        () if KeygenMessage::UnknownSigner.is_in(said) => SignatureFlaw::Unknown,
+        () => SignatureFlaw::Bad,
     }
 }
 
-/// Whether the status lines of gpg tell of one good signature by a valid key, and of no other.
+/// Returns true if gpg's status lines report exactly one signature, good and by a valid key.
 pub(super) fn openpgp_is_good(said: &str) -> bool {
     const VERDICTS: [&str; 6] = ["GOODSIG", "EXPSIG", "EXPKEYSIG", "REVKEYSIG", "BADSIG", "ERRSIG"];
     let states = said.lines().filter_map(|line| line.strip_prefix("[GNUPG:] ")?.split(' ').next());
     states.filter(|state| VERDICTS.contains(state)).eq(["GOODSIG"])
 }
 
-/// What the status lines of gpg mean when it does not accept a signature (gnupg, doc/DETAILS).
-pub(super) fn openpgp_flaw(said: &str) -> Flaw {
+/// Classifies gpg's status lines for a rejected signature (gnupg, doc/DETAILS).
+pub(super) fn openpgp_flaw(said: &str) -> SignatureFlaw {
     let states: Vec<&str> = said
         .lines()
         .filter_map(|line| line.strip_prefix("[GNUPG:] ")?.split_whitespace().next())
         .collect();
     let has = |state: &str| states.contains(&state);
     match () {
-        () if has("BADSIG") => Flaw::Bad,
-        () if has("REVKEYSIG") || has("KEYREVOKED") => Flaw::Revoked,
-        () if has("EXPKEYSIG") || has("EXPSIG") => Flaw::Expired,
-        () if has("NO_PUBKEY") => Flaw::Unknown,
-        () => Flaw::Bad,
+        () if has("BADSIG") => SignatureFlaw::Bad,
+        () if has("REVKEYSIG") || has("KEYREVOKED") => SignatureFlaw::Revoked,
+        () if has("EXPKEYSIG") || has("EXPSIG") => SignatureFlaw::Expired,
+        () if has("NO_PUBKEY") => SignatureFlaw::Unknown,
+        () => SignatureFlaw::Bad,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Flaw, Format, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
+    use super::{Format, SignatureFlaw, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
 
     const HEAD: &str = "tree aa\nauthor a <a> 1 +0000\ncommitter a > 5 b <a> 17 +0200\n";
     const SSH: &str =
@@ -205,25 +207,28 @@ mod tests {
     #[test]
     fn what_the_tools_say_is_understood() {
         let ssh = [
-            ("No principal matched.", Flaw::Unknown),
+            ("No principal matched.", SignatureFlaw::Unknown),
             (
                 "allowed:1: key is not permitted for use in signature namespace \"git\"",
-                Flaw::Unknown,
+                SignatureFlaw::Unknown,
             ),
-            ("allowed:1: key has expired: verify time 2 > valid-before 1", Flaw::Expired),
-            ("allowed:1: key is not yet valid: verify time 1 < valid-after 2", Flaw::Expired),
-            ("Signature verification failed: incorrect signature", Flaw::Bad),
-            ("", Flaw::Bad),
+            ("allowed:1: key has expired: verify time 2 > valid-before 1", SignatureFlaw::Expired),
+            (
+                "allowed:1: key is not yet valid: verify time 1 < valid-after 2",
+                SignatureFlaw::Expired,
+            ),
+            ("Signature verification failed: incorrect signature", SignatureFlaw::Bad),
+            ("", SignatureFlaw::Bad),
         ];
         for (said, expected) in ssh {
             assert_eq!(ssh_flaw(said), expected, "{said}");
         }
         let openpgp = [
-            ("[GNUPG:] NEWSIG\n[GNUPG:] BADSIG 1 Ada", Flaw::Bad),
-            ("[GNUPG:] EXPKEYSIG 1 Ada\n[GNUPG:] VALIDSIG x", Flaw::Expired),
-            ("[GNUPG:] KEYEXPIRED 1\n[GNUPG:] REVKEYSIG 1 Ada", Flaw::Revoked),
-            ("[GNUPG:] ERRSIG 1 1 8 00\n[GNUPG:] NO_PUBKEY 1", Flaw::Unknown),
-            ("gpg: NO_PUBKEY in a name", Flaw::Bad),
+            ("[GNUPG:] NEWSIG\n[GNUPG:] BADSIG 1 Ada", SignatureFlaw::Bad),
+            ("[GNUPG:] EXPKEYSIG 1 Ada\n[GNUPG:] VALIDSIG x", SignatureFlaw::Expired),
+            ("[GNUPG:] KEYEXPIRED 1\n[GNUPG:] REVKEYSIG 1 Ada", SignatureFlaw::Revoked),
+            ("[GNUPG:] ERRSIG 1 1 8 00\n[GNUPG:] NO_PUBKEY 1", SignatureFlaw::Unknown),
+            ("gpg: NO_PUBKEY in a name", SignatureFlaw::Bad),
         ];
         for (said, expected) in openpgp {
             assert_eq!(openpgp_flaw(said), expected, "{said}");

@@ -1,30 +1,35 @@
-//! Local work that a move would make vanish goes under `refs/renew/saved/` first. Never decides
-//! what moves, and never takes an old committed version for work.
+//! Saves local work that a move would destroy under `refs/renew/saved/`. Never decides which paths
+//! move, and never mistakes an old committed version for local work.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
-use super::worktree_hash::OnDisk;
-use super::{Blob, Git, Move, Moves};
+use super::differences;
+use super::handle::Git;
+use super::moves::{Move, Moves, movable};
+use super::objects::{Blob, Commit};
+use super::submodules::connected::{self, Store};
+use super::submodules::updates::{self, Going};
+use super::worktree_hash::{self, OnDisk};
 use crate::problem::{Cause, Problem};
 
-/// How many objects one look through the history searches for: arguments have a limit.
+/// The most objects in one search of the history, because arguments have a limit.
 const SOUGHT_MAX: usize = 1000;
 
-/// How many commits are looked at before all are: what a push usually brings, and more.
+/// The number of commits to search before the whole history: more than a usual push has.
 const NEWEST: &str = "--max-count=32";
 
-/// Where the references are.
+/// The prefix of the references to saved work.
 const SAVED: &str = "refs/renew/saved";
 
-/// So many commits are named to a person.
+/// The most local commits to name in a message.
 const COMMITS_NAMED: &str = "--max-count=5";
 
-/// How many saves may bear the same time.
+/// The most saves with the same time in their name.
 const NAMES_MAX: usize = 1000;
 
-/// Work in a tree that nobody else has.
+/// Edits and commits that exist only in this working tree.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LocalWork {
     /// The files whose content, staged or not, no commit has.
@@ -33,251 +38,301 @@ pub struct LocalWork {
     pub commits: Vec<String>,
 }
 
-/// Local work that had to give way, and the reference that keeps it.
+/// Local work that was saved before a move.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PutAside {
-    /// Its whole name.
+pub struct SavedWork {
+    /// The full name of the reference that keeps it.
     pub reference: String,
-    /// What it keeps.
+    /// The saved edits and commits.
     pub work: LocalWork,
 }
 
 impl LocalWork {
-    /// Whether there is none.
+    /// Returns true if there are neither edits nor commits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.edited.is_empty() && self.commits.is_empty()
     }
 }
 
-impl Git<'_> {
-    /// The local edits and commits that a move would make vanish. Changes nothing.
-    ///
-    /// # Errors
-    /// When git fails.
-    pub fn local_work(&self, moves: &Moves<'_>) -> Result<LocalWork, Problem> {
-        let moving = super::checkout::movable(moves);
-        let mut edited = self.edited(moves, &moving)?;
-        edited.extend(self.edited_in_submodules(&moving, moves.target)?);
-        Ok(LocalWork { edited, commits: self.left_behind(moves)? })
-    }
+/// Lists the local edits and commits that a move would destroy. Changes nothing.
+///
+/// # Errors
+/// When git fails.
+pub fn local_work(git: &Git<'_>, moves: &Moves<'_>) -> Result<LocalWork, Problem> {
+    let moving = movable(moves);
+    let mut edited = edited_paths(git, moves, &moving)?;
+    edited.extend(edited_in_submodules(git, &moving, moves.target)?);
+    Ok(LocalWork { edited, commits: local_commits(git, moves)? })
+}
 
-    /// The commits that are checked out and that the target does not contain.
-    fn left_behind(&self, moves: &Moves<'_>) -> Result<Vec<String>, Problem> {
-        let [head, target] = [&moves.from.head.id, &moves.target.id];
-        if head == target || self.run(&["merge-base", "--is-ancestor", head, target])?.ok() {
-            return Ok(Vec::new());
-        }
-        let range = format!("{target}..{head}");
-        let listed = self.check(&["log", COMMITS_NAMED, "--format=%h %s", &range, "--"])?;
-        Ok(listed.text().lines().map(str::to_owned).collect())
+/// The commits that are checked out and that the target does not contain.
+fn local_commits(git: &Git<'_>, moves: &Moves<'_>) -> Result<Vec<String>, Problem> {
+    let [head, target] = [&moves.from.head.id, &moves.target.id];
+    if head == target || git.run(&["merge-base", "--is-ancestor", head, target])?.ok() {
+        return Ok(Vec::new());
     }
+    let range = format!("{target}..{head}");
+    let listed = git.check(&["log", COMMITS_NAMED, "--format=%h %s", &range, "--"])?;
+    Ok(listed.text().lines().map(str::to_owned).collect())
+}
 
-    /// Saves local edits and local commits, if the move would lose any.
-    pub(super) fn save_local_work(
-        &self,
-        moves: &Moves<'_>,
-        moving: &[&Move],
-    ) -> Result<Option<PutAside>, Problem> {
-        let work =
-            LocalWork { edited: self.edited(moves, moving)?, commits: self.left_behind(moves)? };
-        let edits = match work.edited.is_empty() {
-            true => None,
-            false => self.record_edits(moving)?,
+/// Saves local edits and local commits, if the move would lose any.
+pub(super) fn save_local_work(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    moving: &[&Move],
+) -> Result<Option<SavedWork>, Problem> {
+    let work = LocalWork {
+        edited: edited_paths(git, moves, moving)?,
+        commits: local_commits(git, moves)?,
+    };
+    let edits = match work.edited.is_empty() {
+        true => None,
+        false => record_edits(git, moving)?,
+    };
+    // The local commits are ancestors of the commit that records the edits.
+    let head = || (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
+    let Some(commit) = edits.or_else(head) else { return Ok(None) };
+    Ok(Some(SavedWork { reference: save(git, &commit, moves.save_as)?, work }))
+}
+
+/// Saves local edits only, for a move that leaves the branch where it is.
+pub(super) fn save_edits(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    moving: &[&Move],
+) -> Result<Option<SavedWork>, Problem> {
+    let work = LocalWork { edited: edited_paths(git, moves, moving)?, commits: Vec::new() };
+    if work.is_empty() {
+        return Ok(None);
+    }
+    let Some(commit) = record_edits(git, moving)? else { return Ok(None) };
+    Ok(Some(SavedWork { reference: save(git, &commit, moves.save_as)?, work }))
+}
+
+/// The references that keep local work, the oldest first.
+///
+/// # Errors
+/// When git fails.
+pub fn references(git: &Git<'_>) -> Result<Vec<String>, Problem> {
+    let listed = git.check(&["for-each-ref", "--format=%(refname)", SAVED])?;
+    Ok(listed.text().lines().map(str::to_owned).collect())
+}
+
+/// Deletes references to saved work. Git's garbage collection removes the objects later.
+///
+/// # Errors
+/// When git fails.
+pub fn delete(git: &Git<'_>, references: &[String]) -> Result<(), Problem> {
+    if references.is_empty() {
+        return Ok(());
+    }
+    let feed: String = references.iter().map(|name| format!("delete {name}\n")).collect();
+    git.check_fed(&["update-ref", "--stdin"], Some(feed.into_bytes()))?;
+    Ok(())
+}
+
+/// Creates a reference to `commit` under the first free name, and returns that name.
+fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String, Problem> {
+    for count in 1..=NAMES_MAX {
+        let name = match count {
+            1 => format!("{SAVED}/{save_as}"),
+            _ => format!("{SAVED}/{save_as}-{count}"),
         };
-        // The record of edits has the local commits below it.
-        let head = || (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
-        let Some(commit) = edits.or_else(head) else { return Ok(None) };
-        Ok(Some(PutAside { reference: self.save(&commit, moves.save_as)?, work }))
+        if git.run(&["rev-parse", "--quiet", "--verify", &name])?.ok() {
+            continue;
+        }
+        git.check(&["update-ref", &name, commit, ""])?;
+        return Ok(name);
     }
+    Err(Problem::setup(
+        Cause::GitFailed,
+        format!("local work cannot be saved: {NAMES_MAX} names for {save_as} are taken"),
+        "delete old ones: `git for-each-ref refs/renew/saved`, `git update-ref -d NAME`",
+    ))
+}
 
-    /// Saves local edits alone: no commit is left behind.
-    pub(super) fn save_edits(
-        &self,
-        moves: &Moves<'_>,
-        moving: &[&Move],
-    ) -> Result<Option<PutAside>, Problem> {
-        let work = LocalWork { edited: self.edited(moves, moving)?, commits: Vec::new() };
-        if work.is_empty() {
-            return Ok(None);
-        }
-        let Some(commit) = self.record_edits(moving)? else { return Ok(None) };
-        Ok(Some(PutAside { reference: self.save(&commit, moves.save_as)?, work }))
+/// A commit of all edits in the tree, as `git stash` makes it; nothing if git sees none.
+fn record_edits(git: &Git<'_>, moving: &[&Move]) -> Result<Option<String>, Problem> {
+    // Files that git was told not to look at would be missing from the record.
+    let mut names = Vec::new();
+    for change in moving.iter().filter(|change| change.indexed.is_some()) {
+        names.extend_from_slice(change.name.as_bytes());
+        names.push(0);
     }
+    for look_again in ["--no-assume-unchanged", "--no-skip-worktree"] {
+        git.check_fed(&["update-index", look_again, "-z", "--stdin"], Some(names.clone()))?;
+    }
+    let made = git.check(&["stash", "create", "local work that renew moved aside"])?;
+    let commit = made.text().trim().to_owned();
+    Ok((!commit.is_empty()).then_some(commit))
+}
 
-    /// The references that keep local work, the oldest first.
-    ///
-    /// # Errors
-    /// When git fails.
-    pub fn saved(&self) -> Result<Vec<String>, Problem> {
-        let listed = self.check(&["for-each-ref", "--format=%(refname)", SAVED])?;
-        Ok(listed.text().lines().map(str::to_owned).collect())
+/// The moving paths that carry content, staged or not, that no commit has.
+fn edited_paths(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    moving: &[&Move],
+) -> Result<Vec<String>, Problem> {
+    let tracked: Vec<(&Move, &Blob)> =
+        moving.iter().filter_map(|change| Some((*change, change.indexed.as_ref()?))).collect();
+    if tracked.is_empty() {
+        return Ok(Vec::new());
     }
+    // An index entry that equals the checked-out commit's is not local work.
+    let taught = |(change, indexed): &(&Move, &Blob)| change.to.as_ref() == Some(indexed);
+    let staged = match moves.from.head.id == moves.target.id && tracked.iter().all(taught) {
+        true => Vec::new(),
+        false => differences::raw_diff(git, &["--cached", &moves.from.head.id])?,
+    };
+    let staged: BTreeSet<&OsStr> = staged.iter().map(|line| line.name.as_os_str()).collect();
+    let unread: Vec<(&OsStr, &Blob)> = tracked
+        .iter()
+        .filter(|(change, indexed)| cached_hash(git, change, indexed).is_none())
+        .map(|(change, indexed)| (change.name.as_os_str(), *indexed))
+        .collect();
+    let disk = worktree_hash::hash_paths(git, &unread)?;
+    let mut sought = Vec::new();
+    for (change, indexed) in tracked {
+        let name = change.name.as_os_str();
+        let in_index = staged.contains(name).then_some(&indexed.oid);
+        let on_disk = cached_hash(git, change, indexed).or_else(|| disk.get(name));
+        let on_disk = on_disk.map(|file| &file.oid).filter(|oid| **oid != indexed.oid);
+        let target = change.to.as_ref().map(|to| &to.oid);
+        let work = in_index.into_iter().chain(on_disk).filter(|oid| Some(*oid) != target);
+        sought.extend(work.map(|oid| (oid, name)));
+    }
+    let edited = uncommitted(git, moves, &sought)?;
+    Ok(edited.into_iter().map(|name| name.to_string_lossy().into_owned()).collect())
+}
 
-    /// Lets go of references that keep local work. Git removes what only they led to in its own time.
-    ///
-    /// # Errors
-    /// When git fails.
-    pub fn forget_saved(&self, references: &[String]) -> Result<(), Problem> {
-        if references.is_empty() {
-            return Ok(());
-        }
-        let feed: String = references.iter().map(|name| format!("delete {name}\n")).collect();
-        self.check_fed(&["update-ref", "--stdin"], Some(feed.into_bytes()))?;
-        Ok(())
-    }
+/// Returns the hash taken during the comparison with the target, if it also applies to a comparison
+/// with the index and the file has not changed since.
+fn cached_hash<'m>(git: &Git<'_>, change: &'m Move, indexed: &Blob) -> Option<&'m OnDisk> {
+    let as_expected = change.to.as_ref() == Some(indexed);
+    let found = change.on_disk.as_deref()?;
+    let known = as_expected || found.oid == indexed.oid;
+    (known && found.is_still(&git.top.join(&change.name))).then_some(found)
+}
 
-    /// Gives a commit the first free name.
-    pub(super) fn save(&self, commit: &str, save_as: &str) -> Result<String, Problem> {
-        for count in 1..=NAMES_MAX {
-            let name = match count {
-                1 => format!("{SAVED}/{save_as}"),
-                _ => format!("{SAVED}/{save_as}-{count}"),
-            };
-            if self.run(&["rev-parse", "--quiet", "--verify", &name])?.ok() {
-                continue;
-            }
-            self.check(&["update-ref", &name, commit, ""])?;
-            return Ok(name);
-        }
-        Err(Problem::setup(
-            Cause::GitFailed,
-            format!("local work cannot be saved: {NAMES_MAX} names for {save_as} are taken"),
-            "delete old ones: `git for-each-ref refs/renew/saved`, `git update-ref -d NAME`",
-        ))
+/// Returns the paths in `sought` whose content is in no commit.
+fn uncommitted<'n>(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    sought: &[(&String, &'n OsStr)],
+) -> Result<BTreeSet<&'n OsStr>, Problem> {
+    if sought.is_empty() {
+        return Ok(BTreeSet::new());
     }
+    // Usually the content is that of the commit that was checked out before the branch moved.
+    let before = &moves.from.before.as_ref().unwrap_or(&moves.from.head).id;
+    let mut feed = Vec::new();
+    for (oid, name) in sought {
+        feed.extend_from_slice(format!("{oid}\n{before}:").as_bytes());
+        feed.extend(name.as_bytes().iter().filter(|byte| **byte != b'\n'));
+        feed.push(b'\n');
+    }
+    let done = git.check_fed(&["cat-file", "--batch-check"], Some(feed))?;
+    let text = done.text();
+    let answers: Vec<&str> = text.lines().collect();
+    if answers.len() != 2 * sought.len() {
+        return Ok(sought.iter().map(|(_, name)| *name).collect());
+    }
+    let mut edited = BTreeSet::new();
+    let mut elsewhere: Vec<(&String, &OsStr)> = Vec::new();
+    for ((oid, name), answer) in sought.iter().zip(answers.chunks(2)) {
+        let was_checked_out = answer[1].split(' ').next() == Some(oid);
+        if answer[0].ends_with(" missing") {
+            edited.insert(*name);
+        } else if !was_checked_out {
+            elsewhere.push((oid, name));
+        }
+    }
+    let unknown = never_committed(git, &moves.target.id, elsewhere.iter().map(|(o, _)| *o))?;
+    edited.extend(elsewhere.iter().filter(|(o, _)| unknown.contains(o)).map(|(_, name)| name));
+    Ok(edited)
+}
 
-    /// A commit of all edits in the tree, as `git stash` makes it; nothing if git sees none.
-    fn record_edits(&self, moving: &[&Move]) -> Result<Option<String>, Problem> {
-        // Files that git was told not to look at would be missing from the record.
-        let mut names = Vec::new();
-        for change in moving.iter().filter(|change| change.indexed.is_some()) {
-            names.extend_from_slice(change.name.as_bytes());
-            names.push(0);
+/// Returns the objects that no reachable commit added or removed. The commits just before the
+/// target usually account for all of them. Only files that stayed behind in earlier moves cause a
+/// search of the whole history.
+fn never_committed<'o>(
+    git: &Git<'_>,
+    target: &str,
+    oids: impl Iterator<Item = &'o String>,
+) -> Result<BTreeSet<&'o String>, Problem> {
+    let mut unknown: BTreeSet<&String> = oids.collect();
+    for list in [&["rev-list", NEWEST, target][..], &["rev-list", "--all"]] {
+        if !unknown.is_empty() {
+            let found = added_or_removed(git, list, &unknown)?;
+            unknown.retain(|oid| !found.contains(*oid));
         }
-        for look_again in ["--no-assume-unchanged", "--no-skip-worktree"] {
-            self.check_fed(&["update-index", look_again, "-z", "--stdin"], Some(names.clone()))?;
-        }
-        let made = self.check(&["stash", "create", "local work that renew moved aside"])?;
-        let commit = made.text().trim().to_owned();
-        Ok((!commit.is_empty()).then_some(commit))
     }
+    Ok(unknown)
+}
 
-    /// The moving paths that carry content, staged or not, that no commit has.
-    fn edited(&self, moves: &Moves<'_>, moving: &[&Move]) -> Result<Vec<String>, Problem> {
-        let tracked: Vec<(&Move, &Blob)> =
-            moving.iter().filter_map(|change| Some((*change, change.indexed.as_ref()?))).collect();
-        if tracked.is_empty() {
-            return Ok(Vec::new());
-        }
-        // What the index has of the commit that is checked out is nobody's work.
-        let taught = |(change, indexed): &(&Move, &Blob)| change.to.as_ref() == Some(indexed);
-        let staged = match moves.from.head.id == moves.target.id && tracked.iter().all(taught) {
-            true => Vec::new(),
-            false => self.raw_diff(&["--cached", &moves.from.head.id])?,
-        };
-        let staged: BTreeSet<&OsStr> = staged.iter().map(|line| line.name.as_os_str()).collect();
-        let unread: Vec<(&OsStr, &Blob)> = tracked
-            .iter()
-            .filter(|(change, indexed)| self.known(change, indexed).is_none())
-            .map(|(change, indexed)| (change.name.as_os_str(), *indexed))
-            .collect();
-        let disk = self.disk_oids(&unread)?;
-        let mut sought = Vec::new();
-        for (change, indexed) in tracked {
-            let name = change.name.as_os_str();
-            let in_index = staged.contains(name).then_some(&indexed.oid);
-            let on_disk = self.known(change, indexed).or_else(|| disk.get(name));
-            let on_disk = on_disk.map(|file| &file.oid).filter(|oid| **oid != indexed.oid);
-            let target = change.to.as_ref().map(|to| &to.oid);
-            let work = in_index.into_iter().chain(on_disk).filter(|oid| Some(*oid) != target);
-            sought.extend(work.map(|oid| (oid, name)));
-        }
-        let edited = self.uncommitted(moves, &sought)?;
-        Ok(edited.into_iter().map(|name| name.to_string_lossy().into_owned()).collect())
+/// Searches the commits that the command `list` prints. The result contains each of `oids` that one
+/// of them added or removed.
+fn added_or_removed(
+    git: &Git<'_>,
+    list: &[&str],
+    oids: &BTreeSet<&String>,
+) -> Result<BTreeSet<String>, Problem> {
+    let commits = git.check(list)?.stdout;
+    let fixed = "diff-tree --stdin -r -m --root --raw --no-abbrev --no-renames --no-commit-id";
+    let sought: Vec<&&String> = oids.iter().collect();
+    let mut found = BTreeSet::new();
+    for chunk in sought.chunks(SOUGHT_MAX) {
+        let mut args: Vec<String> = fixed.split(' ').map(str::to_owned).collect();
+        args.extend(chunk.iter().map(|oid| format!("--find-object={oid}")));
+        let done = git.check_fed(&args, Some(commits.clone()))?;
+        found.extend(done.text().split_whitespace().map(str::to_owned));
     }
+    Ok(found)
+}
 
-    /// What a file was found to be when it was expected to be as in the target, as long as that is
-    /// what it would be found to be now that it is expected to be as in the index.
-    fn known<'m>(&self, change: &'m Move, indexed: &Blob) -> Option<&'m OnDisk> {
-        let as_expected = change.to.as_ref() == Some(indexed);
-        let found = change.on_disk.as_deref()?;
-        let known = as_expected || found.oid == indexed.oid;
-        (known && found.is_still(&self.top.join(&change.name))).then_some(found)
+/// Lists the local edits in submodules that move, relative to this tree.
+fn edited_in_submodules(
+    git: &Git<'_>,
+    moving: &[&Move],
+    target: &Commit,
+) -> Result<Vec<String>, Problem> {
+    let mut edited = Vec::new();
+    for Going { change, commit, module, .. } in updates::list(git, moving, target)? {
+        if !matches!(connected::connection(git, &change.name), Store::Own(store) if store == module.git_dir)
+        {
+            continue;
+        }
+        let (from, changes) =
+            (updates::position(&module, &commit)?, differences::list(&module, &commit)?);
+        let (moving, staying) = (changes.iter().collect(), Vec::new());
+        let moves = Moves { from: &from, target: &commit, moving, staying, save_as: "" };
+        let work = local_work(&module, &moves)?.edited.into_iter();
+        edited.extend(work.map(|path| format!("{}/{path}", change.path)));
     }
+    Ok(edited)
+}
 
-    /// The paths of those contents that are in no commit.
-    fn uncommitted<'n>(
-        &self,
-        moves: &Moves<'_>,
-        sought: &[(&String, &'n OsStr)],
-    ) -> Result<BTreeSet<&'n OsStr>, Problem> {
-        if sought.is_empty() {
-            return Ok(BTreeSet::new());
-        }
-        // Mostly it is what was checked out before the branch moved.
-        let before = &moves.from.before.as_ref().unwrap_or(&moves.from.head).id;
-        let mut feed = Vec::new();
-        for (oid, name) in sought {
-            feed.extend_from_slice(format!("{oid}\n{before}:").as_bytes());
-            feed.extend(name.as_bytes().iter().filter(|byte| **byte != b'\n'));
-            feed.push(b'\n');
-        }
-        let done = self.check_fed(&["cat-file", "--batch-check"], Some(feed))?;
-        let text = done.text();
-        let answers: Vec<&str> = text.lines().collect();
-        if answers.len() != 2 * sought.len() {
-            return Ok(sought.iter().map(|(_, name)| *name).collect());
-        }
-        let mut edited = BTreeSet::new();
-        let mut elsewhere: Vec<(&String, &OsStr)> = Vec::new();
-        for ((oid, name), answer) in sought.iter().zip(answers.chunks(2)) {
-            let was_checked_out = answer[1].split(' ').next() == Some(oid);
-            if answer[0].ends_with(" missing") {
-                edited.insert(*name);
-            } else if !was_checked_out {
-                elsewhere.push((oid, name));
-            }
-        }
-        let unknown = self.never_committed(&moves.target.id, elsewhere.iter().map(|(o, _)| *o))?;
-        edited.extend(elsewhere.iter().filter(|(o, _)| unknown.contains(o)).map(|(_, name)| name));
-        Ok(edited)
+/// Saves the commit that is checked out if only this submodule has it.
+pub(super) fn save_submodule_commits(
+    git: &Git<'_>,
+    head: &str,
+    known: Option<&Blob>,
+    save_as: &str,
+) -> Result<(), Problem> {
+    if known.is_some_and(|known| known.oid == head) {
+        return Ok(());
     }
+    let which = ["for-each-ref", "--count=1", "--format=%(refname)", "--contains", head];
+    let known = git.check(&[&which[..], &["refs/remotes", "refs/renew"]].concat())?;
+    if known.stdout.is_empty() {
+        log_saved(git, &save(git, head, save_as)?);
+    }
+    Ok(())
+}
 
-    /// Those that neither came nor went with a commit that a reference leads to. Mostly that is one of the
-    /// newest before the target, which replaces it; only for files that stayed behind earlier moves the
-    /// whole history is looked through.
-    fn never_committed<'o>(
-        &self,
-        target: &str,
-        oids: impl Iterator<Item = &'o String>,
-    ) -> Result<BTreeSet<&'o String>, Problem> {
-        let mut unknown: BTreeSet<&String> = oids.collect();
-        for list in [&["rev-list", NEWEST, target][..], &["rev-list", "--all"]] {
-            if !unknown.is_empty() {
-                let found = self.came_or_went(list, &unknown)?;
-                unknown.retain(|oid| !found.contains(*oid));
-            }
-        }
-        Ok(unknown)
-    }
-
-    /// Which of these objects came or went with the commits that git lists.
-    fn came_or_went(
-        &self,
-        list: &[&str],
-        oids: &BTreeSet<&String>,
-    ) -> Result<BTreeSet<String>, Problem> {
-        let commits = self.check(list)?.stdout;
-        let fixed = "diff-tree --stdin -r -m --root --raw --no-abbrev --no-renames --no-commit-id";
-        let sought: Vec<&&String> = oids.iter().collect();
-        let mut found = BTreeSet::new();
-        for chunk in sought.chunks(SOUGHT_MAX) {
-            let mut args: Vec<String> = fixed.split(' ').map(str::to_owned).collect();
-            args.extend(chunk.iter().map(|oid| format!("--find-object={oid}")));
-            let done = self.check_fed(&args, Some(commits.clone()))?;
-            found.extend(done.text().split_whitespace().map(str::to_owned));
-        }
-        Ok(found)
-    }
+pub(super) fn log_saved(git: &Git<'_>, reference: &str) {
+    let top = git.top.display();
+    log::warn!("local work in {top} was put aside: `git -C {top} show {reference}`");
 }

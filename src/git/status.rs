@@ -1,11 +1,13 @@
-//! One look that finds a settled tree settled: what is checked out, on which branch, and that nothing
-//! differs from it, out of one git process. It never says what differs, and changes nothing.
+//! Recognizes a settled working tree with a single git process, where reading its position and its
+//! differences takes two. Never reports what differs, and changes nothing.
 
-use super::{Git, is_id};
+use super::handle::Git;
+use super::objects::is_id;
+use super::submodules::gitmodules;
 use crate::sys::exec::Done;
 
-/// By content where times differ, as all looks of ours; what is checked out in a submodule is not
-/// ours to move; and ahead or behind is not counted, only told from even (git-status(1)).
+/// Compares content where times differ, ignores edits inside submodules, and reports only whether
+/// the branch equals its upstream, without counting commits (git-status(1)).
 const STATUS: [&str; 8] = [
     "status",
     "--porcelain=v2",
@@ -17,24 +19,21 @@ const STATUS: [&str; 8] = [
     "--ignore-submodules=dirty",
 ];
 
-impl Git<'_> {
-    /// The commit that is checked out, if all is as it should be: `branch` is checked out, index and
-    /// files are that commit's, and the remote-tracking branch is that commit too. In any other
-    /// case, and in any doubt, nothing.
-    #[must_use]
-    pub fn settled_at(&self, remote: &str, branch: &str) -> Option<String> {
-        if !self.named_here().is_empty() || !self.repositories_here().is_empty() {
-            return None;
-        }
-        let done = self.run(&STATUS).ok().filter(Done::ok)?;
-        settled(&done.text(), branch, &format!("{remote}/{branch}"))
+/// Returns the id of HEAD if `branch` is checked out and the index, the files and the
+/// remote-tracking branch all match it. Returns `None` otherwise, and in any doubt.
+#[must_use]
+pub fn settled_commit(git: &Git<'_>, remote: &str, branch: &str) -> Option<String> {
+    if !gitmodules::followed_paths(git).is_empty() || !gitmodules::populated_paths(git).is_empty() {
+        return None;
     }
+    let done = git.run(&STATUS).ok().filter(Done::ok)?;
+    settled(&done.text(), branch, &format!("{remote}/{branch}"))
 }
 
 pub(super) fn settled(text: &str, branch: &str, upstream: &str) -> Option<String> {
     let (mut id, mut on_branch, mut follows, mut even) = (None, false, false, false);
     for record in text.split('\0').filter(|record| !record.is_empty()) {
-        // Whatever is no header is a path that differs.
+        // Any record but a header is a path that differs.
         let header = record.strip_prefix("# ")?;
         match header.split_once(' ')? {
             ("branch.oid", oid) => id = is_id(oid).then(|| oid.to_owned()),

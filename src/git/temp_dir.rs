@@ -1,34 +1,34 @@
-//! A private folder of renew itself, for files and tools that check signatures: whom they judge has no way
-//! in. Holds no secret, and is gone when dropped.
+//! A private temporary folder for checking signatures, which the owner of the tree cannot enter.
+//! Holds no secret, and is removed on drop.
 
 use std::io;
 
-use super::Git;
+use super::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Job};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
 
-/// The folder, and with what tools are run in it.
+/// A folder in which the signature tools run.
 pub(super) struct Room<'g> {
     git: &'g Git<'g>,
     dir: TempDir,
 }
 
 impl<'g> Room<'g> {
-    /// Makes one.
+    /// Creates an empty folder.
     pub(super) fn of(git: &'g Git<'g>) -> Result<Room<'g>, Problem> {
         let dir = TempDir::create_in(&sys::trust::temp_dir()).map_err(|cause| no_room(&cause))?;
         Ok(Room { git, dir })
     }
 
-    /// Puts a file into it.
+    /// Writes a file into the folder.
     pub(super) fn put(&self, name: &str, content: &[u8]) -> Result<(), Problem> {
         Files::OWN.write(&self.dir.path().join(name), content).map_err(|cause| no_room(&cause))
     }
 
-    /// Runs a tool in it as ourselves, with something to read; for gpg it is the home.
+    /// Runs a tool as this process's user, with the folder as its working and home directory.
     pub(super) fn run(&self, program: &str, args: &[&str], feed: &[u8]) -> Result<Done, Problem> {
         let mut job = Job::new(program, self.git.deadline)
             .env("PATH", sys::env::search_path())

@@ -1,14 +1,16 @@
-//! Whether a commit is signed by somebody who may. Judges the commit alone, never its parents: a signature
-//! vouches for the tree and for all history below it. Git has no part in it but to hand out the commit.
+//! Verifies that an allowed signer signed a commit. Never checks its parents: a signature covers
+//! the tree and all history. Git only supplies the raw commit.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use chrono::Local;
 
-use super::Git;
+use super::handle::Git;
 use super::permissions::{self, Guard};
-use super::signature::{Flaw, Format, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
+use super::signature::{
+    Format, SignatureFlaw, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart,
+};
 use super::temp_dir::Room;
 use crate::problem::foreign::git::KeygenMessage;
 use crate::problem::{Cause, Problem};
@@ -26,9 +28,9 @@ const GPG_CONF: &str = "batch\nno-tty\nno-autostart\ntrust-model always\nno-auto
                         no-auto-key-import\nauto-key-locate local\ndisable-dirmngr\nno-greeting\n\
                         weak-digest SHA1\n";
 
-/// Whose signature makes a commit acceptable.
+/// The keys whose signature makes a commit acceptable.
 #[derive(Debug)]
-pub struct Trust {
+pub struct AllowedSigners {
     path: PathBuf,
     signers: Signers,
 }
@@ -43,18 +45,18 @@ pub(super) enum Signers {
     Keybox(Vec<u8>),
 }
 
-impl Trust {
+impl AllowedSigners {
     /// Reads an ssh allowed-signers file or an OpenPGP keyring, told apart by content.
     ///
     /// # Errors
-    /// When the file cannot be read, holds no key, can be changed by others, or lies in the tree
-    /// that it judges.
-    pub fn read(path: &Path, git: &Git<'_>) -> Result<Trust, Problem> {
+    /// When the file is unreadable, holds no key, can be changed by others, or lies in the working
+    /// tree.
+    pub fn read(path: &Path, git: &Git<'_>) -> Result<AllowedSigners, Problem> {
         let shown = path.display();
         let bad = |why: &str, way_out: &str| {
             Problem::setup(Cause::AllowedSigners, format!("{FIELD} {shown} {why}"), way_out)
         };
-        // It is read by us and handed on as a copy: only who may write it matters.
+        // The tools get a copy that renew reads, so only write access matters.
         permissions::check(FIELD, path, Guard::Public, permissions::Reader::ourselves()).map_err(
             |mut problem| {
                 problem.cause = Cause::AllowedSigners;
@@ -78,7 +80,7 @@ impl Trust {
                 "list signers as ssh-keygen(1) says, or export OpenPGP keys into it",
             )
         })?;
-        Ok(Trust { path: path.to_path_buf(), signers })
+        Ok(AllowedSigners { path: path.to_path_buf(), signers })
     }
 
     /// Accepts a commit that one of the signers signed, with a key that was valid at the time of
@@ -90,7 +92,8 @@ impl Trust {
     /// are missing.
     pub fn verify(&self, git: &Git<'_>, commit: &str) -> Result<(), Problem> {
         let raw = git.check(&["cat-file", "commit", commit])?.stdout;
-        let taken = take_apart(&raw, commit).map_err(|why| self.refusal(commit, Flaw::Bad, why))?;
+        let taken = take_apart(&raw, commit)
+            .map_err(|why| self.refusal(commit, SignatureFlaw::Bad, why))?;
         let Some(signed) = taken else {
             return Err(Problem::setup(
                 Cause::Unsigned,
@@ -114,31 +117,31 @@ impl Trust {
                 by_openpgp(&room, &signed)?
             }
             (_, Format::Ssh | Format::OpenPgp | Format::Other) => {
-                Err((Flaw::Unknown, "it is a signature of another kind".to_owned()))
+                Err((SignatureFlaw::Unknown, "it is a signature of another kind".to_owned()))
             }
         };
         verdict.map_err(|(flaw, said)| self.refusal(commit, flaw, &said))
     }
 
-    fn refusal(&self, commit: &str, flaw: Flaw, said: &str) -> Problem {
+    fn refusal(&self, commit: &str, flaw: SignatureFlaw, said: &str) -> Problem {
         let list = self.path.display();
         let (reason, what, way_out) = match flaw {
-            Flaw::Unknown => (
+            SignatureFlaw::Unknown => (
                 Cause::UnknownSigner,
                 "is signed by nobody who may",
                 format!("sign it with a key of {list}, or add the key of its signer there"),
             ),
-            Flaw::Expired => (
+            SignatureFlaw::Expired => (
                 Cause::KeyExpired,
                 "is signed with a key that is not valid at this time",
                 format!("sign it with a valid key, or renew the key in {list}; check the clock"),
             ),
-            Flaw::Revoked => (
+            SignatureFlaw::Revoked => (
                 Cause::KeyRevoked,
                 "is signed with a key that its owner called back",
                 "sign it with another key, and find out who pushed it".to_owned(),
             ),
-            Flaw::Bad => (
+            SignatureFlaw::Bad => (
                 Cause::BadSignature,
                 "has a signature that does not fit it",
                 "sign it again; a commit that was tampered with looks like this".to_owned(),
@@ -149,11 +152,11 @@ impl Trust {
     }
 }
 
-/// Why a signature does not count, and what the tool said.
-type Verdict = Result<(), (Flaw, String)>;
+/// The result of a verification; for a rejection, the reason and the tool's output.
+type Verdict = Result<(), (SignatureFlaw, String)>;
 
-/// Asks ssh-keygen whether somebody of the list signed it, with a key that was valid when the commit says
-/// that it was made, and is valid now.
+/// Verifies with ssh-keygen that a listed key signed the commit, and that the key is valid both at
+/// the committer date and now.
 fn by_ssh(room: &Room<'_>, list: &[u8], signed: &Signed) -> Result<Verdict, Problem> {
     room.put("allowed_signers", list)?;
     let then = signed.made_at.with_timezone(&Local).format("-Overify-time=%Y%m%d%H%M%S");
@@ -161,7 +164,7 @@ fn by_ssh(room: &Room<'_>, list: &[u8], signed: &Signed) -> Result<Verdict, Prob
     if verdict.is_err() { Ok(verdict) } else { by_ssh_at(room, signed, &[]) }
 }
 
-/// As [`by_ssh`], at the time that an option tells, or now.
+/// Verifies with ssh-keygen at the time that the option in `time` gives, or now.
 fn by_ssh_at(room: &Room<'_>, signed: &Signed, time: &[&str]) -> Result<Verdict, Problem> {
     let files = ["-s", "signature", "-f", "allowed_signers"];
     let find = ["-Y", "find-principals"];
@@ -187,7 +190,7 @@ fn by_ssh_at(room: &Room<'_>, signed: &Signed, time: &[&str]) -> Result<Verdict,
     Ok(Err((ssh_flaw(&said), said)))
 }
 
-/// Asks gpg whether a key of the keyring signed it that is valid now.
+/// Verifies with gpg that a currently valid key of the keyring signed the commit.
 fn by_openpgp(room: &Room<'_>, signed: &Signed) -> Result<Verdict, Problem> {
     let verify = ["--status-fd=1", "--verify", "signature", "-"];
     let done = room.run("gpg", &verify, &signed.payload)?;
@@ -198,7 +201,7 @@ fn by_openpgp(room: &Room<'_>, signed: &Signed) -> Result<Verdict, Problem> {
     })
 }
 
-/// What a list of signers is; nothing when it holds none.
+/// Detects the format of a list of signers; `None` if it holds no key.
 pub(super) fn classify(content: Vec<u8>) -> Option<Signers> {
     let armor = b"-----BEGIN PGP PUBLIC KEY BLOCK-----";
     // RFC 4880, 4.2: every packet begins with a set bit, a public key has tag 6.

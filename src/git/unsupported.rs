@@ -1,21 +1,21 @@
-//! What a target may ask of git that is not brought: submodules without `repo.submodules`, and large file
-//! storage. Only says so.
+//! Problems for content that renew cannot check out: submodules without `repo.submodules`, large
+//! file storage, and failing filters. Runs no git.
 
 use crate::problem::{Cause, Problem};
 
-/// Something in a target whose content renew does not bring.
+/// A path of the target whose content renew cannot check out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unsupported {
     /// The path of a submodule: its folder stays as it is.
     Submodule(String),
-    /// The path of a file that is kept in large file storage: only its pointer comes.
+    /// The path of a file in large file storage, of which only the pointer is available.
     LargeFile(String),
     /// The path of a file whose filter fails.
     Filter(String),
 }
 
 impl Unsupported {
-    /// What to tell a person.
+    /// Builds the problem to report.
     #[must_use]
     pub fn problem(&self) -> Problem {
         match self {
@@ -49,8 +49,8 @@ impl Unsupported {
 /// A pointer is smaller than this (git-lfs, `docs/spec.md`).
 pub const POINTER_BYTES_MAX: u64 = 1023;
 
-/// Whether a file has a pointer to large file storage in the place of its content (git-lfs,
-/// `docs/spec.md`: the version comes first).
+/// Returns true if `content` is a pointer to large file storage (git-lfs, `docs/spec.md`: the
+/// version comes first).
 #[must_use]
 pub fn is_pointer(content: &[u8]) -> bool {
     content.starts_with(b"version https://git-lfs.github.com/spec/v1\n")

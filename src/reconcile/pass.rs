@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::config::{Config, Service};
 use crate::docker::compose::Compose;
-use crate::git::{Commit, Git, Move, Standing};
+use crate::git::{self, Commit, Git, Move, TreePosition};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::Clients;
 use crate::reconcile::handover::exchange::Declared;
@@ -87,7 +87,7 @@ pub struct Pass<'a> {
     pub(super) declared: RefCell<BTreeMap<String, Declared>>,
     pub(super) config: &'a Config,
     pub(super) keeper: Option<Keeper<'a>>,
-    pub(super) standing: RefCell<Standing>,
+    pub(super) standing: RefCell<TreePosition>,
     pub(super) ownership: RefCell<Ownership>,
     pub(super) differences: RefCell<Option<Rc<Vec<Move>>>>,
     aim: &'a Aim,
@@ -231,10 +231,11 @@ fn foreseeing<T>(
     let config = order.config;
     let git = target::open_for_plan(host, config, git_deadline(order))?;
     let state = removed_services::under_former_names(config)?;
-    let (looked, unreached) = match git.look(&config.repo.remote, &config.repo.branch) {
-        Ok(looked) => (Some(looked), None),
-        Err(problem) => (None, Some(foretold(problem))),
-    };
+    let (looked, unreached) =
+        match git::fetch::preview(&git, &config.repo.remote, &config.repo.branch) {
+            Ok(looked) => (Some(looked), None),
+            Err(problem) => (None, Some(foretold(problem))),
+        };
     let standing = target::standing(config, &git)?;
     let last = standing.upstream.clone().unwrap_or_else(|| standing.head.clone());
     let (reader, wanted) =

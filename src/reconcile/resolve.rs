@@ -107,7 +107,7 @@ impl<'a> Resolver<'a> {
             self.git.top().key_text(),
         ];
         let (env_hash, env_names) = (env.sha256().key_text(), self.env_names(spec).key_text());
-        let more = if self.git.brings_submodules() { " submodules" } else { "" };
+        let more = if self.git.follows_submodules() { " submodules" } else { "" };
         sha256(&format!("({}) {env_hash} {env_names}{more}", parts.join(", ")))
     }
 

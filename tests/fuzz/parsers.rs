@@ -93,8 +93,8 @@ const OTHERS: &[(&str, &[&str])] = &[
         &[
             "git/access.rs",
             "git/login.rs",
-            "git/fetch.rs",
-            "git/mod.rs",
+            "git/handle.rs",
+            "git/discovery.rs",
             "git/partial_checkout.rs",
             "sys/dns.rs",
             "sys/zone.rs",

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::git::{Access, Git, Source};
+use renew::git::{self, CloneSource, CredentialFiles};
 use renew::problem::Problem;
 use renew::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
 
@@ -13,9 +13,16 @@ use crate::world::{World, snapshot, write};
 
 fn clone(world: &World, dir: &Path, exec: &dyn Exec, branch: &str) -> Result<(), Problem> {
     let url = world.remote.display().to_string();
-    let source = Source { url: &url, remote: "origin", branch };
-    Git::clone_to(&source, dir, &Access::default(), &|_| Ok(()), Duration::from_secs(60), exec)
-        .map(|_| ())
+    let source = CloneSource { url: &url, remote: "origin", branch };
+    git::clone::create(
+        &source,
+        dir,
+        &CredentialFiles::default(),
+        &|_| Ok(()),
+        Duration::from_secs(60),
+        exec,
+    )
+    .map(|_| ())
 }
 
 fn names(dir: &Path) -> Vec<PathBuf> {
@@ -39,8 +46,8 @@ fn a_tree_that_is_not_there_is_cloned() {
     assert!(refs.contains("refs/remotes/origin/main") && !refs.contains("other"), "{refs}");
     assert!(!refs.contains("tags"), "{refs}");
     let git = world.open_at(&dir);
-    git.fetch("origin", "main").unwrap();
-    assert_eq!(git.standing("origin", "main").unwrap().branch, "refs/heads/main");
+    git::fetch::remote_branch(&git, "origin", "main").unwrap();
+    assert_eq!(git::position::read(&git, "origin", "main").unwrap().branch, "refs/heads/main");
 }
 
 #[test]
@@ -68,8 +75,8 @@ fn a_file_in_the_way_is_named_and_kept() {
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "mine");
     fs::remove_file(dir.join("a")).unwrap();
     let git = world.open_at(&dir);
-    let standing = git.standing("origin", "main").unwrap();
-    let missing = git.differences(&standing.head).unwrap();
+    let standing = git::position::read(&git, "origin", "main").unwrap();
+    let missing = git::differences::list(&git, &standing.head).unwrap();
     assert_eq!(missing.len(), 2, "the next run brings them");
 }
 
@@ -90,12 +97,26 @@ fn a_clone_that_does_not_end_well_leaves_nothing() {
     let dir = world.root.path().join("tree");
     assert_eq!(clone(&world, &dir, &Killed, "main").unwrap_err().cause.key(), "interrupted");
     assert_eq!(clone(&world, &dir, &world.exec, "gone").unwrap_err().cause.key(), "no_such_branch");
-    let nowhere = Source { url: "/no/such/repository", remote: "origin", branch: "main" };
+    let nowhere = CloneSource { url: "/no/such/repository", remote: "origin", branch: "main" };
     let limit = Duration::from_secs(60);
-    let said = Git::clone_to(&nowhere, &dir, &Access::default(), &|_| Ok(()), limit, &world.exec);
+    let said = git::clone::create(
+        &nowhere,
+        &dir,
+        &CredentialFiles::default(),
+        &|_| Ok(()),
+        limit,
+        &world.exec,
+    );
     assert_eq!(said.err().unwrap().cause.key(), "git_fetch");
-    let odd = Source { url: "ext::sh -c id", ..nowhere };
-    let said = Git::clone_to(&odd, &dir, &Access::default(), &|_| Ok(()), limit, &world.exec);
+    let odd = CloneSource { url: "ext::sh -c id", ..nowhere };
+    let said = git::clone::create(
+        &odd,
+        &dir,
+        &CredentialFiles::default(),
+        &|_| Ok(()),
+        limit,
+        &world.exec,
+    );
     assert_eq!(said.err().unwrap().cause.key(), "repo_url");
     let names = |files: &crate::world::Snapshot| files.keys().cloned().collect::<Vec<_>>();
     assert_eq!(names(&before), names(&snapshot(world.root.path())));

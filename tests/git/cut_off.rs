@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use renew::git::Moves;
+use renew::git::{self, Moves};
 
 use crate::world::World;
 
@@ -39,13 +39,14 @@ fn a_cut_off_checkout(done: usize, half: bool, next: Next<'_>) {
     }
     let target = world.fetched();
     let git = world.open().recorded_at(world.root.path().join("git~"));
-    git.take_up_checkout().unwrap();
-    assert!(!git.is_cut_off());
-    let standing = git.standing("origin", "main").unwrap();
-    let changes = git.differences(&target).unwrap();
+    git::partial_checkout::recover(&git).unwrap();
+    assert!(!git::partial_checkout::exists(&git));
+    let standing = git::position::read(&git, "origin", "main").unwrap();
+    let changes = git::differences::list(&git, &target).unwrap();
     let moving = changes.iter().collect();
-    let moves = Moves { from: &standing, target: &target, moving, held: Vec::new(), save_as: "T" };
-    assert_eq!(git.follow(&moves).unwrap(), None, "nobody worked here");
+    let moves =
+        Moves { from: &standing, target: &target, moving, staying: Vec::new(), save_as: "T" };
+    assert_eq!(git::checkout::follow(&git, &moves).unwrap(), None, "nobody worked here");
     world.assert_settled();
 }
 
@@ -75,7 +76,7 @@ fn a_branch_that_has_moved_on_already_leaves_no_entry_without_a_file() {
     fs::remove_file(world.host.join("old")).unwrap();
     world.write("new", "1");
     let git = world.open().recorded_at(world.root.path().join("git~"));
-    git.take_up_checkout().unwrap();
+    git::partial_checkout::recover(&git).unwrap();
     world.assert_settled();
 }
 
@@ -89,7 +90,7 @@ fn the_work_of_a_person_meanwhile_stays() {
     world.write("new", "mine");
     world.write("b", "mine");
     let git = world.open().recorded_at(world.root.path().join("git~"));
-    git.take_up_checkout().unwrap();
+    git::partial_checkout::recover(&git).unwrap();
     for path in ["a", "new", "b"] {
         assert_eq!(world.read(path), "mine");
     }

@@ -4,15 +4,17 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use renew::git;
+
 use crate::world::World;
 
 /// Brings the host to the remote, mending what is damaged.
 fn follow(world: &World) {
     let git = world.open();
-    let mended = git.past_damage("origin", "main", |git| {
-        git.fetch("origin", "main")?;
-        let standing = git.standing("origin", "main")?;
-        git.differences(standing.upstream.as_ref().unwrap_or(&standing.head))
+    let mended = git::repair::retry_if_damaged(&git, "origin", "main", |git| {
+        git::fetch::remote_branch(git, "origin", "main")?;
+        let standing = git::position::read(git, "origin", "main")?;
+        git::differences::list(git, standing.upstream.as_ref().unwrap_or(&standing.head))
     });
     if let Err(problem) = mended {
         panic!("{} {problem}", problem.cause.key());
@@ -117,7 +119,9 @@ fn damage_that_stays_is_explained() {
     spoil(&loose(&world, "HEAD"), b"garbage");
     fs::rename(&world.remote, world.root.path().join("moved")).unwrap();
     let git = world.open();
-    let said = git.past_damage("origin", "main", |git| git.standing("origin", "main"));
+    let said = git::repair::retry_if_damaged(&git, "origin", "main", |git| {
+        git::position::read(git, "origin", "main")
+    });
     let problem = said.unwrap_err();
     assert_eq!(problem.cause.key(), "git_corrupt", "{problem}");
     assert!(problem.message.contains("could not be mended"), "{problem}");

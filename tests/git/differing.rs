@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
+use renew::git;
 use renew::sys::exec::{Exec, Job, SystemExec};
 
 use crate::world::World;
@@ -30,7 +31,7 @@ fn a_settled_tree_differs_nowhere_and_costs_one_process() {
     let target = world.fetched();
     world.write("untracked", "x");
     world.exec.count();
-    assert_eq!(world.open().differences(&target).unwrap(), []);
+    assert_eq!(git::differences::list(&world.open(), &target).unwrap(), []);
     assert_eq!(world.exec.count(), 1);
 }
 
@@ -180,7 +181,7 @@ fn a_merge_in_progress_is_named() {
         feed(&world, "feed");
     }
     let target = renew::git::Commit { id: world.git(&world.host, &["rev-parse", "HEAD"]), tree };
-    let problem = world.open().differences(&target).unwrap_err();
+    let problem = git::differences::list(&world.open(), &target).unwrap_err();
     assert_eq!(problem.cause.key(), "unmerged");
     assert!(problem.resolution.contains("merge --abort"), "{problem}");
 }

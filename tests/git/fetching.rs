@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use renew::git::{Git, News};
+use renew::git::{self, FetchOutcome};
 use renew::sys::clock::{Clock, SystemClock};
 use renew::sys::exec::{Done, Exec, ExecError, Exit, Job, SystemExec};
 
@@ -30,15 +30,25 @@ fn a_branch_that_did_not_move_is_only_asked_for() {
     let git = world.open();
     let known = world.fetched();
     world.git(&world.host, &["update-ref", "-d", "refs/remotes/origin/main"]);
-    assert_eq!(git.fetch_news("origin", "main", Some(&known)).unwrap(), News::None);
-    let upstream = || git.standing("origin", "main").unwrap().upstream.map(|commit| commit.id);
+    assert_eq!(
+        git::fetch::if_changed(&git, "origin", "main", Some(&known)).unwrap(),
+        FetchOutcome::Unchanged
+    );
+    let upstream =
+        || git::position::read(&git, "origin", "main").unwrap().upstream.map(|commit| commit.id);
     assert_eq!(upstream(), None, "nothing was fetched");
-    assert_eq!(git.fetch_news("origin", "main", None).unwrap(), News::Fetched);
+    assert_eq!(
+        git::fetch::if_changed(&git, "origin", "main", None).unwrap(),
+        FetchOutcome::Fetched
+    );
     assert_eq!(upstream(), Some(known.id.clone()));
     let id = world.publish(&[("a", "2")]);
-    assert_eq!(git.fetch_news("origin", "main", Some(&known)).unwrap(), News::Fetched);
+    assert_eq!(
+        git::fetch::if_changed(&git, "origin", "main", Some(&known)).unwrap(),
+        FetchOutcome::Fetched
+    );
     assert_eq!(upstream(), Some(id));
-    let problem = git.fetch_news("origin", "none", Some(&known)).unwrap_err();
+    let problem = git::fetch::if_changed(&git, "origin", "none", Some(&known)).unwrap_err();
     assert_eq!(problem.cause.key(), "no_such_branch");
 }
 
@@ -70,21 +80,21 @@ fn what_cannot_be_fetched_is_said_with_its_reason() {
     let world = World::with(&[("a", "1")]);
     let git = world.open();
     let reasons = |branch: &str| {
-        let fetched = git.fetch("origin", branch).unwrap_err();
-        let looked = git.look("origin", branch).err().unwrap();
+        let fetched = git::fetch::remote_branch(&git, "origin", branch).unwrap_err();
+        let looked = git::fetch::preview(&git, "origin", branch).err().unwrap();
         assert!(!fetched.resolution.is_empty() && !looked.resolution.is_empty());
         [fetched.cause.to_string(), looked.cause.to_string()]
     };
     world.git(&world.dev, &["push", "-q", "origin", "HEAD:refs/original/refs/heads/gone"]);
     assert_eq!(reasons("gone"), ["no_such_branch"; 2], "a longer name is another branch");
-    assert!(git.fetch("nowhere", "main").is_err());
+    assert!(git::fetch::remote_branch(&git, "nowhere", "main").is_err());
     fs::rename(&world.remote, world.root.path().join("moved")).unwrap();
     assert_eq!(reasons("main"), ["git_fetch"; 2]);
     let lock = world.host.join(".git/refs/remotes/origin/main.lock");
     fs::rename(world.root.path().join("moved"), &world.remote).unwrap();
     world.publish(&[("a", "2")]);
     write(&lock, "");
-    let problem = git.fetch("origin", "main").unwrap_err();
+    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert!(problem.resolution.contains("remove that lock file"), "{problem}");
 }
 
@@ -96,8 +106,8 @@ fn credentials_of_the_remote_are_not_told() {
     world.git(&world.host, &["config", "http.proxy", ""]);
     let git = world.open();
     let told = [
-        git.fetch("origin", "main").unwrap_err().to_string(),
-        git.look("origin", "main").err().unwrap().to_string(),
+        git::fetch::remote_branch(&git, "origin", "main").unwrap_err().to_string(),
+        git::fetch::preview(&git, "origin", "main").err().unwrap().to_string(),
     ];
     for text in told {
         assert!(text.contains("127.0.0.1") && !text.contains("hunter2"), "{text}");
@@ -111,9 +121,9 @@ fn a_remote_that_never_answers_is_left_at_the_deadline() {
     let url = format!("http://127.0.0.1:{}/x.git", silent.local_addr().unwrap().port());
     world.git(&world.host, &["remote", "set-url", "origin", &url]);
     world.git(&world.host, &["config", "http.proxy", ""]);
-    let git = Git::open(&world.host, Duration::from_secs(2), &world.exec).unwrap();
+    let git = git::open(&world.host, Duration::from_secs(2), &world.exec).unwrap();
     let clock = SystemClock::default();
-    let problem = git.fetch("origin", "main").unwrap_err();
+    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_timeout", "{problem}");
     assert!(clock.monotonic() >= Duration::from_secs(2));
     assert!(clock.monotonic() < Duration::from_secs(10), "{:?}", clock.monotonic());
@@ -140,7 +150,7 @@ fn ssh_is_told_not_to_ask_and_keeps_the_owners_settings() {
     world.git(&world.host, &["config", "core.sshCommand", &command]);
     let url = "ssh://git@host.invalid:22/x y.git";
     world.git(&world.host, &["remote", "set-url", "origin", url]);
-    let problem = world.open().fetch("origin", "main").unwrap_err();
+    let problem = git::fetch::remote_branch(&world.open(), "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_fetch", "{problem}");
     let seen = fs::read_to_string(seen).unwrap();
     let seen: Vec<&str> = seen.lines().collect();
@@ -178,11 +188,11 @@ fn a_git_that_is_missing_or_too_old_is_named() {
     let cases =
         [(Odd::Missing, "git_missing", "apt install git"), (Odd::Old, "git_too_old", "2.29")];
     for (exec, reason, way_out) in cases {
-        let git = Git::open(&world.host, Duration::from_secs(9), &exec).unwrap();
-        let problem = git.fetch("origin", "main").unwrap_err();
+        let git = git::open(&world.host, Duration::from_secs(9), &exec).unwrap();
+        let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
         assert_eq!(problem.cause.key(), reason);
         assert!(problem.resolution.contains(way_out), "{problem}");
-        assert_eq!(git.standing("origin", "main").unwrap_err().cause.key(), reason);
+        assert_eq!(git::position::read(&git, "origin", "main").unwrap_err().cause.key(), reason);
     }
 }
 
@@ -190,7 +200,7 @@ fn a_git_that_is_missing_or_too_old_is_named() {
 fn a_folder_without_repository_is_refused() {
     let exec = SystemExec::default();
     let open =
-        |dir: &Path| Git::open(dir, Duration::from_secs(9), &exec).err().unwrap().cause.to_string();
+        |dir: &Path| git::open(dir, Duration::from_secs(9), &exec).err().unwrap().cause.to_string();
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(open(dir.path()), "not_a_repository");
     assert_eq!(open(&dir.path().join("gone")), "repo_missing");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use renew::git::Moves;
+use renew::git::{self, Moves};
 
 use crate::locked::lock;
 use crate::world::{World, assert_same, snapshot, write};
@@ -121,28 +121,31 @@ fn what_a_checkout_of_ours_left_half_written_is_no_obstacle() {
     let marker = world.root.path().join("checkout~");
     world.publish(&[("a", "1"), ("new", "a line, and another")]);
     let git = world.open().recorded_at(record);
-    git.fetch("origin", "main").unwrap();
-    let standing = git.standing("origin", "main").unwrap();
+    git::fetch::remote_branch(&git, "origin", "main").unwrap();
+    let standing = git::position::read(&git, "origin", "main").unwrap();
     let target = standing.upstream.clone().unwrap();
-    let differences = git.differences(&target).unwrap();
+    let differences = git::differences::list(&git, &target).unwrap();
     let moving: Vec<_> = differences.iter().collect();
     let new = world.host.join("new");
     write(&new, "a line, a");
     assert!(
-        git.refuse_obstacles(&moving, &target).is_err(),
+        git::in_the_way::check(&git, &moving, &target).is_err(),
         "no checkout was begun: somebody made it"
     );
     write(&marker, "");
-    git.refuse_obstacles(&moving, &target).unwrap();
+    git::in_the_way::check(&git, &moving, &target).unwrap();
     assert!(marker.exists(), "until it was written to its end");
     write(&new, "a line of mine");
-    assert!(git.refuse_obstacles(&moving, &target).is_err(), "not what comes");
+    assert!(git::in_the_way::check(&git, &moving, &target).is_err(), "not what comes");
     drop(lock(&new, 60));
-    assert!(git.refuse_obstacles(&moving, &target).is_err(), "it was there before that checkout");
+    assert!(
+        git::in_the_way::check(&git, &moving, &target).is_err(),
+        "it was there before that checkout"
+    );
     write(&new, "a line");
     let moves =
-        Moves { from: &standing, target: &target, moving, held: Vec::new(), save_as: "now" };
-    git.follow(&moves).unwrap();
+        Moves { from: &standing, target: &target, moving, staying: Vec::new(), save_as: "now" };
+    git::checkout::follow(&git, &moves).unwrap();
     assert_eq!(std::fs::read_to_string(&new).unwrap(), "a line, and another");
     assert!(!marker.exists());
 }

@@ -4,6 +4,7 @@ use std::fs::{self, File, FileTimes};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use renew::git;
 use renew::problem::{Cause, Problem};
 use renew::sys::clock::{Clock, SystemClock};
 
@@ -20,7 +21,9 @@ pub fn lock(path: &Path, age: i64) -> File {
 }
 
 fn fetch(world: &World) -> Result<(), Problem> {
-    world.open().past_stale_locks(&SystemClock::default(), |git| git.fetch("origin", "main"))
+    git::locks::retry_if_stale(&world.open(), &SystemClock::default(), |git| {
+        git::fetch::remote_branch(git, "origin", "main")
+    })
 }
 
 fn paths(world: &World) -> [PathBuf; 3] {
@@ -39,7 +42,10 @@ fn a_stale_lock_is_removed_and_the_work_done() {
     let ours = world.host.join(".git/renew.lock");
     drop(lock(&ours, 70_000));
     fetch(&world).unwrap();
-    assert_eq!(world.open().standing("origin", "main").unwrap().upstream.unwrap().id, id);
+    assert_eq!(
+        git::position::read(&world.open(), "origin", "main").unwrap().upstream.unwrap().id,
+        id
+    );
     assert!(paths(&world).iter().all(|path| !path.exists()));
     assert!(ours.exists());
 }
@@ -106,7 +112,7 @@ fn a_lock_stays_while_a_git_works_in_the_tree() {
 fn other_trouble_is_not_tried_twice() {
     let world = World::with(&[("a", "1")]);
     let mut count = 0;
-    let said = world.open().past_stale_locks(&SystemClock::default(), |_| {
+    let said = git::locks::retry_if_stale(&world.open(), &SystemClock::default(), |_| {
         count += 1;
         Err::<(), _>(Problem::setup(Cause::GitFetch, "gone", ""))
     });
@@ -128,7 +134,7 @@ fn what_a_killed_git_of_ours_left_goes_at_once() {
     let holder = lock(&held, 5);
     let pack = objects.join("pack/pack-whole.keep");
     write(&pack, "");
-    world.open().clear_left(SystemClock::default().now().timestamp() - 10);
+    git::locks::remove_leftovers(&world.open(), SystemClock::default().now().timestamp() - 10);
     let [_, _, gone] = paths(&world);
     assert!(!gone.exists() && unfinished.iter().all(|path| !path.exists()));
     assert!(older.exists(), "it was there before that git");

@@ -3,26 +3,26 @@
 use std::fs;
 use std::path::Path;
 
-use renew::git::{Git, Kind};
+use renew::git::{self, EntryKind, Git};
 
 use crate::world::{World, assert_same, snapshot};
 
 /// Looks at a remote that has news; the folder must be untouched and the news readable.
 fn assert_traceless(git: &Git<'_>, watched: &Path, id: &str) {
     let before = snapshot(watched);
-    let looked = git.look("origin", "main").expect("a look");
+    let looked = git::fetch::preview(git, "origin", "main").expect("a look");
     assert_eq!(looked.target.id, id);
-    let listing = looked.git.list(&looked.target.tree).unwrap();
+    let listing = git::tree::list(&looked.git, &looked.target.tree).unwrap();
     let new = listing.entry("new/file").unwrap();
-    assert_eq!((new.kind, new.size), (Kind::File, 4));
+    assert_eq!((new.kind, new.size), (EntryKind::File, 4));
     let content = |path: &str| looked.git.content(listing.entry(path).unwrap()).unwrap();
     assert_eq!(content("new/file"), b"news");
     assert_eq!(content("old"), b"known", "what the repository has is read too");
-    assert!(listing.entry("new").is_some_and(|entry| entry.kind == Kind::Folder));
+    assert!(listing.entry("new").is_some_and(|entry| entry.kind == EntryKind::Folder));
     let content = looked.git.content_at(id, "new/file").unwrap();
     assert_eq!(content.as_deref(), Some(&b"news"[..]));
     assert_eq!(looked.git.content_at(id, "none").unwrap(), None);
-    assert!(!looked.git.differences(&looked.target).unwrap().is_empty());
+    assert!(!git::differences::list(&looked.git, &looked.target).unwrap().is_empty());
     drop(looked);
     assert_same(&before, &snapshot(watched));
     assert_eq!(git.commit(id).unwrap(), None, "the objects are gone with the look");
@@ -40,8 +40,8 @@ fn a_look_without_news_leaves_no_trace_either() {
     let world = World::with(&[("old", "known")]);
     let before = snapshot(&world.host);
     let git = world.open();
-    let looked = git.look("origin", "main").unwrap();
-    assert_eq!(looked.target, git.standing("origin", "main").unwrap().head);
+    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
+    assert_eq!(looked.target, git::position::read(&git, "origin", "main").unwrap().head);
     assert_same(&before, &snapshot(&world.host));
 }
 
@@ -54,7 +54,7 @@ fn a_look_from_a_linked_working_tree() {
     let id = world.publish(&[("new/file", "news")]);
     let git = world.open_at(&linked);
     assert_eq!(git.top(), fs::canonicalize(&linked).unwrap());
-    assert_eq!(git.standing("origin", "main").unwrap().branch, "refs/heads/linked");
+    assert_eq!(git::position::read(&git, "origin", "main").unwrap().branch, "refs/heads/linked");
     assert_traceless(&git, world.root.path(), &id);
 }
 
@@ -82,7 +82,7 @@ fn a_look_from_a_shallow_clone_and_a_path_with_a_colon() {
     assert_traceless(&git, &clone, &id);
     world.git(&clone, &["commit", "-q", "--allow-empty", "-m", "only here"]);
     let mine = world.git(&clone, &["rev-parse", "HEAD"]);
-    let looked = git.look("origin", "main").unwrap();
+    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
     assert!(looked.git.commit(&mine).unwrap().is_some(), "what is only here is read too");
 }
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::time::Duration;
 
-use renew::git::Git;
+use renew::git;
 
 use crate::world::{World, assert_same, snapshot};
 
@@ -51,9 +51,9 @@ fn a_look_works_for_another_owner_too() {
     let Some(world) = world_of_somebody() else { return };
     let before = snapshot(&world.host);
     let git = world.open();
-    let looked = git.look("origin", "main").unwrap();
-    assert!(looked.git.list(&looked.target.tree).unwrap().entry("new/c").is_some());
-    assert_eq!(looked.git.differences(&looked.target).unwrap().len(), 2);
+    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
+    assert!(git::tree::list(&looked.git, &looked.target.tree).unwrap().entry("new/c").is_some());
+    assert_eq!(git::differences::list(&looked.git, &looked.target).unwrap().len(), 2);
     drop(looked);
     assert_same(&before, &snapshot(&world.host));
 }
@@ -62,8 +62,8 @@ fn a_look_works_for_another_owner_too() {
 fn a_tree_of_two_owners_is_explained() {
     let Some(world) = world_of_somebody() else { return };
     give_to(0, &world.host.join(".git"));
-    let git = Git::open(&world.host, Duration::from_secs(60), &world.exec).unwrap();
-    let problem = git.standing("origin", "main").unwrap_err();
+    let git = git::open(&world.host, Duration::from_secs(60), &world.exec).unwrap();
+    let problem = git::position::read(&git, "origin", "main").unwrap_err();
     assert!(problem.resolution.contains("belong to one user"), "{problem}");
     assert!(fs::metadata(world.host.join(".git/index.lock")).is_err());
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use renew::git::{Moves, Standing};
+use renew::git::{self, Moves, TreePosition};
 use renew::sys::clock::{Clock, SystemClock};
 
 use crate::world::World;
@@ -195,19 +195,22 @@ fn an_edit_in_a_held_path_stays_and_is_saved_when_it_moves() {
 fn what_is_written_after_the_look_is_saved_and_what_was_checked_out_costs_no_second_look() {
     for edit in [None, Some("9")] {
         let world = World::with(&[("web/a", "1")]);
-        let before = world.open().standing("origin", "main").unwrap().head;
+        let before = git::position::read(&world.open(), "origin", "main").unwrap().head;
         world.publish(&[("web/a", "2")]);
         assert_eq!(world.follow_but(&["web"]).unwrap(), None);
         let (git, target) = (world.open(), world.fetched());
         // What was written just before the look could be written again without a trace.
         SystemClock::default().sleep(std::time::Duration::from_millis(2100));
-        let now = git.standing("origin", "main").unwrap();
-        let from = &Standing { before: Some(before), ..now };
-        let changes = git.differences(&target).unwrap();
+        let now = git::position::read(&git, "origin", "main").unwrap();
+        let from = &TreePosition { before: Some(before), ..now };
+        let changes = git::differences::list(&git, &target).unwrap();
         edit.inspect(|text| world.write("web/a", text));
         world.exec.take();
         let (moving, held) = (changes.iter().collect(), Vec::new());
-        let saved = git.follow(&Moves { from, target: &target, moving, held, save_as: "T" });
+        let saved = git::checkout::follow(
+            &git,
+            &Moves { from, target: &target, moving, staying: held, save_as: "T" },
+        );
         let looked = world.exec.take().iter().any(|line| {
             ["hash-object", "rev-list"].iter().any(|verb| line.contains(&format!(" {verb} ")))
         });

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::git::Trust;
+use renew::git::{self, AllowedSigners};
 use renew::problem::Problem;
 use renew::sys::exec::{Exec, Job, SystemExec};
 
@@ -61,7 +61,7 @@ pub fn list(world: &World, text: &str) -> PathBuf {
 
 pub fn verdict(world: &World, list: &Path, commit: &str) -> Result<(), Problem> {
     let git = world.open();
-    Trust::read(list, &git)?.verify(&git, commit)
+    AllowedSigners::read(list, &git)?.verify(&git, commit)
 }
 
 fn reason(world: &World, list: &Path, commit: &str) -> String {
@@ -255,18 +255,18 @@ fn a_step_back_is_refused() {
     assert_eq!(world.fetched().id, second);
     world.settle();
     let git = world.open();
-    assert_eq!(git.check_fast_forward(&second, Some(&first)), Ok(()));
-    assert_eq!(git.check_fast_forward(&second, None), Ok(()));
+    assert_eq!(git::fast_forward::check(&git, &second, Some(&first)), Ok(()));
+    assert_eq!(git::fast_forward::check(&git, &second, None), Ok(()));
     world.git(&world.dev, &["reset", "-q", "--hard", &first]);
     let rewritten = world.publish(&[("a", "3")]);
     assert_eq!(world.fetched().id, rewritten);
     for (target, last) in [(&first, None), (&first, Some(second.as_str())), (&rewritten, None)] {
-        let problem = git.check_fast_forward(target, last).unwrap_err();
+        let problem = git::fast_forward::check(&git, target, last).unwrap_err();
         assert_eq!(problem.cause.key(), "not_fast_forward");
         assert!(problem.message.contains(target) && problem.message.contains(&second), "{problem}");
     }
-    assert_eq!(git.check_fast_forward(&rewritten, Some(&first)), Ok(()));
+    assert_eq!(git::fast_forward::check(&git, &rewritten, Some(&first)), Ok(()));
     let lost = "1".repeat(40);
-    let problem = git.check_fast_forward(&second, Some(&lost)).unwrap_err();
+    let problem = git::fast_forward::check(&git, &second, Some(&lost)).unwrap_err();
     assert!(problem.message.contains("no longer has"), "{problem}");
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use renew::git::{Access, Git, Source};
+use renew::git::{self, CloneSource, CredentialFiles};
 use renew::problem::Problem;
 use renew::sys::exec::{Exec, Job, SystemExec};
 
@@ -116,7 +116,7 @@ pub fn known_hosts(world: &World, port: u16, host_key: &str) -> PathBuf {
 }
 
 /// A world with keys, and a server that the host knows as its remote.
-pub fn world_with_server() -> (World, Server, Access) {
+pub fn world_with_server() -> (World, Server, CredentialFiles) {
     let world = World::with(&[("a", "1")]);
     for name in ["host", "other", "client", "stranger"] {
         let from = key(&world, &format!("key of {name}"));
@@ -127,7 +127,7 @@ pub fn world_with_server() -> (World, Server, Access) {
     }
     let server = Server::start(&world, "hostkey");
     world.git(&world.host, &["remote", "set-url", "origin", &server.url(&world)]);
-    let access = Access {
+    let access = CredentialFiles {
         ssh_key_file: Some(world.root.path().join("client")),
         known_hosts_file: Some(known_hosts(&world, server.port, "hostkey")),
         token_file: None,
@@ -135,8 +135,12 @@ pub fn world_with_server() -> (World, Server, Access) {
     (world, server, access)
 }
 
-fn fetch(world: &World, access: &Access) -> Result<(), Problem> {
-    world.open().with_access("origin", access)?.fetch("origin", "main")
+fn fetch(world: &World, access: &CredentialFiles) -> Result<(), Problem> {
+    git::fetch::remote_branch(
+        &git::access::with_credentials(world.open(), "origin", access)?,
+        "origin",
+        "main",
+    )
 }
 
 #[test]
@@ -144,12 +148,12 @@ fn a_key_and_a_known_host_lead_to_the_remote() {
     let (world, server, access) = world_with_server();
     let id = world.publish(&[("a", "2")]);
     fetch(&world, &access).unwrap();
-    let git = world.open().with_access("origin", &access).unwrap();
-    assert_eq!(git.standing("origin", "main").unwrap().upstream.unwrap().id, id);
-    assert_eq!(git.look("origin", "main").unwrap().target.id, id);
+    let git = git::access::with_credentials(world.open(), "origin", &access).unwrap();
+    assert_eq!(git::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id, id);
+    assert_eq!(git::fetch::preview(&git, "origin", "main").unwrap().target.id, id);
     let (dir, url) = (world.root.path().join("clone"), server.url(&world));
-    let source = Source { url: &url, remote: "origin", branch: "main" };
-    Git::clone_to(&source, &dir, &access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
+    let source = CloneSource { url: &url, remote: "origin", branch: "main" };
+    git::clone::create(&source, &dir, &access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
         .unwrap();
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "2");
 }
@@ -175,7 +179,8 @@ fn another_host_key_is_refused() {
 fn another_key_is_refused_by_name() {
     let (world, _server, access) = world_with_server();
     let stranger = world.root.path().join("stranger");
-    let problem = fetch(&world, &Access { ssh_key_file: Some(stranger), ..access }).unwrap_err();
+    let problem =
+        fetch(&world, &CredentialFiles { ssh_key_file: Some(stranger), ..access }).unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth", "{problem}");
     assert!(problem.resolution.contains("/stranger"), "{problem}");
 }

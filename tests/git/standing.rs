@@ -1,5 +1,7 @@
 //! Stories about where a working tree stands.
 
+use renew::git;
+
 use crate::world::World;
 
 #[test]
@@ -8,7 +10,7 @@ fn on_a_branch_with_its_upstream() {
     world.publish(&[("a", "2")]);
     let target = world.fetched();
     world.exec.count();
-    let standing = world.open().standing("origin", "main").unwrap();
+    let standing = git::position::read(&world.open(), "origin", "main").unwrap();
     assert_eq!(world.exec.count(), 1);
     assert_eq!(standing.branch, "refs/heads/main");
     assert_eq!(standing.upstream.as_ref(), Some(&target));
@@ -21,7 +23,7 @@ fn on_a_branch_with_its_upstream() {
 fn on_no_branch() {
     let world = World::with(&[("a", "1")]);
     world.git(&world.host, &["checkout", "-q", "--detach"]);
-    let standing = world.open().standing("origin", "main").unwrap();
+    let standing = git::position::read(&world.open(), "origin", "main").unwrap();
     assert_eq!(standing.branch, "HEAD");
     assert!(standing.upstream.is_some());
 }
@@ -29,7 +31,7 @@ fn on_no_branch() {
 #[test]
 fn without_an_upstream() {
     let world = World::with(&[("a", "1"), ("HEAD", "a file of that name")]);
-    let standing = world.open().standing("origin", "other").unwrap();
+    let standing = git::position::read(&world.open(), "origin", "other").unwrap();
     assert_eq!(standing.upstream, None);
     assert_eq!(standing.branch, "refs/heads/main");
 }
@@ -39,7 +41,7 @@ fn with_nothing_committed() {
     let world = World::with(&[("a", "1")]);
     let fresh = world.root.path().join("fresh");
     world.git(world.root.path(), &["init", "-q", "-b", "main", "fresh"]);
-    let problem = world.open_at(&fresh).standing("origin", "main").unwrap_err();
+    let problem = git::position::read(&world.open_at(&fresh), "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "nothing_committed");
     assert!(problem.resolution.contains("pull origin main"), "{problem}");
 }
@@ -48,7 +50,7 @@ fn with_nothing_committed() {
 fn in_a_repository_that_is_broken() {
     let world = World::with(&[("a", "1")]);
     world.write(".git/HEAD", "nonsense");
-    let problem = world.open().standing("origin", "main").unwrap_err();
+    let problem = git::position::read(&world.open(), "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_failed");
     assert!(problem.message.contains("not a git repository"), "{problem}");
 }
@@ -56,7 +58,7 @@ fn in_a_repository_that_is_broken() {
 #[test]
 fn a_settled_tree_is_found_settled_by_one_process_and_no_other_tree_is() {
     let world = World::with(&[("a", "1"), ("b", "1")]);
-    let settled = || world.open().settled_at("origin", "main");
+    let settled = || git::status::settled_commit(&world.open(), "origin", "main");
     let head = world.git(&world.host, &["rev-parse", "HEAD"]);
     world.exec.count();
     assert_eq!((settled(), world.exec.count()), (Some(head.clone()), 1));
@@ -66,8 +68,8 @@ fn a_settled_tree_is_found_settled_by_one_process_and_no_other_tree_is() {
     world.write("a", "1");
     assert_eq!(settled(), Some(head.clone()));
     assert_eq!(std::fs::read(world.host.join(".git/index")).unwrap(), index);
-    assert_eq!(world.open().settled_at("origin", "other"), None);
-    assert_eq!(world.open().settled_at("elsewhere", "main"), None);
+    assert_eq!(git::status::settled_commit(&world.open(), "origin", "other"), None);
+    assert_eq!(git::status::settled_commit(&world.open(), "elsewhere", "main"), None);
 
     let git = |args: &[&str]| world.git(&world.host, args);
     world.write("a", "2");

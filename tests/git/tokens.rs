@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::git::{Access, Git, Source};
+use renew::git::{self, CloneSource, CredentialFiles, Git};
 use renew::problem::Problem;
 
 use crate::web::{Manner, Web};
@@ -21,8 +21,8 @@ pub fn token_file(world: &World, content: &str) -> PathBuf {
     path
 }
 
-fn with_token(path: &Path) -> Access {
-    Access { token_file: Some(path.to_path_buf()), ..Access::default() }
+fn with_token(path: &Path) -> CredentialFiles {
+    CredentialFiles { token_file: Some(path.to_path_buf()), ..CredentialFiles::default() }
 }
 
 /// A world whose host knows its remote by this address.
@@ -37,8 +37,8 @@ pub fn set_url(world: &World, url: &str) {
     world.git(&world.host, &["config", "http.proxy", ""]);
 }
 
-fn open<'w>(world: &'w World, access: &Access) -> Result<Git<'w>, Problem> {
-    world.open().with_access("origin", access)
+fn open<'w>(world: &'w World, access: &CredentialFiles) -> Result<Git<'w>, Problem> {
+    git::access::with_credentials(world.open(), "origin", access)
 }
 
 #[test]
@@ -49,10 +49,10 @@ fn a_token_is_sent_and_told_nobody_else() {
     let file = token_file(&world, &format!("{TOKEN}\r\n"));
     let id = world.publish(&[("a", "2")]);
     let git = open(&world, &with_token(&file)).unwrap();
-    let looked = git.look("origin", "main").unwrap();
+    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
     assert_eq!(looked.target.id, id);
-    git.fetch("origin", "main").unwrap();
-    assert_eq!(git.standing("origin", "main").unwrap().upstream.unwrap().id, id);
+    git::fetch::remote_branch(&git, "origin", "main").unwrap();
+    assert_eq!(git::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id, id);
     let seen = web.seen();
     assert!(!seen.credentials.is_empty() && seen.credentials.iter().all(|sent| sent == SENT));
     assert_eq!(seen.leaks, Vec::<String>::new());
@@ -60,7 +60,7 @@ fn a_token_is_sent_and_told_nobody_else() {
         let told = content.windows(TOKEN.len()).any(|part| part == TOKEN.as_bytes());
         assert!(!told || path == file, "{}", path.display());
     }
-    let refused = world.open().fetch("origin", "main").unwrap_err();
+    let refused = git::fetch::remote_branch(&world.open(), "origin", "main").unwrap_err();
     assert_eq!(refused.cause.key(), "git_auth", "without the token: {refused}");
 }
 
@@ -75,9 +75,13 @@ fn a_login_in_the_address_is_used_and_no_argument() {
         set_url(&world, &web.url("remote.git").replace("127.0.0.1", &format!("{login}@127.0.0.1")));
         let id = world.publish(&[("a", "2")]);
         let git = world.open();
-        assert_eq!(git.look("origin", "main").unwrap().target.id, id, "{login}");
-        git.fetch("origin", "main").unwrap();
-        assert_eq!(git.standing("origin", "main").unwrap().upstream.unwrap().id, id, "{login}");
+        assert_eq!(git::fetch::preview(&git, "origin", "main").unwrap().target.id, id, "{login}");
+        git::fetch::remote_branch(&git, "origin", "main").unwrap();
+        assert_eq!(
+            git::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id,
+            id,
+            "{login}"
+        );
         assert_eq!(web.seen().leaks, Vec::<String>::new(), "{login}");
     }
 }
@@ -88,7 +92,8 @@ fn the_user_in_the_address_stays() {
     let web = Web::start(Manner::Serve(world.root.path().to_path_buf(), "deploy:tok"));
     set_url(&world, &web.url("remote.git").replace("127.0.0.1", "deploy@127.0.0.1"));
     let file = token_file(&world, "tok");
-    open(&world, &with_token(&file)).unwrap().fetch("origin", "main").unwrap();
+    git::fetch::remote_branch(&open(&world, &with_token(&file)).unwrap(), "origin", "main")
+        .unwrap();
 }
 
 #[test]
@@ -99,7 +104,7 @@ fn a_token_is_not_sent_to_another_host() {
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
     let git = open(&world, &with_token(&file)).unwrap();
-    let problem = git.fetch("origin", "main").unwrap_err();
+    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth", "{problem}");
     assert_eq!(thief.seen().credentials, Vec::<String>::new());
     assert_eq!(web.seen().credentials, Vec::<String>::new());
@@ -111,7 +116,9 @@ fn a_token_that_is_refused_is_named_by_its_file_only() {
     let web = Web::start(Manner::Refuse);
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
-    let problem = open(&world, &with_token(&file)).unwrap().fetch("origin", "main").unwrap_err();
+    let problem =
+        git::fetch::remote_branch(&open(&world, &with_token(&file)).unwrap(), "origin", "main")
+            .unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth");
     assert!(problem.resolution.contains("the token's file"), "{problem}");
     assert!(!problem.to_string().contains(TOKEN), "{problem}");
@@ -122,7 +129,7 @@ fn a_token_that_is_refused_is_named_by_its_file_only() {
 fn a_token_has_to_be_private_and_for_https() {
     let world = world_at(|_| "https://git.invalid/x.git".to_owned());
     let file = token_file(&world, TOKEN);
-    let refusal = |access: &Access| match open(&world, access) {
+    let refusal = |access: &CredentialFiles| match open(&world, access) {
         Ok(_) => panic!("accepted"),
         Err(problem) => {
             assert_eq!(problem.cause.key(), "git_credentials");
@@ -150,12 +157,12 @@ fn a_repository_is_cloned_with_a_token() {
     let web = Web::start(Manner::Serve(world.root.path().to_path_buf(), SENT));
     let file = token_file(&world, TOKEN);
     let (url, dir) = (web.url("remote.git"), world.root.path().join("made/tree"));
-    let source = Source { url: &url, remote: "up", branch: "main" };
-    let clone = |access: &Access| {
-        Git::clone_to(&source, &dir, access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
+    let source = CloneSource { url: &url, remote: "up", branch: "main" };
+    let clone = |access: &CredentialFiles| {
+        git::clone::create(&source, &dir, access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
             .map(|_| ())
     };
-    assert_eq!(clone(&Access::default()).unwrap_err().cause.key(), "git_auth");
+    assert_eq!(clone(&CredentialFiles::default()).unwrap_err().cause.key(), "git_auth");
     assert!(!dir.exists());
     clone(&with_token(&file)).unwrap();
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "1");

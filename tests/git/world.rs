@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use renew::git::{Commit, Git, Move, Moves};
+use renew::git::{self, Commit, Git, Move, Moves};
 use renew::problem::Problem;
 use renew::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
 
@@ -128,21 +128,25 @@ impl World {
 
     /// Another clone, as renew opens it.
     pub fn open_at(&self, dir: &Path) -> Git<'_> {
-        Git::open(dir, Duration::from_secs(60), &self.exec).expect("a repository")
+        git::open(dir, Duration::from_secs(60), &self.exec).expect("a repository")
     }
 
     /// Fetches and gives the commit of the remote branch.
     pub fn fetched(&self) -> Commit {
         let git = self.open();
-        git.fetch("origin", "main").expect("a fetch");
-        git.standing("origin", "main").unwrap().upstream.expect("an upstream")
+        git::fetch::remote_branch(&git, "origin", "main").expect("a fetch");
+        git::position::read(&git, "origin", "main").unwrap().upstream.expect("an upstream")
     }
 
     /// Paths in which the host differs from what the remote has, as of the last fetch.
     pub fn differing(&self) -> Vec<String> {
         let git = self.open();
-        let target = git.standing("origin", "main").unwrap().upstream.unwrap();
-        git.differences(&target).unwrap().into_iter().map(|change| change.path).collect()
+        let target = git::position::read(&git, "origin", "main").unwrap().upstream.unwrap();
+        git::differences::list(&git, &target)
+            .unwrap()
+            .into_iter()
+            .map(|change| change.path)
+            .collect()
     }
 
     /// Fetches, and moves every path.
@@ -154,13 +158,13 @@ impl World {
     pub fn follow_but(&self, held: &[&str]) -> Result<Option<String>, Problem> {
         let target = self.fetched();
         let git = self.open();
-        let standing = git.standing("origin", "main").unwrap();
-        let changes = git.differences(&target).unwrap();
+        let standing = git::position::read(&git, "origin", "main").unwrap();
+        let changes = git::differences::list(&git, &target).unwrap();
         let stays = |change: &&Move| held.iter().any(|h| Path::new(&change.path).starts_with(h));
         let (held, moving) = changes.iter().partition(stays);
-        let moves = Moves { from: &standing, target: &target, moving, held, save_as: "T" };
-        let foretold = git.local_work(&moves)?;
-        let put_aside = git.follow(&moves)?;
+        let moves = Moves { from: &standing, target: &target, moving, staying: held, save_as: "T" };
+        let foretold = git::stash::local_work(&git, &moves)?;
+        let put_aside = git::checkout::follow(&git, &moves)?;
         let work = put_aside.as_ref().map(|put| put.work.clone()).unwrap_or_default();
         assert_eq!(work, foretold, "what is put aside was foretold");
         Ok(put_aside.map(|put| put.reference))

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::{Apply, Work};
 use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::{Container, State};
+use crate::git;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::private_paths::refuse_private;
@@ -136,7 +137,7 @@ impl Apply<'_> {
         let there = there.filter(|mount| mount.writable && mount.kind == "bind");
         let mut written = declared.chain(there.map(|mount| real(Path::new(&mount.source))));
         !written.any(|folder| places.iter().any(|place| place.starts_with(&folder)))
-            && self.git.is_on_disk(&read).unwrap_or(false)
+            && git::worktree_hash::matches(self.git, &read).unwrap_or(false)
     }
 
     /// Whether compose makes of the files in the tree what is planned for the named services.

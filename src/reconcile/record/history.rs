@@ -144,7 +144,11 @@ fn entry(
     began: DateTime<Utc>,
 ) -> Entry {
     let story = &report.story;
-    let about = pass.git.about(&story.commit).inspect_err(|problem| log::debug!("{problem}")).ok();
+    let about = pass
+        .git
+        .author_and_subject(&story.commit)
+        .inspect_err(|problem| log::debug!("{problem}"))
+        .ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
     let world = World::look(pass.clients, &story.tried, began, standing.since);
     let record = pass.state.record(&report.name).unwrap_or_default();

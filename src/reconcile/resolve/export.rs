@@ -17,7 +17,7 @@ use std::rc::Rc;
 
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
-use crate::git::{Commit, Entry, Git, Kind, Listing, Tracked};
+use crate::git::{self, Commit, EntryKind, Git, Listing, Tracked, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::stack::upgrade::PROGRAM;
 use crate::sys::files::Files;
@@ -78,7 +78,8 @@ impl Export {
             return Err(problem.clone());
         }
         let fail = |cause: io::Error| WriteError::from(cause).told(parent);
-        let listing = listing.map_or_else(|| git.list(&target.tree).map(Rc::new), Ok)?;
+        let listing =
+            listing.map_or_else(|| git::tree::list(git, &target.tree).map(Rc::new), Ok)?;
         let space = TempDir::create_in(parent).map_err(fail)?;
         let around = Around::make(space.path(), git.top()).map_err(fail)?;
         let root = around.place(git.top());
@@ -97,7 +98,7 @@ impl Export {
         };
         let written = export.write_frame(git).and_then(|()| export.write_files(git, wanted));
         written.map_err(|error| error.told(parent))?;
-        let tracked = git.tracked()?;
+        let tracked = git::tracked::list(git)?;
         export.link_untracked(&tracked, skip).map_err(fail)?;
         Ok(export)
     }
@@ -116,7 +117,7 @@ impl Export {
 
     /// What a path of the commit is.
     #[must_use]
-    pub fn entry(&self, path: &str) -> Option<Entry<'_>> {
+    pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
         self.listing.entry(path)
     }
 
@@ -130,7 +131,7 @@ impl Export {
     #[must_use]
     pub fn mounted(&self, path: &str) -> Option<String> {
         let entry = self.entry(path)?;
-        let program = if entry.kind == Kind::Program { PROGRAM } else { "" };
+        let program = if entry.kind == EntryKind::Program { PROGRAM } else { "" };
         Some(format!("{}{program}", entry.oid))
     }
 
@@ -276,8 +277,8 @@ pub fn is_yaml(path: &str) -> bool {
 }
 
 /// Submodules are folders on the disk.
-fn is_folder(entry: &Entry<'_>) -> bool {
-    matches!(entry.kind, Kind::Folder | Kind::Submodule)
+fn is_folder(entry: &TreeEntry<'_>) -> bool {
+    matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule)
 }
 
 /// Writing needs both git and the file system.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::Service;
 use crate::decide::plan::Action;
-use crate::git::Kind;
+use crate::git::EntryKind;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::report::Outcome;
@@ -190,16 +190,16 @@ impl<'a> Scripts<'a> {
             return bad(Cause::ScriptMissing, "is not there", way_out);
         };
         let place = export.root().join(&path);
-        if matches!(entry.kind, Kind::Folder | Kind::Submodule | Kind::Link) {
+        if matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule | EntryKind::Link) {
             let way_out = format!("name the file itself in {key}");
             return bad(Cause::ScriptUnusable, "is a folder, not a file", way_out);
         }
-        if entry.kind == Kind::Program && place.is_file() {
+        if entry.kind == EntryKind::Program && place.is_file() {
             return Ok(place);
         }
         // Too large to be laid out with the rest, or run by its first line alone.
         let content = self.pass.git.content(entry)?;
-        if entry.kind == Kind::File && !content.starts_with(b"#!") {
+        if entry.kind == EntryKind::File && !content.starts_with(b"#!") {
             let what = "is not executable and does not begin with `#!`";
             let way_out = format!("run `git update-index --chmod=+x {name}` and push that");
             return bad(Cause::ScriptUnusable, what, way_out);

@@ -44,9 +44,14 @@ impl Pass<'_> {
 
     fn foretell_aside(&self, moving: Vec<&Move>, stacks: Option<&Stacks>) -> Vec<String> {
         let standing = self.standing.borrow();
-        let moves =
-            Moves { from: &standing, target: self.target, moving, held: Vec::new(), save_as: "" };
-        let mut work = match self.git.local_work(&moves) {
+        let moves = Moves {
+            from: &standing,
+            target: self.target,
+            moving,
+            staying: Vec::new(),
+            save_as: "",
+        };
+        let mut work = match git::stash::local_work(self.git, &moves) {
             Ok(work) => work,
             Err(problem) => return vec![problem.message.clone()],
         };
@@ -66,10 +71,10 @@ impl Pass<'_> {
         &self,
         lock: &Lock,
         git: &Git<'_>,
-        put: Option<git::PutAside>,
+        put: Option<git::SavedWork>,
         stacks: Option<&Stacks>,
     ) {
-        let Some(git::PutAside { reference, work }) = put else { return };
+        let Some(git::SavedWork { reference, work }) = put else { return };
         let mounted_by = stacks.map(|stacks| mounting(stacks, &work.edited, git));
         let what = said(&work, mounted_by.as_deref()).unwrap_or_default();
         let now = self.clients.clock.now();
@@ -161,9 +166,9 @@ fn forget(git: &Git<'_>, expired: &[PutAside]) -> Result<(), Problem> {
     if expired.is_empty() {
         return Ok(());
     }
-    let there: BTreeSet<String> = git.saved()?.into_iter().collect();
+    let there: BTreeSet<String> = git::stash::references(git)?.into_iter().collect();
     let names = expired.iter().map(|one| one.reference.clone());
-    git.forget_saved(&names.filter(|name| there.contains(name)).collect::<Vec<_>>())
+    git::stash::delete(git, &names.filter(|name| there.contains(name)).collect::<Vec<_>>())
 }
 
 #[cfg(test)]

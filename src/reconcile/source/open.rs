@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::validate::brings_no_state;
 use crate::config::Config;
-use crate::git::{Access, Git, Source, redact};
+use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Clients;
 
@@ -21,14 +21,17 @@ pub fn open<'a>(
 ) -> Result<Git<'a>, Problem> {
     let repo = &config.repo;
     let access = access(config);
-    let git = Git::open(&repo.dir, deadline, host.exec.as_ref())?;
+    let git = git::open(&repo.dir, deadline, host.exec.as_ref())?;
     let git = if repo.submodules { git.with_submodules(&repo.remote) } else { git };
-    let git = if repo.allowed_signers.is_some() { git.for_signed_commits() } else { git };
-    if access == Access::default() || git.distrust().is_some() {
+    let git =
+        if repo.allowed_signers.is_some() { git::settings::require_own_tree(git) } else { git };
+    if access == CredentialFiles::default() || git.distrust().is_some() {
         return Ok(git);
     }
-    match git.clone().with_access(&repo.remote, &access) {
-        Err(problem) if problem.trouble != Trouble::Interrupted => Ok(git.lacking_access(problem)),
+    match git::access::with_credentials(git.clone(), &repo.remote, &access) {
+        Err(problem) if problem.trouble != Trouble::Interrupted => {
+            Ok(git.without_credentials(problem))
+        }
         known => known,
     }
 }
@@ -49,10 +52,17 @@ pub fn open_or_clone<'a>(
     match (open(host, config, deadline), &repo.url) {
         (Err(problem), Some(url)) if is_missing(&problem) => {
             log::info!("cloning {} into {}", redact(url), repo.dir.display());
-            let source = Source { url, remote: &repo.remote, branch: &repo.branch };
+            let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
             let access = access(config);
             let may_come = brings_no_state(config);
-            Git::clone_to(&source, &repo.dir, &access, &may_come, deadline, host.exec.as_ref())?;
+            git::clone::create(
+                &source,
+                &repo.dir,
+                &access,
+                &may_come,
+                deadline,
+                host.exec.as_ref(),
+            )?;
             open(host, config, deadline)
         }
         (opened, _) => opened,
@@ -80,8 +90,8 @@ fn is_missing(problem: &Problem) -> bool {
     matches!(problem.cause, Cause::RepoMissing | Cause::NotARepository)
 }
 
-fn access(config: &Config) -> Access {
-    Access {
+fn access(config: &Config) -> CredentialFiles {
+    CredentialFiles {
         ssh_key_file: config.repo.ssh_key_file.clone(),
         known_hosts_file: config.repo.known_hosts_file.clone(),
         token_file: config.repo.token_file.clone(),

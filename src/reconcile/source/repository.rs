@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::git::Git;
+use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
@@ -47,12 +47,12 @@ impl Keeper<'_> {
             if ChildRecord::end(self.child, LEFTOVER_PATIENCE, self.clock) {
                 log::warn!("ended a git of a run that was killed");
             }
-            self.git.clear_left(since);
+            git::locks::remove_leftovers(self.git, since);
             ChildRecord::clear(self.child);
         }
-        if self.git.is_cut_off() {
+        if git::partial_checkout::exists(self.git) {
             // Where that fails, what is in the way is told once something is to move.
-            if let Err(problem) = self.work(&lock, |git| git.take_up_checkout()) {
+            if let Err(problem) = self.work(&lock, git::partial_checkout::recover) {
                 log::debug!("{problem}");
             }
         }
@@ -85,8 +85,8 @@ impl Keeper<'_> {
         _held: &Lock,
         mut work: impl FnMut(&Git<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
-        self.git.past_damage(self.remote, self.branch, |git| {
-            git.past_stale_locks(self.clock, |git| work(git))
+        git::repair::retry_if_damaged(self.git, self.remote, self.branch, |git| {
+            git::locks::retry_if_stale(git, self.clock, |git| work(git))
         })
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::repository::Keeper;
 use super::validate::{Listed, sound};
 use crate::config::{Config, FILE_BYTES_MAX};
-use crate::git::{Commit, Git, Move, News, Standing, Trust};
+use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::Clients;
 use crate::state::StateDir;
@@ -20,7 +20,7 @@ use crate::sys::lock::Lock;
 /// The commit that a pass works towards, and how the tree differs from it.
 pub struct Aim {
     /// Where the tree stands before.
-    pub standing: Standing,
+    pub standing: TreePosition,
     /// The commit.
     pub target: Commit,
     /// The differences, when they are known.
@@ -43,7 +43,7 @@ impl Aim {
     }
 
     fn staying(
-        standing: &Standing,
+        standing: &TreePosition,
         ground: Option<&Commit>,
         refused: Problem,
     ) -> Result<Aim, Problem> {
@@ -68,22 +68,22 @@ pub fn arrive(
 ) -> Result<(Aim, Option<Problem>), Problem> {
     let repo = &config.repo;
     let (remote, branch) = (&repo.remote, &repo.branch);
-    let stands = || keeper.work(lock, |git| git.standing(remote, branch));
+    let stands = || keeper.work(lock, |git| git::position::read(git, remote, branch));
     let settled = settled(config, state, keeper.git);
     let was_settled = settled.is_some();
     let mut standing = settled.map_or_else(stands, Ok)?;
     let known = standing.upstream.as_ref();
     let shared = host.fetched_meanwhile(config);
     let is_shared = shared.is_some();
-    let fetch = || keeper.work(lock, |git| git.fetch_news(remote, branch, known));
-    let news = shared.map_or_else(fetch, |outcome| outcome.map(|()| News::Fetched));
+    let fetch = || keeper.work(lock, |git| git::fetch::if_changed(git, remote, branch, known));
+    let news = shared.map_or_else(fetch, |outcome| outcome.map(|()| FetchOutcome::Fetched));
     if host.cancel.is_set() {
         return Err(Problem::interrupted());
     }
     if !is_shared {
         host.note_fetch(config, news.as_ref().map(|_| ()).map_err(Problem::clone));
     }
-    if news == Ok(News::Fetched) {
+    if news == Ok(FetchOutcome::Fetched) {
         standing = stands()?;
     }
     check_branch(keeper.git, &standing, branch)?;
@@ -117,12 +117,12 @@ pub fn accepted(config: &Config, state: &StateDir, lock: &Lock, aim: &Aim) {
 
 /// Where a tree stands of which one look tells that it is settled. The look does not tell the tree
 /// object; the state knows it since the commit was first met.
-fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<Standing> {
+fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
     // Without what the state knows, the look would be in vain.
     let (id, tree) = state.head()?;
     let head = Commit { id, tree };
-    (git.settled_at(remote, branch)? == head.id).then(|| Standing {
+    (git::status::settled_commit(git, remote, branch)? == head.id).then(|| TreePosition {
         upstream: Some(head.clone()),
         head,
         before: None,
@@ -134,8 +134,8 @@ fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<Standing>
 ///
 /// # Errors
 /// When git fails, or another branch, or none, is checked out.
-pub fn standing(config: &Config, git: &Git<'_>) -> Result<Standing, Problem> {
-    let standing = git.standing(&config.repo.remote, &config.repo.branch)?;
+pub fn standing(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem> {
+    let standing = git::position::read(git, &config.repo.remote, &config.repo.branch)?;
     check_branch(git, &standing, &config.repo.branch)?;
     Ok(standing)
 }
@@ -150,7 +150,7 @@ pub fn aim(
     config: &Config,
     state: &StateDir,
     git: &Git<'_>,
-    standing: &Standing,
+    standing: &TreePosition,
     wanted: Commit,
     known: Option<Vec<Move>>,
 ) -> Result<Aim, Problem> {
@@ -168,14 +168,14 @@ pub fn aim(
         }
         listed => listed?,
     };
-    let differences = match known.map_or_else(|| git.differences(&wanted), Ok) {
+    let differences = match known.map_or_else(|| git::differences::list(git, &wanted), Ok) {
         Err(problem) if problem.cause == Cause::Unmerged => {
             return Aim::staying(standing, ground.as_ref(), problem);
         }
         found => found?,
     };
     let moving: Vec<&Move> = differences.iter().collect();
-    match git.refuse_obstacles(&moving, &wanted) {
+    match git::in_the_way::check(git, &moving, &wanted) {
         Ok(()) => Ok(Aim {
             standing: standing.clone(),
             target: wanted,
@@ -199,7 +199,7 @@ fn ground(
     config: &Config,
     state: &StateDir,
     git: &Git<'_>,
-    standing: &Standing,
+    standing: &TreePosition,
     accepted: Option<&str>,
 ) -> Result<Option<Commit>, Problem> {
     let head = &standing.head;
@@ -231,10 +231,10 @@ pub fn may_deploy(
         return Err(problem.clone());
     }
     if let Some(signers) = &config.repo.allowed_signers {
-        Trust::read(signers, git)?.verify(git, &wanted.id)?;
+        AllowedSigners::read(signers, git)?.verify(git, &wanted.id)?;
     }
     if config.repo.fast_forward_only {
-        git.check_fast_forward(&wanted.id, accepted)?;
+        git::fast_forward::check(git, &wanted.id, accepted)?;
     }
     Ok(())
 }
@@ -247,15 +247,17 @@ pub fn may_deploy(
 pub fn incoming_config(host: &Clients<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
     let git = open(host, config, Duration::from_secs(120))?;
     let Some(path) = config_path(config, &git) else { return Ok(None) };
-    let Ok(looked) = git.look(&config.repo.remote, &config.repo.branch) else { return Ok(None) };
+    let Ok(looked) = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch) else {
+        return Ok(None);
+    };
     let state = StateDir::at(&config.state_dir);
     state.check()?;
-    let standing = git.standing(&config.repo.remote, &config.repo.branch)?;
+    let standing = git::position::read(&git, &config.repo.remote, &config.repo.branch)?;
     let aim = aim(config, &state, &looked.git, &standing, looked.target.clone(), None)?;
     let path = path.to_string_lossy().into_owned();
     let Some(incoming) = looked.git.content_at(&aim.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
-    Ok((incoming != present && git.tracked()?.has(Path::new(&path))).then_some(incoming))
+    Ok((incoming != present && git::tracked::list(&git)?.has(Path::new(&path))).then_some(incoming))
 }
 
 /// Where the configuration file lies in the repository, if it does.
@@ -266,7 +268,7 @@ pub fn config_path(config: &Config, git: &Git<'_>) -> Option<PathBuf> {
 }
 
 /// A tree with another branch checked out is somebody's work.
-fn check_branch(git: &Git<'_>, standing: &Standing, branch: &str) -> Result<(), Problem> {
+fn check_branch(git: &Git<'_>, standing: &TreePosition, branch: &str) -> Result<(), Problem> {
     if standing.branch == format!("refs/heads/{branch}") {
         return Ok(());
     }

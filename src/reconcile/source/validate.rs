@@ -4,7 +4,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crate::config::Config;
-use crate::git::{Commit, Git, Kind, Listing};
+use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 
@@ -24,7 +24,7 @@ pub fn sound(
     if state.head().is_some_and(|(id, tree)| id == wanted.id && tree == wanted.tree) {
         return Ok(None);
     }
-    let listing = git.list(&wanted.tree)?;
+    let listing = git::tree::list(git, &wanted.tree)?;
     refuse_state(&config.state_dir, git.top(), &listing)?;
     Ok(Some(Rc::new(listing)))
 }
@@ -45,7 +45,7 @@ fn refuse_state(state_dir: &Path, top: &Path, listing: &Listing) -> Result<(), P
     let Ok(below) = real.strip_prefix(top) else { return Ok(()) };
     let is_in_the_way = |above: &&Path| {
         let entry = above.to_str().and_then(|above| listing.entry(above));
-        entry.is_some_and(|entry| *above == below || entry.kind != Kind::Folder)
+        entry.is_some_and(|entry| *above == below || entry.kind != EntryKind::Folder)
     };
     let Some(path) = below.ancestors().find(is_in_the_way) else { return Ok(()) };
     let path = path.display();

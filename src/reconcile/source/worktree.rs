@@ -9,7 +9,7 @@ use super::path_owners::meets;
 use super::target;
 use super::unmoved::Unmoved;
 use crate::config::Service;
-use crate::git::{Git, Move, Moves, PutAside};
+use crate::git::{self, Git, Move, Moves, SavedWork};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::Pass;
 use crate::reconcile::resolve::short;
@@ -96,7 +96,7 @@ impl Pass<'_> {
             self.tell_aside(&lock, self.git, put_aside, Some(stacks));
         }
         if !large.is_empty() {
-            keeper.work(&lock, |git| git.fill_pointers(&large))?;
+            keeper.work(&lock, |git| git::lfs::fill_pointers(git, &large))?;
         }
         Ok(())
     }
@@ -131,12 +131,12 @@ impl Pass<'_> {
             ));
         };
         self.take_up_checkout()?;
-        let changes = self.git.differences(&target)?;
+        let changes = git::differences::list(self.git, &target)?;
         let ownership = self.ownership.borrow();
         let goes = |change: &&Move| {
             let alone = ownership.others(service.name.as_str(), &change.path).is_empty();
             let free = alone && !self.is_config(change);
-            free && change.is_of_the_file() && meets(paths, &change.path)
+            free && change.changes_file() && meets(paths, &change.path)
         };
         let moving: Vec<&Move> = changes.iter().filter(goes).collect();
         if moving.is_empty() {
@@ -146,10 +146,15 @@ impl Pass<'_> {
         let standing = self.standing.borrow().clone();
         let save_as = self.save_as();
         let count = moving.len();
-        let moves =
-            Moves { from: &standing, target: &target, moving, held: Vec::new(), save_as: &save_as };
+        let moves = Moves {
+            from: &standing,
+            target: &target,
+            moving,
+            staying: Vec::new(),
+            save_as: &save_as,
+        };
         *self.differences.borrow_mut() = None;
-        let put_aside = keeper.work(&lock, |git| git.go_back(&moves))?;
+        let put_aside = keeper.work(&lock, |git| git::checkout::go_back(git, &moves))?;
         self.tell_aside(&lock, self.git, put_aside, None);
         let paths = if count == 1 { "path" } else { "paths" };
         log::info!("moved {count} {paths} back to {}", short(commit));
@@ -160,7 +165,8 @@ impl Pass<'_> {
 
     /// After a checkout of this pass that was cut off the tree is looked at anew.
     fn take_up_checkout(&self) -> Result<(), Problem> {
-        if let Some(keeper) = self.keeper.filter(|keeper| keeper.git.is_cut_off()) {
+        if let Some(keeper) = self.keeper.filter(|keeper| git::partial_checkout::exists(keeper.git))
+        {
             drop(keeper.lock()?);
             *self.differences.borrow_mut() = None;
         }
@@ -181,25 +187,29 @@ impl Pass<'_> {
         git: &Git<'_>,
         moving: &[&Move],
         held: &[&Move],
-    ) -> Result<Option<PutAside>, Problem> {
+    ) -> Result<Option<SavedWork>, Problem> {
         // Should it fail on the way, it is looked at again how far it came.
         *self.differences.borrow_mut() = None;
         let save_as = self.save_as();
         let count = moving.len();
         let standing = self.standing.borrow().clone();
-        let put_aside = git.follow(&Moves {
-            from: &standing,
-            target: self.target,
-            moving: moving.to_vec(),
-            held: held.to_vec(),
-            save_as: &save_as,
-        })?;
+        let put_aside = git::checkout::follow(
+            git,
+            &Moves {
+                from: &standing,
+                target: self.target,
+                moving: moving.to_vec(),
+                staying: held.to_vec(),
+                save_as: &save_as,
+            },
+        )?;
         if count > 0 {
             let paths = if count == 1 { "path" } else { "paths" };
             log::info!("moved {count} {paths} to {}", short(&self.target.id));
         } else {
             // Only the branch moved: what differed still does, or it is looked at again.
-            let taught: Option<Vec<Move>> = held.iter().map(|change| change.taught()).collect();
+            let taught: Option<Vec<Move>> =
+                held.iter().map(|change| change.after_index_update()).collect();
             *self.differences.borrow_mut() = taught.map(Rc::new);
         }
         let mut standing = self.standing.borrow_mut();
@@ -214,7 +224,7 @@ impl Pass<'_> {
         if let Some(known) = self.differences.borrow().as_ref() {
             return Ok(Rc::clone(known));
         }
-        let found = Rc::new(self.git.differences(self.target)?);
+        let found = Rc::new(git::differences::list(self.git, self.target)?);
         *self.differences.borrow_mut() = Some(Rc::clone(&found));
         Ok(found)
     }

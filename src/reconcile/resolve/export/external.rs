@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Export;
-use crate::git::{Entry, Git, Kind, POINTER_BYTES_MAX, Unsupported, is_pointer};
+use crate::git::{self, EntryKind, Git, POINTER_BYTES_MAX, TreeEntry, Unsupported, is_pointer};
 use crate::problem::Problem;
 use crate::sys::fs::read_bounded;
 
@@ -52,11 +52,11 @@ impl Export {
                 first.get_or_insert(file);
             }
         }
-        if let Some(file) = first.filter(|_| !git.has_lfs()) {
+        if let Some(file) = first.filter(|_| !git::lfs::is_available(git)) {
             return Err(Unsupported::LargeFile(file).problem());
         }
         if let Some(remote) = remote.filter(|_| !large.is_empty()) {
-            git.fetch_large(remote, &self.commit.id, &large)?;
+            git::lfs::fetch(git, remote, &self.commit.id, &large)?;
         }
         Ok(large)
     }
@@ -78,8 +78,8 @@ impl Export {
         if let Some(stuck) = unfiltered.iter().find(|stuck| Path::new(stuck).starts_with(path)) {
             return Err(Unsupported::Filter(stuck.clone()).problem());
         }
-        let is_on_the_way = |entry: &Entry<'_>| {
-            entry.kind == Kind::Submodule
+        let is_on_the_way = |entry: &TreeEntry<'_>| {
+            entry.kind == EntryKind::Submodule
                 && (Path::new(entry.path).starts_with(path) || path.starts_with(entry.path))
         };
         let submodule = self.listing.entries().find(is_on_the_way);
@@ -90,8 +90,9 @@ impl Export {
     /// The first file at or below a path that is a pointer to large file storage.
     fn pointer(&self, git: &Git<'_>, path: &str) -> Result<Option<String>, Problem> {
         // Those that are not laid out.
-        let mut elsewhere: Vec<Entry<'_>> = Vec::new();
-        let is_file = |entry: &Entry<'_>| matches!(entry.kind, Kind::File | Kind::Program);
+        let mut elsewhere: Vec<TreeEntry<'_>> = Vec::new();
+        let is_file =
+            |entry: &TreeEntry<'_>| matches!(entry.kind, EntryKind::File | EntryKind::Program);
         let small = self.listing.entries().filter(|e| is_file(e) && e.size <= POINTER_BYTES_MAX);
         for entry in small.filter(|entry| Path::new(entry.path).starts_with(path)) {
             match read_bounded(&self.root.join(entry.path), POINTER_BYTES_MAX) {
@@ -119,7 +120,8 @@ impl Export {
             return Some(Unsupported::Filter(name.clone()));
         }
         let is_named = |name: &str| text.contains(&format!("{}/", place(name)));
-        let mut submodules = self.listing.entries().filter(|entry| entry.kind == Kind::Submodule);
+        let mut submodules =
+            self.listing.entries().filter(|entry| entry.kind == EntryKind::Submodule);
         let named = submodules.find(|entry| is_named(entry.path))?;
         Some(Unsupported::Submodule(named.path.to_owned()))
     }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use super::selection::Wanted;
 use super::{Export, WriteError, is_readable};
-use crate::git::{Entry, Git, Kind};
+use crate::git::{EntryKind, Git, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::fs::read_bounded;
@@ -36,9 +36,11 @@ impl Export {
         let mut links = Vec::new();
         for entry in listing.entries() {
             match entry.kind {
-                Kind::Folder | Kind::Submodule => beneath.folder(Path::new(entry.path))?,
-                Kind::Link if entry.size <= LINK_BYTES_MAX => links.push(entry),
-                Kind::File | Kind::Program | Kind::Link => {}
+                EntryKind::Folder | EntryKind::Submodule => {
+                    beneath.folder(Path::new(entry.path))?
+                }
+                EntryKind::Link if entry.size <= LINK_BYTES_MAX => links.push(entry),
+                EntryKind::File | EntryKind::Program | EntryKind::Link => {}
             }
         }
         git.contents(&links, |entry, text| {
@@ -51,13 +53,13 @@ impl Export {
     /// Lays out the files that may be read. `wanted` knows what is read first.
     pub(super) fn write_files(&self, git: &Git<'_>, mut wanted: Wanted) -> Result<(), WriteError> {
         let mut beneath = Beneath::create(&self.root)?;
-        let mut files: Vec<Entry<'_>> = self.listing.entries().filter(is_laid_out).collect();
+        let mut files: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_laid_out).collect();
         if fits(&files, WHOLE) {
             return self.bring(git, &mut beneath, &files);
         }
         let mut brought = Vec::new();
         // Compose files and env files may be named in ways that only compose understands.
-        let may_be_read = |wanted: &Wanted, entry: &Entry<'_>| {
+        let may_be_read = |wanted: &Wanted, entry: &TreeEntry<'_>| {
             is_readable(entry.path) || wanted.may_mean(entry.path)
         };
         let mut is_first = true;
@@ -91,10 +93,10 @@ impl Export {
         &self,
         git: &Git<'_>,
         beneath: &mut Beneath,
-        files: &[Entry<'_>],
+        files: &[TreeEntry<'_>],
     ) -> Result<(), WriteError> {
         git.contents(files, |entry, content| {
-            let is_program = entry.kind == Kind::Program;
+            let is_program = entry.kind == EntryKind::Program;
             Ok::<(), WriteError>(beneath.file(Path::new(entry.path), is_program, content)?)
         })?;
         Ok(self.check_out(git, files)?)
@@ -107,7 +109,7 @@ impl Export {
     /// As [`Export::make`].
     pub fn bring_named(&self, git: &Git<'_>, complaint: &str) -> Result<bool, Problem> {
         let root = format!("{}/", self.root.display());
-        let mut missing: Vec<Entry<'_>> = Vec::new();
+        let mut missing: Vec<TreeEntry<'_>> = Vec::new();
         for (at, _) in complaint.match_indices(&root) {
             let rest = complaint[at + root.len()..].lines().next().unwrap_or_default();
             // The path ends somewhere before what is said of it.
@@ -115,7 +117,7 @@ impl Export {
             for end in ends.chain([rest.len()]) {
                 let real = self.links.inside(Path::new(&rest[..end])).ok();
                 let entry = real.and_then(|path| self.listing.entry(path.to_str()?));
-                let is_new = |entry: &Entry<'_>| {
+                let is_new = |entry: &TreeEntry<'_>| {
                     is_laid_out(entry) && !missing.contains(entry) && !self.has(entry)
                 };
                 missing.extend(entry.filter(is_new));
@@ -130,12 +132,12 @@ impl Export {
     /// # Errors
     /// As [`Export::make`].
     pub fn complete(&self, git: &Git<'_>) -> Result<(), Problem> {
-        let is_missing = |entry: &Entry<'_>| is_laid_out(entry) && !self.has(entry);
-        let missing: Vec<Entry<'_>> = self.listing.entries().filter(is_missing).collect();
+        let is_missing = |entry: &TreeEntry<'_>| is_laid_out(entry) && !self.has(entry);
+        let missing: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_missing).collect();
         self.bring_more(git, &missing)
     }
 
-    fn bring_more(&self, git: &Git<'_>, files: &[Entry<'_>]) -> Result<(), Problem> {
+    fn bring_more(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         if files.is_empty() {
             return Ok(());
         }
@@ -146,22 +148,22 @@ impl Export {
     }
 
     /// Whether a file is laid out, or was and its filter fails.
-    fn has(&self, entry: &Entry<'_>) -> bool {
+    fn has(&self, entry: &TreeEntry<'_>) -> bool {
         self.root.join(entry.path).symlink_metadata().is_ok()
             || self.unfiltered.borrow().contains(entry.path)
     }
 }
 
 /// Whether it is a file that is laid out when somebody may read it.
-pub(super) fn is_laid_out(entry: &Entry<'_>) -> bool {
-    matches!(entry.kind, Kind::File | Kind::Program) && entry.size <= FILE_BYTES_MAX
+pub(super) fn is_laid_out(entry: &TreeEntry<'_>) -> bool {
+    matches!(entry.kind, EntryKind::File | EntryKind::Program) && entry.size <= FILE_BYTES_MAX
 }
 
-fn fits(files: &[Entry<'_>], (files_max, bytes_max): Limit) -> bool {
+fn fits(files: &[TreeEntry<'_>], (files_max, bytes_max): Limit) -> bool {
     files.len() <= files_max && files.iter().map(|entry| entry.size).sum::<u64>() <= bytes_max
 }
 
-fn too_much(files: &[Entry<'_>]) -> Problem {
+fn too_much(files: &[TreeEntry<'_>]) -> Problem {
     let example = files.iter().max_by_key(|entry| entry.size).map_or("", |entry| entry.path);
     Problem::setup(
         Cause::GitTreeTooLarge,
@@ -177,11 +179,11 @@ fn too_much(files: &[Entry<'_>]) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::{fits, is_laid_out, too_much};
-    use crate::git::{Entry, Kind};
+    use crate::git::{EntryKind, TreeEntry};
 
     #[test]
     fn what_is_laid_out_has_a_limit_that_is_told() {
-        let file = |path, size| Entry { path, kind: Kind::File, oid: "aa", size };
+        let file = |path, size| TreeEntry { path, kind: EntryKind::File, oid: "aa", size };
         let files = [file("a", 1), file("large", 1 << 20), file("b", 0)];
         let bytes = (1 << 20) + 1;
         for (limit, expected) in [((3, bytes), true), ((2, bytes), false), ((3, bytes - 1), false)]

@@ -1,0 +1,199 @@
+//! The handle of a working tree: its paths, its owner and its options. Starts no process.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::problem::Problem;
+use crate::sys;
+use crate::sys::exec::{Exec, Identity};
+use crate::sys::files::Files;
+
+/// A handle for running git in one working tree.
+#[derive(Clone)]
+pub struct Git<'a> {
+    pub(super) exec: &'a dyn Exec,
+    pub(super) deadline: Duration,
+    pub(super) top: PathBuf,
+    pub(super) base: PathBuf,
+    pub(super) git_dir: PathBuf,
+    pub(super) env: Vec<(String, PathBuf)>,
+    pub(super) identity: Option<Identity>,
+    pub(super) home: PathBuf,
+    pub(super) means: Means,
+    /// The reason why the repository is not trusted, if it is not.
+    pub(super) distrust: Option<Problem>,
+    pub(super) record: Option<PathBuf>,
+    /// Object stores besides its own that every command reads.
+    pub(super) alternates: Vec<PathBuf>,
+    pub(super) submodules: Option<Submodules>,
+}
+
+/// Credentials in the form in which git receives them.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Means {
+    /// `GIT_SSH_COMMAND`.
+    pub(super) ssh: Option<String>,
+    /// Settings, each `name=value`.
+    pub(super) settings: Vec<String>,
+    /// The resolution to suggest when the remote denies access.
+    pub(super) hint: Option<String>,
+    /// The reason why configured credentials are unusable. The remote is not contacted without
+    /// them.
+    pub(super) lacking: Option<Problem>,
+}
+
+/// The options of a handle that follows submodules.
+#[derive(Debug, Clone)]
+pub(super) struct Submodules {
+    /// The remote whose URL is the base of relative URLs.
+    pub(super) remote: String,
+    /// The folder into which a preview fetches, so that the repository stays unchanged.
+    pub(super) aside: Option<PathBuf>,
+    /// The path of this submodule in the outermost tree; empty for that tree itself.
+    pub(super) inside: String,
+}
+
+/// The deepest nesting of submodules, which may be circular. Real ones have two or three levels.
+pub(super) const DEPTH_MAX: usize = 8;
+
+impl<'a> Git<'a> {
+    /// Records every git process that changes the repository in the file `record` while it runs.
+    #[must_use]
+    pub fn recorded_at(self, record: PathBuf) -> Git<'a> {
+        Git { record: Some(record), ..self }
+    }
+
+    /// The root of the working tree.
+    #[must_use]
+    pub fn top(&self) -> &Path {
+        &self.top
+    }
+
+    /// The path of `repo.dir` in the working tree, empty for the root. Paths of compose files and
+    /// scripts are relative to it.
+    #[must_use]
+    pub fn base(&self) -> &Path {
+        &self.base
+    }
+
+    /// The git directory of the working tree.
+    #[must_use]
+    pub fn git_dir(&self) -> &Path {
+        &self.git_dir
+    }
+
+    /// The user that git runs as, if that is not the user of this process.
+    #[must_use]
+    pub fn identity(&self) -> Option<Identity> {
+        self.identity
+    }
+
+    /// Access to the tree and its git directory, with the rights of the user that git runs as.
+    #[must_use]
+    pub fn files(&self) -> Files {
+        Files::of(self.identity)
+    }
+
+    /// The path of `path` inside the working tree, or nothing when it lies outside.
+    #[must_use]
+    pub fn inside<'p>(&self, path: &'p Path) -> Option<&'p Path> {
+        path.strip_prefix(&self.top).ok()
+    }
+
+    /// Marks the configured credentials as unusable. Only work that needs no remote remains
+    /// possible.
+    #[must_use]
+    pub fn without_credentials(mut self, problem: Problem) -> Self {
+        self.means.lacking = Some(problem);
+        self
+    }
+
+    /// Returns a handle with the same user for a repository that git has just created in `top`. The
+    /// owner of `top` is not looked up: the user could have replaced it with a link to another's
+    /// tree.
+    pub(super) fn relocated(&self, top: &Path) -> Self {
+        Git { top: top.to_path_buf(), git_dir: top.join(".git"), ..self.clone() }
+    }
+
+    /// Refuses to contact the remote if the repository is distrusted or its credentials are
+    /// unusable.
+    pub(super) fn check_remote_allowed(&self) -> Result<(), Problem> {
+        self.distrust.as_ref().or(self.means.lacking.as_ref()).cloned().map_or(Ok(()), Err)
+    }
+
+    /// The git directory that linked working trees share; their own names it
+    /// (gitrepository-layout(5)).
+    #[must_use]
+    pub fn common_dir(&self) -> PathBuf {
+        let named = self.files().read(&self.git_dir.join("commondir"), 4096);
+        let named = named.ok().and_then(|text| String::from_utf8(text).ok());
+        named.map_or_else(|| self.git_dir.clone(), |text| self.git_dir.join(text.trim()))
+    }
+
+    pub(super) fn runs_as_root(&self) -> bool {
+        self.identity.is_none() && sys::env::effective_uid() == 0
+    }
+
+    /// The files from which git reads its settings (git-config(1), FILES).
+    pub(super) fn config_files(&self) -> [PathBuf; 5] {
+        [
+            PathBuf::from("/etc/gitconfig"),
+            self.home.join(".config/git/config"),
+            self.home.join(".gitconfig"),
+            self.common_dir().join("config"),
+            self.git_dir.join("config.worktree"),
+        ]
+    }
+
+    /// The reason why nothing may be deployed from this repository, if others could have written
+    /// it.
+    #[must_use]
+    pub fn distrust(&self) -> Option<&Problem> {
+        self.distrust.as_ref()
+    }
+
+    /// Makes the handle follow submodules. The URL of `remote` is the base of relative URLs.
+    #[must_use]
+    pub fn with_submodules(mut self, remote: &str) -> Self {
+        let (remote, inside) = (remote.to_owned(), String::new());
+        self.submodules = Some(Submodules { remote, aside: None, inside });
+        self
+    }
+
+    /// Returns true if submodules are fetched and checked out with the tree.
+    #[must_use]
+    pub fn follows_submodules(&self) -> bool {
+        self.submodules.is_some()
+    }
+
+    /// The existing git directories of followed submodules.
+    pub(super) fn module_dirs(&self) -> Vec<PathBuf> {
+        let mut found = Vec::new();
+        if let Some(how) = &self.submodules {
+            find_repositories(self.files(), &self.git_dir.join("modules"), DEPTH_MAX, &mut found);
+            how.aside
+                .iter()
+                .for_each(|aside| find_repositories(self.files(), aside, DEPTH_MAX, &mut found));
+        }
+        found
+    }
+}
+
+/// Collects the git directories below `folder`. A submodule's name may contain slashes, and its git
+/// directory contains those of its own submodules (gitrepository-layout(5), `modules`).
+pub(super) fn find_repositories(
+    files: Files,
+    folder: &Path,
+    depth: usize,
+    found: &mut Vec<PathBuf>,
+) {
+    let entries = files.list(folder).unwrap_or_default().into_iter();
+    for path in entries.filter(|path| depth > 0 && path.is_dir() && !path.is_symlink()) {
+        if path.join("HEAD").is_file() && path.join("objects").is_dir() {
+            find_repositories(files, &path.join("modules"), depth - 1, found);
+            found.push(path);
+        } else {
+            find_repositories(files, &path, depth - 1, found);
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The description of a move of the working tree to a commit. Runs no git.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::Path;
+
+use super::objects::{Blob, Commit, SUBMODULE};
+use super::position::TreePosition;
+use super::worktree_hash::OnDisk;
+
+/// A move of the working tree: its start, its target and the paths involved.
+#[derive(Debug)]
+pub struct Moves<'m> {
+    /// The position of the tree before the move.
+    pub from: &'m TreePosition,
+    /// The commit to move to.
+    pub target: &'m Commit,
+    /// The paths to move. A path stays nevertheless if it depends on a staying one, because a file
+    /// becomes a folder or the other way round.
+    pub moving: Vec<&'m Move>,
+    /// The paths whose files stay for now. Only their index entries are updated.
+    pub staying: Vec<&'m Move>,
+    /// The last part of the name under which local work is saved: a time.
+    pub save_as: &'m str,
+}
+
+/// One path in which the working tree differs from the target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Move {
+    /// The path inside the repository.
+    pub path: String,
+    /// The entry in the target, if the target has the path.
+    pub to: Option<Blob>,
+    /// The entry in the index, if the index has the path.
+    pub(super) indexed: Option<Blob>,
+    /// The hash of the file, if it had to be read. The target's blob was the expected content.
+    pub(super) on_disk: Option<Box<OnDisk>>,
+    /// The exact path, which need not be UTF-8.
+    pub(super) name: OsString,
+    /// True if the file already matches the target and only the index differs.
+    pub(super) in_place: bool,
+}
+
+impl Move {
+    /// Returns true if the file itself differs from the target. After a rollback only the index
+    /// differs, and writing the file again would merely change its inode and time.
+    #[must_use]
+    pub fn changes_file(&self) -> bool {
+        !self.in_place
+    }
+
+    /// Returns this move as it is after a checkout has set the index entry of the staying path.
+    /// Returns `None` if that may settle the path: the file may match already, or is a submodule.
+    #[must_use]
+    pub fn after_index_update(&self) -> Option<Move> {
+        let elsewhere = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
+        if self.on_disk.is_some() || elsewhere {
+            return None;
+        }
+        let mut taught = self.clone();
+        if let (Some(to), Some(indexed)) = (&self.to, &mut taught.indexed) {
+            indexed.clone_from(to);
+        }
+        Some(taught)
+    }
+}
+
+/// Returns the moving paths, except for ancestors and descendants of a path that stays.
+pub(super) fn movable<'m>(moves: &Moves<'m>) -> Vec<&'m Move> {
+    let mut moving = moves.moving.clone();
+    let mut stays: Vec<&Move> = moves.staying.clone();
+    let mut pinned: BTreeSet<&Path> = BTreeSet::new();
+    let mut above_pinned: BTreeSet<&Path> = BTreeSet::new();
+    while !stays.is_empty() {
+        for change in stays.drain(..) {
+            let path = Path::new(&change.name);
+            pinned.insert(path);
+            above_pinned.extend(path.ancestors().skip(1));
+        }
+        let (stay, go): (Vec<&Move>, Vec<&Move>) = moving.into_iter().partition(|change| {
+            let path = Path::new(&change.name);
+            above_pinned.contains(path) || path.ancestors().any(|above| pinned.contains(above))
+        });
+        stays = stay;
+        moving = go;
+    }
+    moving
+}

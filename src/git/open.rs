@@ -1,0 +1,58 @@
+//! Opens an existing working tree. Changes nothing.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use super::discovery::{find, owner_of};
+use super::handle::{Git, Means};
+use super::settings;
+use crate::problem::{Cause, Problem};
+use crate::sys::exec::Exec;
+
+/// Finds the working tree that `dir` lies in. Starts no process, unless its configuration includes
+/// another.
+///
+/// # Errors
+/// When `dir` is missing or in no working tree; or when others could make root's git run programs
+/// and the tree cannot be read as another user.
+pub fn open<'a>(dir: &Path, deadline: Duration, exec: &'a dyn Exec) -> Result<Git<'a>, Problem> {
+    let real = fs::canonicalize(dir).map_err(|cause| {
+        Problem::setup(
+            Cause::RepoMissing,
+            format!("cannot open repo.dir {}: {cause}", dir.display()),
+            "clone the repository there, or correct repo.dir",
+        )
+    })?;
+    let (top, git_dir) = find(&real).ok_or_else(|| {
+        Problem::setup(
+            Cause::NotARepository,
+            format!("{} is not in a git working tree", real.display()),
+            "clone the repository there, or correct repo.dir",
+        )
+    })?;
+    let (identity, home) = owner_of(&top)?;
+    let means = Means::default();
+    let base = real.strip_prefix(&top).unwrap_or(&real).to_path_buf();
+    let (env, distrust, record) = (Vec::new(), None, None);
+    let (alternates, submodules) = (Vec::new(), None);
+    let git = Git {
+        exec,
+        deadline,
+        top,
+        base,
+        git_dir,
+        env,
+        identity,
+        home,
+        means,
+        distrust,
+        record,
+        alternates,
+        submodules,
+    };
+    match settings::check(&git, dir) {
+        Ok(()) => Ok(git),
+        Err(problem) => settings::open_distrusted(git, problem),
+    }
+}

@@ -1,0 +1,74 @@
+//! The commit and the branch that a working tree has checked out. Changes nothing.
+
+use super::handle::Git;
+use super::objects::{Commit, is_id};
+use crate::problem::foreign::git::GitMessage;
+use crate::problem::{Cause, Problem};
+
+/// The commit and the branch that a working tree has checked out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TreePosition {
+    /// The commit that is checked out.
+    pub head: Commit,
+    /// The previous head, if renew has moved the branch from it.
+    pub before: Option<Commit>,
+    /// The commit of the remote branch at the last fetch, if there was one.
+    pub upstream: Option<Commit>,
+    /// The full name of the branch that is checked out, or `HEAD` when detached.
+    pub branch: String,
+}
+
+/// Reads the position of the working tree, normally in one git process.
+///
+/// # Errors
+/// When nothing is checked out yet, or git fails.
+pub fn read(git: &Git<'_>, remote: &str, branch: &str) -> Result<TreePosition, Problem> {
+    let upstream = format!("refs/remotes/{remote}/{branch}");
+    let tree = format!("{upstream}^{{tree}}");
+    let with_upstream =
+        ["rev-parse", "HEAD", "HEAD^{tree}", &upstream, &tree, "--symbolic-full-name", "HEAD"];
+    let mut done = git.run(&with_upstream)?;
+    if !done.ok() {
+        let args = ["rev-parse", "HEAD", "HEAD^{tree}", "--symbolic-full-name", "HEAD"];
+        done = git.run(&args)?;
+        if GitMessage::UnknownRevision.is_in(&done.complaint()) {
+            // An id in the output means that HEAD names a commit whose object is missing.
+            return Err(match done.text().lines().next() {
+                Some(id) if is_id(id) => git.damaged("rev-parse", &done.complaint()),
+                Some(_) | None => nothing_committed(git, remote, branch),
+            });
+        }
+        if !done.ok() {
+            return Err(git.failed(&args, &done));
+        }
+    }
+    let text = done.text();
+    let lines: Vec<&str> = text.lines().collect();
+    let commit = |id: &str, tree: &str| Commit { id: id.to_owned(), tree: tree.to_owned() };
+    let standing = |head, upstream, branch: &str| TreePosition {
+        head,
+        before: None,
+        upstream,
+        branch: branch.to_owned(),
+    };
+    match lines[..] {
+        [id, tree, branch] => Ok(standing(commit(id, tree), None, branch)),
+        [id, tree, up, up_tree, branch] => {
+            Ok(standing(commit(id, tree), Some(commit(up, up_tree)), branch))
+        }
+        _ => Err(Problem::setup(
+            Cause::GitFailed,
+            format!("git rev-parse in {} answered oddly: {text:?}", git.top.display()),
+            "check the repository with `git status`",
+        )),
+    }
+}
+
+fn nothing_committed(git: &Git<'_>, remote: &str, branch: &str) -> Problem {
+    let top = git.top.display();
+    Problem::setup(
+        Cause::NothingCommitted,
+        format!("{top} is a fresh repository: nothing is checked out there"),
+        format!("run `git -C {top} pull {remote} {branch}`, or clone the repository there"),
+    )
+}

@@ -1,0 +1,102 @@
+//! Finds the submodules that a move updates or removes. Changes nothing.
+
+use std::path::{Path, PathBuf};
+
+use super::connected::{self, Store};
+use super::fetch::resolved;
+use super::gitmodules::{self, place_of};
+use crate::git::handle::Git;
+use crate::git::moves::Move;
+use crate::git::objects::{Blob, Commit, SUBMODULE};
+use crate::git::position::TreePosition;
+use crate::git::tracked;
+use crate::problem::Problem;
+
+/// A submodule and the commit that it moves to.
+pub(in crate::git) struct Going<'m, 'a> {
+    pub(in crate::git) change: &'m Move,
+    pub(in crate::git) commit: Commit,
+    /// Its tree, with the git directory that the target names.
+    pub(in crate::git) module: Git<'a>,
+    pub(in crate::git) address: String,
+    pub(in crate::git) name: String,
+}
+
+/// Lists the paths that disappear with the submodules that these moves remove.
+pub(in crate::git) fn removed_paths(
+    git: &Git<'_>,
+    moving: &[&Move],
+) -> Result<Vec<PathBuf>, Problem> {
+    let mut leaving = Vec::new();
+    for change in moving.iter().filter(|change| removed_store(git, change).is_some()) {
+        leaving.extend(tracked::in_submodule(git, &change.name)?);
+        leaving.push(Path::new(&change.name).join(".git"));
+    }
+    Ok(leaving)
+}
+
+/// Returns the store of a connected submodule that `change` removes.
+pub(in crate::git) fn removed_store(git: &Git<'_>, change: &Move) -> Option<PathBuf> {
+    let is = |blob: &Option<Blob>| blob.as_ref().is_some_and(|blob| blob.mode == SUBMODULE);
+    if git.submodules.is_none() || !is(&change.indexed) || is(&change.to) {
+        return None;
+    }
+    match connected::connection(git, &change.name) {
+        Store::Own(store) => Some(store),
+        Store::Foreign | Store::Nothing => None,
+    }
+}
+
+/// Returns true if the commit that the target names for a submodule is available.
+pub(in crate::git) fn is_possible(
+    git: &Git<'_>,
+    change: &Move,
+    target: &Commit,
+) -> Result<bool, Problem> {
+    Ok(!list(git, &[change], target)?.is_empty())
+}
+
+/// Lists the submodules among `moving`, with their target commits. Skips unavailable ones, which
+/// block only the services that use them.
+pub(in crate::git) fn list<'a, 'm>(
+    git: &Git<'a>,
+    moving: &[&'m Move],
+    target: &Commit,
+) -> Result<Vec<Going<'m, 'a>>, Problem> {
+    let comes = |change: &Move| change.to.clone().filter(|to| to.mode == SUBMODULE);
+    let Some(how) = &git.submodules else { return Ok(Vec::new()) };
+    if moving.iter().all(|change| comes(change).is_none()) {
+        return Ok(Vec::new());
+    }
+    let described = gitmodules::read(git, &format!("{}:.gitmodules", target.id))?;
+    let above = gitmodules::base_url(git)?;
+    let mut going = Vec::new();
+    for change in moving {
+        let (Some(to), Some((name, url))) = (comes(change), described.get(&change.path)) else {
+            continue;
+        };
+        let (Some(place), Some(address)) = (place_of(name), resolved(&above, url)) else {
+            continue;
+        };
+        let store = git.git_dir.join(&place);
+        // A preview may have fetched the commit into its temporary folder.
+        let aside = how.aside.iter().map(|dir| dir.join(&place).join("objects")).collect();
+        let reader = Git { alternates: aside, ..connected::open_store(git, &store) };
+        if store.join("HEAD").exists()
+            && connected::is_trusted(git, &store)
+            && let Some(commit) = reader.commit(&to.oid)?
+        {
+            let module = connected::open_with_store(git, &change.name, store);
+            let module = Git { alternates: reader.alternates, ..module };
+            going.push(Going { change, commit, module, address, name: name.clone() });
+        }
+    }
+    Ok(going)
+}
+
+/// Reads the position of a submodule. Without a checkout it counts as being at `target`.
+pub(in crate::git) fn position(git: &Git<'_>, target: &Commit) -> Result<TreePosition, Problem> {
+    let head = connected::checked_out_id(git).map_or(Ok(None), |id| git.commit(&id))?;
+    let head = head.unwrap_or_else(|| target.clone());
+    Ok(TreePosition { head, before: None, upstream: None, branch: "HEAD".to_owned() })
+}

@@ -1,0 +1,99 @@
+//! The set of tracked paths, including those in submodules. Changes nothing.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use super::handle::Git;
+use super::index;
+use super::submodules::{connected, gitmodules};
+use crate::problem::Problem;
+
+/// The paths of the index as git printed them, sorted bytewise.
+#[derive(Debug)]
+pub struct Tracked {
+    text: Vec<u8>,
+    starts: Vec<usize>,
+}
+
+impl Tracked {
+    pub(super) fn read(text: Vec<u8>) -> Tracked {
+        let ends = text.iter().enumerate().filter(|(_, byte)| **byte == 0).map(|(at, _)| at + 1);
+        let starts = std::iter::once(0).chain(ends).filter(|start| *start < text.len()).collect();
+        Tracked { text, starts }
+    }
+
+    fn path(&self, start: usize) -> &[u8] {
+        self.text[start..].split(|byte| *byte == 0).next().unwrap_or_default()
+    }
+
+    /// Returns true for a tracked path, and for a folder that contains one.
+    #[must_use]
+    pub fn has(&self, path: &Path) -> bool {
+        let path = path.as_os_str().as_bytes();
+        let folder = [path, b"/"].concat();
+        let from = |bound: &[u8]| {
+            let place = self.starts.partition_point(|start| self.path(*start) < bound);
+            self.starts.get(place).map(|start| self.path(*start))
+        };
+        from(path) == Some(path) || from(&folder).is_some_and(|next| next.starts_with(&folder))
+    }
+}
+
+/// Lists the paths in the index, and in the indexes of followed submodules.
+///
+/// # Errors
+/// When git cannot read the index.
+pub fn list(git: &Git<'_>) -> Result<Tracked, Problem> {
+    let mut text = git.check(&["ls-files", "-z"])?.stdout;
+    let below = in_submodules(git)?;
+    if !below.is_empty() {
+        let own = text.split(|byte| *byte == 0).filter(|path| !path.is_empty());
+        let below = below.iter().map(|path| path.as_os_str().as_bytes());
+        let mut all: Vec<&[u8]> = own.chain(below).collect();
+        all.sort();
+        text = all.join(&0);
+    }
+    Ok(Tracked::read(text))
+}
+
+/// Lists the tracked paths of all followed submodules, relative to this tree.
+fn in_submodules(git: &Git<'_>) -> Result<Vec<PathBuf>, Problem> {
+    let mut tracked = Vec::new();
+    for path in gitmodules::followed_paths(git) {
+        tracked.extend(in_submodule(git, &path)?);
+    }
+    Ok(tracked)
+}
+
+pub(super) fn in_submodule(git: &Git<'_>, path: &OsStr) -> Result<Vec<PathBuf>, Problem> {
+    let Some(module) = connected::open(git, path) else { return Ok(Vec::new()) };
+    let own = index::read(&module, &|_| true)?.paths.into_keys().map(PathBuf::from);
+    let all = own.chain(in_submodules(&module)?);
+    Ok(all.map(|below| Path::new(path).join(below)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Tracked;
+
+    #[test]
+    fn tracked_paths_and_their_folders_are_known() {
+        let tracked = Tracked::read(b"a-b\0a/x/1\0a/y\0a0\0b\0".to_vec());
+        for (path, expected) in [
+            ("a", true),
+            ("a/x", true),
+            ("a/x/1", true),
+            ("a/y", true),
+            ("a-b", true),
+            ("b", true),
+            ("a/z", false),
+            ("c", false),
+            ("a-", false),
+            ("a0/x", false),
+        ] {
+            assert_eq!(tracked.has(path.as_ref()), expected, "{path}");
+        }
+        assert!(!Tracked::read(Vec::new()).has("a".as_ref()));
+    }
+}
