@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
+use super::lookup::tree_top;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{Problem, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, Service, Subject};
@@ -162,14 +163,6 @@ fn exposing(loaded: &Loaded, found: &mut Found) {
             ));
         }
     }
-}
-
-/// Where the repository begins, links followed; `repo.dir` may be a directory inside it.
-#[must_use]
-pub fn tree_top(repo_dir: &Path) -> PathBuf {
-    let dir = repo_dir.canonicalize().unwrap_or_else(|_| repo_dir.to_path_buf());
-    let top = dir.ancestors().find(|dir| dir.join(".git").exists()).map(Path::to_path_buf);
-    top.unwrap_or(dir)
 }
 
 /// Stacks in different directories that end up in one compose project without anybody saying so.

@@ -1,9 +1,9 @@
 //! Finding a service by its name, and what to say when there is none.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{Config, Service, tree_top};
+use super::{Config, Service};
 use crate::nearest::nearest;
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
@@ -71,4 +71,12 @@ impl Config {
 fn not_for_this_host(name: &str) -> Problem {
     let message = format!("{name} is not for this host ({})", env::hostname());
     Problem::setup(Cause::Config, message, "see its `hosts` in renew.json")
+}
+
+/// Where the repository begins, links followed; `repo.dir` may be a directory inside it.
+#[must_use]
+pub fn tree_top(repo_dir: &Path) -> PathBuf {
+    let dir = repo_dir.canonicalize().unwrap_or_else(|_| repo_dir.to_path_buf());
+    let top = dir.ancestors().find(|dir| dir.join(".git").exists()).map(Path::to_path_buf);
+    top.unwrap_or(dir)
 }

@@ -1,11 +1,34 @@
 //! renew.json, from text with positions to validated types. [`parse`] is a pure function of the
-//! text and its path; only `load`, `last_good`, `disk` and `risks` look at the machine.
+//! text and its path; only `load`, `last_good`, `lookup`, `disk` and `risks` read the disk.
 //!
 //! In reading order: [`fields`] is the one table of what exists; [`tree`] is JSON with positions;
 //! `shape` holds a document against the table; `read` gives typed access; `host`, `service`,
 //! `policy` and `stack` are what comes out; `cross` judges services against each other.
 
 use std::path::{Path, PathBuf};
+
+use diagnostic::{Lines, Sink};
+use json::Node;
+use read::{Found, Reader};
+use stack::Mark;
+use value::{Problem, path};
+
+pub use diagnostic::{Diagnostic, Extent};
+pub use host::{Docker, Heartbeat, Listen, Notify, NotifyTarget, Repo, Retention};
+pub use load::{ConfigFile, LoadError, Outcome, load, load_or_last_good};
+pub use lookup::tree_top;
+pub use peers::unreachable_peers;
+pub use place::{Place, Subject};
+pub use policy::{EffectivePolicy, PerService};
+pub use service::{Health, Lease, Service, Timeouts, Verify};
+pub use value::choice::{
+    FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure, Reason, RecreateOn,
+};
+pub use value::glob::HostGlob;
+pub use value::name::ServiceName;
+pub use value::url::HttpUrl;
+pub use value::window::Window;
+pub use windows::missed_windows;
 
 pub mod diagnostic;
 pub mod disk;
@@ -24,35 +47,13 @@ mod cross_checks;
 pub(crate) mod fuzz;
 mod host;
 mod peers;
+mod place;
 mod policy;
 mod read;
 mod service;
 mod stack;
 mod unknown_keys;
 mod windows;
-
-pub use diagnostic::{Diagnostic, Extent};
-pub use disk::tree_top;
-pub use host::{Docker, Heartbeat, Listen, Notify, NotifyTarget, Repo, Retention};
-pub use load::{ConfigFile, LoadError, Outcome, load, load_or_last_good};
-pub use peers::unreachable_peers;
-pub use policy::{EffectivePolicy, PerService};
-pub use service::{Health, Lease, Service, Timeouts, Verify};
-pub use stack::Subject;
-pub use value::choice::{
-    FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure, Reason, RecreateOn,
-};
-pub use value::glob::HostGlob;
-pub use value::name::ServiceName;
-pub use value::url::HttpUrl;
-pub use value::window::Window;
-pub use windows::missed_windows;
-
-use diagnostic::{Lines, Sink};
-use json::Node;
-use read::{Found, Reader};
-use stack::Mark;
-use value::{Problem, path};
 
 /// The largest configuration file that is read, in bytes.
 pub const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -102,21 +103,6 @@ pub struct Loaded {
     /// Where the text speaks of something outside it, in its order: for errors about files that
     /// do not exist.
     pub places: Vec<Place>,
-}
-
-/// A place in the text that speaks of something outside it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
-    /// Index of the service.
-    pub service: usize,
-    /// What it speaks of.
-    pub subject: Subject,
-    /// Key path.
-    pub path: String,
-    /// Line, from 1.
-    pub line: usize,
-    /// Column in characters, from 1.
-    pub column: usize,
 }
 
 /// Parses and validates a configuration. Pure if `path` is absolute: nothing is looked up on disk.

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::place::Subject;
+use super::value::choice::Mode;
 use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy, PerService};
 use crate::config::read::Reader;
-use crate::config::stack::{self, Mark, Subject};
+use crate::config::stack::{self, Mark};
 use crate::config::value::choice::Whole;
 use crate::config::value::glob::HostGlob;
 use crate::config::value::name::{self, ServiceName};
@@ -141,6 +143,14 @@ impl Service {
             Some(over) => self.policy.overlaid(over),
             None => self.policy.clone(),
         }
+    }
+
+    /// Whether renew only looks on, whatever changes in a service.
+    #[must_use]
+    pub fn is_observed(&self) -> bool {
+        let observes = |mode: Mode| mode == Mode::Observe;
+        observes(self.policy.mode)
+            && self.per_service.keys().all(|one| observes(self.for_compose_service(one).mode))
     }
 }
 

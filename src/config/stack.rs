@@ -5,26 +5,9 @@ use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::json::{Node, Value};
-use super::value::privilege::Ask;
+use super::place::Subject;
 use crate::config::read::{Found, Reader};
 use crate::config::value::{Problem, path};
-
-/// What is worth pointing at when something outside the text turns out wrong.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Subject {
-    /// A compose file, relative to `repo.dir`.
-    ComposeFile(PathBuf),
-    /// A script, relative to `repo.dir`.
-    Script(PathBuf),
-    /// The health settings of a service.
-    Health,
-    /// When changes of a service may be made.
-    Windows,
-    /// What a service may ask of the host.
-    Contained,
-    /// One thing that it may ask for.
-    Allowed(Ask),
-}
 
 /// Where the document speaks of something outside it.
 #[derive(Debug, Clone, PartialEq, Eq)]

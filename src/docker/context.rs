@@ -5,9 +5,9 @@ use std::io;
 use std::path::Path;
 
 use serde::Deserialize;
-use sha2::{Digest, Sha256};
 
 use crate::problem::{Cause, Problem};
+use crate::sys::sha256::sha256;
 use crate::sys::trust::{self, Owners};
 
 /// No docker configuration comes near this.
@@ -68,7 +68,7 @@ pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context
     if name.is_empty() || name == DEFAULT {
         return Ok(None);
     }
-    let folder: String = Sha256::digest(&name).iter().map(|byte| format!("{byte:02x}")).collect();
+    let folder = sha256(&name);
     let path = config_dir.join("contexts/meta").join(folder).join("meta.json");
     let bad = |why: String| {
         Problem::engine(
@@ -96,9 +96,8 @@ pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context
 mod tests {
     use std::fs;
 
-    use sha2::{Digest, Sha256};
-
     use super::{Context, current};
+    use crate::sys::sha256::sha256;
 
     #[test]
     fn the_context_that_docker_would_take() {
@@ -115,7 +114,7 @@ mod tests {
             )
         };
         let folder = |name: &str| {
-            let hash: String = Sha256::digest(name).iter().map(|b| format!("{b:02x}")).collect();
+            let hash = sha256(name);
             format!("contexts/meta/{hash}/meta.json")
         };
         let made_by_docker = "12b961af5feb3e9d39f93b2cefb9a1a944f18d02cca0cac2f04f5a982240605f";

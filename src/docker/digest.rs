@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use sha2::{Digest as _, Sha256};
+use crate::sys::sha256::sha256;
 
 /// `sha256:` and 64 lower-case hex digits: of a manifest, an index, a layer or an image config.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,11 +19,7 @@ impl Digest {
     /// The digest of some bytes.
     #[must_use]
     pub fn of(content: &[u8]) -> Digest {
-        let mut text = String::from("sha256:");
-        for byte in Sha256::digest(content) {
-            text.push_str(&format!("{byte:02x}"));
-        }
-        Digest(text)
+        Digest(format!("sha256:{}", sha256(content)))
     }
 
     /// With its `sha256:`.

@@ -5,7 +5,6 @@ use std::fs;
 use std::sync::Arc;
 
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use super::context::current;
 use super::credentials::{Credentials, Keychain};
@@ -13,6 +12,7 @@ use super::dotenv::{Assignment, assignments};
 use super::reference::Reference;
 use crate::fuzz::{Parser, folder, seen, text};
 use crate::sys::exec::{Done, Exec, ExecError, Exit, Job};
+use crate::sys::sha256::sha256;
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
@@ -79,7 +79,7 @@ impl Exec for Helper {
 
 /// Nobody gets what is kept for another registry.
 fn docker_config(input: &[u8]) -> Option<u64> {
-    let name: String = Sha256::digest("other").iter().map(|byte| format!("{byte:02x}")).collect();
+    let name = sha256("other");
     let context = folder().join("contexts/meta").join(name);
     fs::create_dir_all(&context).unwrap();
     for path in [folder().join("config.json"), context.join("meta.json")] {

@@ -8,6 +8,7 @@ pub mod dotenv;
 pub mod engine;
 pub mod reference;
 pub mod registry;
+pub mod temporary_name;
 
 #[cfg(test)]
 pub(crate) mod fuzz;

@@ -22,20 +22,18 @@ use crate::docker::compose::{Existing, Scope};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::Preflight;
 use crate::reconcile::preflight::turns::{Turn, in_turn};
-use crate::reconcile::preflight::{Preflight, fixes_an_address};
 use crate::reconcile::report::WHY;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::reconcile::verify::{Subject, Verdict, verify};
+use crate::reconcile::verify::{Subject, Verdict, Verdicts, verify};
 use crate::state::StateDir;
 use batch::is_of;
 use from_worktree::Tree;
 use order::order;
-
-/// The judgement on every compose service that was acted on or watched: project and name.
-pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
 
 /// Carries out the plan of one service.
 pub struct Apply<'a> {

@@ -4,38 +4,29 @@
 pub mod process_cache;
 mod registries;
 
-pub use registries::LookupFailure;
-
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use serde_json::Value;
-
 use crate::config::Config;
-use crate::decide::plan::Join;
-use crate::docker::compose::{Compose, Scope};
+use crate::docker::compose::Compose;
 use crate::docker::context::Context;
 use crate::docker::digest::Digest;
 use crate::docker::engine::{DEFAULT_HOST, Engine, Info};
 use crate::docker::reference::Named;
 use crate::docker::registry::RegistryClient;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::model::variables;
-use crate::reconcile::stack::Stack;
+use crate::problem::Problem;
 use crate::state::Silences;
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::stop::Stop;
-use crate::sys::temp::TempDir;
 use process_cache::ProcessCache;
 
-/// Compose computes a hash in tens of milliseconds.
-const HASH_DEADLINE: Duration = Duration::from_secs(60);
+pub use registries::LookupFailure;
 
 /// Where docker is, as the configuration and the environment say.
 #[derive(Debug, Clone, Default)]
@@ -234,77 +225,5 @@ impl<'a> Clients<'a> {
     pub fn docker_env(&self) -> [(&'static str, OsString); 2] {
         let config_dir = self.place.config_dir.clone().into_os_string();
         [("DOCKER_HOST", self.docker_host().into()), ("DOCKER_CONFIG", config_dir)]
-    }
-
-    /// The hashes that compose may give a service of a stack as it is declared: with what it depends
-    /// on, and as `--no-deps` makes it, which is another one with compose 2.26. Into both goes which
-    /// containers it joined. `temp` is where the model is written for the question.
-    ///
-    /// # Errors
-    /// When compose cannot be run.
-    pub fn compose_hashes(
-        &self,
-        stack: &Stack,
-        service: &str,
-        joins: &[Join],
-        temp: &Path,
-    ) -> Result<[String; 2], Problem> {
-        let (mut model, _) = variables::for_compose(&stack.resolved.model);
-        join(&mut model, service, joins);
-        let all = self.hashes_of(stack, model, temp)?;
-        Ok(all.map(|mut hashes| hashes.remove(service).unwrap_or_default()))
-    }
-
-    /// The same for all services of a stack; `model` is that of the stack as compose takes it.
-    ///
-    /// # Errors
-    /// When compose cannot be run.
-    pub fn hashes_of(
-        &self,
-        stack: &Stack,
-        mut model: Value,
-        temp: &Path,
-    ) -> Result<[Hashes; 2], Problem> {
-        let fail = |cause: std::io::Error| {
-            Problem::setup(
-                Cause::TempDir,
-                format!("cannot write below {}: {cause}", temp.display()),
-                "free space or make it writable",
-            )
-        };
-        let space = TempDir::create_in(temp).map_err(fail)?;
-        let hashes = |model: &Value| {
-            let file = space.path().join("model.json");
-            crate::sys::fs::replace(&file, model.to_string().as_bytes()).map_err(fail)?;
-            let scope = Scope {
-                project: Some(stack.project().to_owned()),
-                directory: space.path().to_path_buf(),
-                files: vec![file],
-                profiles: stack.model().profiles(),
-                ..Scope::default()
-            };
-            self.compose()?.hashes(&scope, HASH_DEADLINE)
-        };
-        let whole = hashes(&model)?;
-        let services = model["services"].as_object_mut().into_iter().flatten();
-        for (_, service) in services {
-            service.as_object_mut().map(|own| own.remove("depends_on"));
-        }
-        Ok([whole, hashes(&model)?])
-    }
-}
-
-/// What compose labels containers with, by compose service.
-pub type Hashes = BTreeMap<String, String>;
-
-/// Writes into a model which containers a service joined, as compose does before it hashes.
-pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
-    let Some(service) = model["services"].get_mut(service) else { return };
-    for join in joins {
-        let mode = join.shared.mode_key().and_then(|key| service.get_mut(key));
-        let Some(mode) = mode else { continue };
-        if mode.as_str().is_some_and(|mode| mode.starts_with("service:")) {
-            *mode = format!("container:{}", join.with).into();
-        }
     }
 }

@@ -11,16 +11,16 @@ use crate::decide::waves::waves;
 use crate::docker::dotenv::assignments;
 use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
+use crate::reconcile::model::addresses::fixes_an_address;
+use crate::reconcile::model::ports::published;
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::variables::{for_compose, hidden};
-use crate::reconcile::model::{Model, difference, parse};
-use crate::reconcile::observe::mounts;
-use crate::reconcile::preflight::unset::unset_variables;
-use crate::reconcile::preflight::{fixes_an_address, published};
+use crate::reconcile::model::{Model, difference, mounts, parse};
 use crate::reconcile::resolve::export::links::Links;
 use crate::reconcile::resolve::export::selection::Wanted;
 use crate::reconcile::resolve::profiles;
 use crate::reconcile::resolve::referenced_files::{Variables, mounted, named_files};
+use crate::reconcile::resolve::unset_variables::unset_variables;
 use crate::state::StateDir;
 use crate::sys::fs::PATH_BYTES_MAX;
 
@@ -47,7 +47,7 @@ pub(crate) const PARSERS: &[Parser] = &[
         sources: &[
             "reconcile/resolve/referenced_files.rs",
             "reconcile/resolve/profiles.rs",
-            "reconcile/preflight/unset.rs",
+            "reconcile/resolve/unset_variables.rs",
             "reconcile/resolve/export/selection.rs",
         ],
         words: &[

@@ -4,3 +4,10 @@ pub mod disk_space;
 pub mod prune;
 pub mod pull;
 pub mod retain;
+
+use std::collections::BTreeMap;
+
+use crate::problem::Problem;
+
+/// The images that could not be had, and why.
+pub type Failed = BTreeMap<String, Problem>;

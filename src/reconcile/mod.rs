@@ -1,8 +1,26 @@
-//! One run of one service: fetch, resolve, observe, plan, pull, move the files, apply, verify,
-//! record. Knows nothing of the daemon; only `apply` changes containers.
+//! Brings services in step with git. Knows nothing of the daemon.
+//!
+//! The rooms from the top down. Each imports only from later lines (`tests/tidy/imports.rs`):
+//!
+//! - `operator`: the commands of a person: accept, retry, rollback.
+//! - `pass`: fetches once, then gives each service a run.
+//! - `run`: one run of one service, step by step.
+//! - `handover`, `takeover`: ports and names that change service; containers that others created.
+//! - `apply`: carries out a plan; the only room that changes containers.
+//! - `preflight`: the checks before anything stops.
+//! - `images`, `record`: pulling, keeping and pruning images; the record and history of a run.
+//! - `observe`: turns containers, images and registries into facts.
+//! - `context`: everything that the runs of one pass share.
+//! - `stack`: the stacks of a service and their desired state.
+//! - `resolve`: has compose turn the files of a commit into a model.
+//! - `source`: the repository, the target commit and the working tree.
+//! - `model`: reads compose's resolved model.
+//! - `verify`, `report`: waits until containers work; the result of a pass.
+//! - `clients`: engine, compose, registries and clock.
 
 mod apply;
 mod clients;
+mod context;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod handover;
@@ -25,11 +43,10 @@ pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress};
 pub use images::disk_space::bytes;
 pub use observe::incidents::{Finding, Happened, inquire};
-pub use operator::accept::Accepted;
+pub use operator::accept::{Accepted, accept};
 pub use operator::{retry, rollback};
-pub use pass::{Order, Restart, Synced, accept, plan, sync};
+pub use pass::{Order, Restart, Synced, plan, sync};
 pub use report::{Commits, Gate, Outcome, Report, ServiceReport, WHY};
-pub use resolve::short;
 pub use run::pause::in_words as pause_in_words;
-pub use source::target::incoming_config;
+pub use source::target::{incoming_config, short};
 pub use stack::containment::{asked_for, covers};

@@ -1,20 +1,27 @@
 //! Reading compose's resolved model: what the planner desires of each service, its definition hash,
 //! what it mounts of the repository, and what it waits for. Reads values only.
 
+pub mod addresses;
+pub mod data;
+pub mod mounts;
+pub mod ports;
 pub mod private_paths;
 pub mod privileges;
 pub mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::{Map, Value, json};
-use sha2::{Digest, Sha256};
 
 use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
-use crate::reconcile::stack::policy;
+use crate::sys::sha256::sha256;
 use variables::plain;
+
+/// How long a container that nobody declares any more may take to stop: docker's own default.
+pub const STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// Keys of a service that are not part of its definition: the image is compared by itself, the rest says
 /// how to get, order (docker/compose `pkg/compose/hash.go` leaves the same ones out) or develop it.
@@ -171,7 +178,7 @@ impl<'m> Model<'m> {
         let mounted = self.mounted(service, top);
         DesiredService {
             image: self.image(name, service),
-            build: service["build"].is_object() && !policy::is_fetched(service),
+            build: service["build"].is_object() && !is_fetched(service),
             replicas: self.replicas(service),
             definition: sha256(&self.definition(service).to_string()),
             files: mounted
@@ -179,7 +186,7 @@ impl<'m> Model<'m> {
                 .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
                 .collect(),
             env: None,
-            mounts: crate::reconcile::observe::mounts::declared(*self, service),
+            mounts: self.mounts(service),
             networks: referred(&service["networks"])
                 .into_iter()
                 .map(|name| format!("network {name}"))
@@ -272,6 +279,20 @@ impl<'m> Model<'m> {
             Lifetime::Lasting
         }
     }
+
+    /// How long the slowest of the named services may take to stop: `stop_grace_period`, 10 s when
+    /// not said (compose specification).
+    #[must_use]
+    pub fn longest_stop(&self, names: &[&str]) -> Duration {
+        let of = |service: &Value| {
+            service["stop_grace_period"]
+                .as_str()
+                .and_then(|text| crate::config::value::duration::parse(text).ok())
+                .unwrap_or(STOP_GRACE)
+        };
+        let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
+        named.map(|(_, service)| of(service)).max().unwrap_or(STOP_GRACE)
+    }
 }
 
 /// Which keys differ between two definitions, each once and without its values.
@@ -336,22 +357,17 @@ pub fn inside(path: &str, top: &Path) -> Option<String> {
     (!inside.is_empty()).then(|| inside.to_owned())
 }
 
-/// SHA-256 of a text, in hex.
-#[must_use]
-pub fn sha256(text: &str) -> String {
-    sha256_of(text.as_bytes())
-}
-
-/// SHA-256 of any content, in hex.
-#[must_use]
-pub fn sha256_of(content: &[u8]) -> String {
-    let digest = Sha256::digest(content);
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 mod narrow;
 pub(super) mod parse;
 pub(super) mod sharing;
+
+/// Whether the image of a service with a `build:` section is fetched all the same: git names it, and says
+/// in so many words when. Others build it.
+#[must_use]
+fn is_fetched(service: &Value) -> bool {
+    let policy = service["pull_policy"].as_str().unwrap_or_default();
+    service["image"].is_string() && !["", "never", "build"].contains(&policy)
+}
 
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,14 @@
 //! Looking at the engine and the registries. Changes nothing, decides nothing.
 
 pub mod condition;
+pub mod definition;
 pub mod engine_outage;
 pub mod incidents;
+pub mod interrupted;
 pub mod mounts;
 pub mod networks;
-pub mod renamed_projects;
 pub mod sharing;
+pub mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -14,19 +16,20 @@ use std::path::Path;
 use crate::config::Service;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, Fetch, ImageFact, Join, Mount, Observed,
-    Registry, ServiceKey, Shared,
+    Registry, ServiceKey,
 };
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image, State};
 use crate::docker::reference::Reference;
+use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::Clients;
-use crate::reconcile::pass::Pass;
-use crate::reconcile::record::attempt;
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::stack::Stacks;
 use crate::state::{Record, ServiceRecord};
 use condition::Stopped;
+use definition::made_from;
 use sharing::Joins;
 
 /// What was seen, and the containers behind it.
@@ -53,10 +56,7 @@ impl Observation {
     /// The containers of one compose service.
     pub fn of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
         let mine = |c: &&Container| c.belongs_to(key);
-        self.containers
-            .iter()
-            .filter(mine)
-            .filter(|c| !crate::reconcile::apply::leftovers::is_temporary(&c.name))
+        self.containers.iter().filter(mine).filter(|c| !is_temporary(&c.name))
     }
 
     /// Whether it has containers, and all of them ended well.
@@ -87,34 +87,34 @@ impl Observation {
 /// # Errors
 /// When the engine does not answer. A registry that does not is "unknown", never an error.
 pub fn look(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
     desired: &Desired,
     in_force: Option<&Desired>,
     record: &Record,
 ) -> Result<Observation, Problem> {
-    let host = pass.clients;
+    let host = cx.clients;
     let mut containers = Vec::new();
     for project in stacks.projects() {
         containers.extend(host.engine()?.containers(&project)?);
     }
     // Compose takes the highest numbers away first; so do we.
     containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
-    let top = pass.git.top();
+    let top = cx.git.top();
     let files = stacks.list.iter().map(|stack| stack.files_label(top)).collect();
-    let models = pass.state.models();
-    let mut joins = Joins::new(host, desired, pass.replaced());
+    let models = cx.state.models();
+    let mut joins = Joins::new(host, desired, cx.replaced());
     // What was to become something that git does not declare any more is replaced anyway.
     let is_else = |container: &Container, goal: &ServiceRecord| {
         let declared = desired.service(&container.key());
         declared.is_some_and(|one| one.definition == goal.definition_sha256)
-            && joins.of(container).is_ok_and(|joins| {
-                made_from(pass, stacks, container, &joins) == Definition::Foreign
-            })
+            && joins
+                .of(container)
+                .is_ok_and(|joins| made_from(cx, stacks, container, &joins) == Definition::Foreign)
     };
-    let (mut record, unproven) = attempt::settle(record, &containers, &models, &files, is_else);
-    crate::reconcile::apply::networks::forget(host, desired, &containers, &mut record)?;
+    let (mut record, unproven) = interrupted::settle(record, &containers, &models, &files, is_else);
+    topology::forget(host, desired, &containers, &mut record)?;
     let mut stopped = Stopped::new(host, desired, &record.stopped);
     let facts = containers
         .iter()
@@ -124,12 +124,10 @@ pub fn look(
                 ContainerState::Absent => Vec::new(),
                 _ => joins.of(container)?,
             };
-            let definition = definition_of(pass, stacks, &record, container, &joins);
+            let definition = definition_of(cx, stacks, &record, container, &joins);
             let lost_networks = match state {
                 ContainerState::Absent => Vec::new(),
-                _ => {
-                    networks::of_container(pass, stacks, &record, container, (definition, &joins))?
-                }
+                _ => networks::of_container(cx, stacks, &record, container, (definition, &joins))?,
             };
             Ok(ContainerFact {
                 id: container.id.0.clone(),
@@ -138,7 +136,7 @@ pub fn look(
                 state,
                 image_id: container.image_id.0.clone(),
                 definition,
-                mounts: mounts_of(pass, &record, container),
+                mounts: mounts_of(cx, &record, container),
                 working_dir: container
                     .working_dir
                     .as_deref()
@@ -163,10 +161,10 @@ pub fn look(
 }
 
 /// The mounts of a container that the data guard looks at.
-fn mounts_of(pass: &Pass<'_>, record: &Record, container: &Container) -> Vec<Mount> {
+fn mounts_of(cx: &Context<'_>, record: &Record, container: &Container) -> Vec<Mount> {
     let known = record.service(&container.key());
     let none = BTreeMap::new();
-    mounts::observed(&container.mounts, pass.git.top(), known.map_or(&none, |known| &known.files))
+    mounts::observed(&container.mounts, cx.git.top(), known.map_or(&none, |known| &known.files))
 }
 
 /// The state, with the exit code that only an inspection tells. A container with compose's
@@ -176,7 +174,7 @@ fn state_of(
     container: &Container,
     stopped: &mut Stopped<'_>,
 ) -> Result<ContainerState, Problem> {
-    if crate::reconcile::apply::leftovers::is_temporary(&container.name) {
+    if is_temporary(&container.name) {
         return Ok(ContainerState::Absent);
     }
     Ok(match container.state {
@@ -193,7 +191,7 @@ fn state_of(
 /// Whether a container is the one that renew recorded, or carries a label that says the same
 /// definition. Only for a stranger is compose asked what the label should be.
 fn definition_of(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     stacks: &Stacks,
     record: &Record,
     container: &Container,
@@ -206,35 +204,7 @@ fn definition_of(
     if known.containers.contains(&container.id.0) || known.labels.contains(label) {
         return Definition::Known;
     }
-    made_from(pass, stacks, container, joins)
-}
-
-/// Whether a container of somebody else was made from what is declared now, as compose says.
-pub fn made_from(
-    pass: &Pass<'_>,
-    stacks: &Stacks,
-    container: &Container,
-    joins: &[Join],
-) -> Definition {
-    let label = container.config_hash.as_deref().unwrap_or_default();
-    let declares = |stack: &&Stack| {
-        stack.project() == container.project
-            && stack.model().services().any(|(name, _)| *name == container.compose_service)
-    };
-    let Some(stack) = stacks.list.iter().find(declares) else { return Definition::Known };
-    // Compose puts the id of their container into the hash, and cannot be asked for that.
-    if joins.iter().any(|join| join.shared == Shared::Volumes) {
-        return Definition::Known;
-    }
-    let (name, temp) = (&container.compose_service, pass.resolver.temp());
-    match pass.clients.compose_hashes(stack, name, joins, temp) {
-        Ok(hashes) if hashes.iter().any(|hash| hash == label) => Definition::Declared,
-        Ok(_) => Definition::Foreign,
-        Err(problem) => {
-            log::warn!("cannot tell who made {}: {problem}", container.name);
-            Definition::Known
-        }
-    }
+    made_from(cx, stacks, container, joins)
 }
 
 fn images(

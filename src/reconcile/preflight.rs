@@ -1,11 +1,13 @@
 //! What can be known before anything stops: whether the name, the image, the networks, volumes, paths
 //! and ports of a container that is to be made can be had. Only asked when one is. Changes nothing.
 
+pub mod accepted;
 pub mod exposure;
 pub mod obstacles;
 pub mod quorum_gate;
 pub mod turns;
 pub mod unset;
+pub mod window;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -17,17 +19,20 @@ use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, NetworkInspected, Platform};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 use crate::reconcile::images::pull::parse;
 use crate::reconcile::model::Model;
+use crate::reconcile::model::variables::plain;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::pass::Pass;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 use crate::sys;
 
+pub use claims::{Claim, claimed, held, keeps, may_get, needed};
+pub use networks::is_own;
+
 mod addresses;
 mod claims;
-mod data;
 mod drivers;
 mod duplicate_project;
 mod networks;
@@ -35,12 +40,6 @@ mod parents;
 mod paths;
 mod ports;
 mod providers;
-
-pub use addresses::fixes_an_address;
-pub use claims::{Claim, claimed, held, keeps, may_get, needed};
-pub use data::{Data, writes};
-pub use networks::is_own;
-pub use ports::published;
 
 /// Compose services that cannot be made now, and why.
 pub type Doomed = BTreeMap<ServiceKey, Problem>;
@@ -57,7 +56,7 @@ pub struct Preflight<'a> {
     /// All its networks, likewise.
     networks: OnceCell<Vec<NetworkInspected>>,
     /// The pass, and the service of it whose actions these are.
-    among: Option<(&'a Pass<'a>, &'a str)>,
+    among: Option<(&'a Context<'a>, &'a str)>,
     /// Containers of other services that give way in this pass.
     given: &'a [ContainerId],
 }
@@ -282,11 +281,6 @@ fn who(id: &str, labels: &BTreeMap<String, String>) -> String {
         (Some(project), Some(service)) => format!("{service} of project {project} ({id})"),
         _ => format!("the container {id}"),
     }
-}
-
-/// A text of compose's JSON, in which a dollar is written twice.
-fn plain(text: &str) -> String {
-    text.replace("$$", "$")
 }
 
 /// Whether this host runs programs for a processor: its own, the smaller one of its family, or one

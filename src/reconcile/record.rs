@@ -10,16 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{
-    Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, ServiceKey, Step,
+    Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, Renamed,
+    ServiceKey, Step,
 };
-use crate::reconcile::apply::Verdicts;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::networks;
-use crate::reconcile::observe::renamed_projects::remember_renamed;
+use crate::reconcile::observe::{Observation, networks};
 use crate::reconcile::resolve::spec::inputs;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::reconcile::verify::Verdict;
+use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::{Attempt, Projects, Record, ServiceRecord};
 
 /// Everything that a record is made of.
@@ -350,4 +348,39 @@ pub fn made_from(
         compose_version: stack.resolved.compose_version.clone(),
         ..ServiceRecord::default()
     })
+}
+
+/// Takes down what is in force under the old names for as long as the new ones are not, and forgets what has
+/// moved.
+pub fn remember_renamed(record: &mut Record, old: &Record, desired: &Desired, sight: &Observation) {
+    for renamed in &desired.renamed {
+        let Renamed { from, to, services } = renamed;
+        let stays = |name: &String| sight.of(&ServiceKey::new(from, name)).next().is_some();
+        let is_missed = |name: &String| {
+            desired.service(&ServiceKey::new(to, name)).is_some()
+                && record.service(&ServiceKey::new(to, name)).is_none()
+        };
+        let is_through = !services.iter().any(|name| stays(name) || is_missed(name))
+            && !record.attempts.contains_key(to)
+            && record.projects.get(to).is_some_and(|project| !project.services.is_empty());
+        let past = old.projects.get(from);
+        let project = record.projects.entry(from.clone()).or_default();
+        for name in services {
+            let known = past.and_then(|past| past.services.get(name));
+            match known {
+                Some(known) if !is_through => {
+                    project.services.entry(name.clone()).or_insert_with(|| known.clone());
+                }
+                _ => drop(project.services.remove(name)),
+            }
+        }
+        if let Some(past) = past.filter(|_| !is_through) {
+            project.topology.clone_from(&past.topology);
+        }
+        for name in [from, to] {
+            if record.projects.get(name).is_some_and(|project| project.services.is_empty()) {
+                record.projects.remove(name);
+            }
+        }
+    }
 }

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use crate::decide::plan::{Action, ImagePair, ServiceKey};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Clients;
-use crate::reconcile::clients::LookupFailure;
+use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
 use crate::state::history::Evidence;
 

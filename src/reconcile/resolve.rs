@@ -7,15 +7,16 @@ mod inputs;
 mod outside_paths;
 pub mod profiles;
 pub mod referenced_files;
+pub mod secrets;
 pub mod spec;
 pub mod survey;
+pub mod unset_variables;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
@@ -26,20 +27,17 @@ use crate::git::{Commit, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::private_paths::refuse_private;
-use crate::reconcile::model::variables;
-use crate::reconcile::model::{Model, parse, sha256};
-use crate::reconcile::preflight::unset::unset_variables;
+use crate::reconcile::model::{Model, parse, variables};
 use crate::reconcile::source::repository::Keeper;
-use crate::reconcile::stack::secrets;
+use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir};
+use crate::sys::sha256::sha256;
 use env_file::{Env, PrivateCopy};
 use export::selection::Wanted;
 use export::{Export, Opened};
 use profiles::may_hide_services;
-use spec::StackSpec;
-
-/// Compose resolves in tens of milliseconds; one that takes this long hangs.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+use spec::{DEADLINE, StackSpec};
+use unset_variables::unset_variables;
 
 /// Which version of this file made an answer: what it takes from one has changed.
 const FORMAT: u32 = 3;
@@ -302,10 +300,4 @@ fn unresolved(
     let problem = env.blame(copy, problem.saying(message).mended_by(resolution));
     let hidden = secrets::of_compose(&problem.message, texts, &export.written(opened));
     problem.saying(hidden)
-}
-
-/// A commit id as people read it.
-#[must_use]
-pub fn short(id: &str) -> &str {
-    id.get(..12).unwrap_or(id)
 }

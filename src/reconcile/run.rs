@@ -18,8 +18,8 @@ mod preview;
 mod probation;
 pub mod progress;
 mod rollback;
+pub mod running_version;
 pub mod scripts;
-pub mod shared_projects;
 mod soak;
 mod unmade;
 
@@ -31,21 +31,21 @@ use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Step, keep_whole, plan, settle, stay_as_one,
 };
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 use crate::reconcile::observe::mounts::directories;
 use crate::reconcile::observe::{Observation, look};
-use crate::reconcile::pass::Pass;
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
 use crate::reconcile::preflight::unset::{Unset, refuse};
+use crate::reconcile::preflight::window;
 use crate::reconcile::record::history;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::policy;
-use crate::reconcile::stack::recorded::{InForce, image_in_force};
+use crate::reconcile::stack::recorded::image_in_force;
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::stack::upgrade::read_anew;
+use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::reconcile::verify::Verdict;
 use crate::secrets;
@@ -53,56 +53,57 @@ use crate::state::{Record, ServiceLock};
 use crate::sys::child_record::ChildRecord;
 use pause::{paused, sweep};
 use progress::Deeds;
+use running_version::InForce;
 use scripts::Scripts;
 
-pub use preview::{foresee, outlook};
+pub use preview::foresee;
 
 /// How long the compose of a killed run may take to end after TERM.
 const LEFTOVER_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Runs one service of a sync. Nothing of what it knows in secret leaves it.
-pub fn run(pass: &Pass<'_>, service: &Service) -> ServiceReport {
+pub fn run(cx: &Context<'_>, service: &Service) -> ServiceReport {
     let _run = secrets::Scope::open();
     secrets::know(of_service(service));
-    run_alone(pass, service).without_secrets()
+    run_alone(cx, service).without_secrets()
 }
 
-fn run_alone(pass: &Pass<'_>, service: &Service) -> ServiceReport {
+fn run_alone(cx: &Context<'_>, service: &Service) -> ServiceReport {
     let name = service.name.as_str();
-    match paused(pass, service) {
-        Ok(None) => sweep(pass, service),
+    match paused(cx, service) {
+        Ok(None) => sweep(cx, service),
         Ok(Some(report)) => return report,
         Err(problem) => return ServiceReport::stopped(name, problem),
     }
-    let patience = match pass.lineup.has_partner(name) {
+    let patience = match cx.lineup.has_partner(name) {
         true => handover::PARTNER_PATIENCE,
         false => Duration::ZERO,
     };
-    let waits = (pass.clients.clock, &pass.clients.cancel);
-    let lock = match pass.state.lock_within(name, patience, waits) {
+    let waits = (cx.clients.clock, &cx.clients.cancel);
+    let lock = match cx.state.lock_within(name, patience, waits) {
         Ok(lock) => lock,
         Err(busy) if busy.trouble == Trouble::Busy => {
-            let (limit, now) = (service.longest_wait(), pass.clients.clock.now());
-            return ServiceReport::stopped(name, pass.state.skipped(name, busy, limit, now));
+            let (limit, now) = (service.longest_wait(), cx.clients.clock.now());
+            return ServiceReport::stopped(name, cx.state.skipped(name, busy, limit, now));
         }
         Err(problem) => return ServiceReport::stopped(name, problem),
     };
-    pass.state.not_skipped(&lock);
-    let running = pass.state.running(name);
-    if ChildRecord::end_leftover(&running, LEFTOVER_PATIENCE, pass.clients.clock) {
+    cx.state.not_skipped(&lock);
+    let running = cx.state.running(name);
+    if ChildRecord::end_leftover(&running, LEFTOVER_PATIENCE, cx.clients.clock) {
         log::warn!("{name}: ended a child of a run that was killed");
     }
-    let began = pass.clients.clock.now();
-    let done = Run::begin(pass, service, Some(&lock)).and_then(|run| run.carry_out(&lock));
+    let began = cx.clients.clock.now();
+    let done = Run::begin(cx, service, Some(&lock)).and_then(|run| run.carry_out(&lock));
     let report = done.unwrap_or_else(|problem| ServiceReport::stopped(name, problem));
     let report = report.without_secrets();
-    if pass.lineup.is_put_off(name) {
+    if cx.lineup.is_put_off(name) {
         return report;
     }
-    history::write(pass, &lock, &report, began);
+    history::write(cx, &lock, &report, began);
     // What was given up is taken before we stop.
-    if !pass.lineup.has_called() {
-        pass.clients.stop.changed();
+    if !cx.lineup.has_called() {
+        cx.clients.stop.changed();
     }
     report
 }
@@ -118,7 +119,7 @@ enum Purpose {
 
 /// A run whose stacks are resolved.
 pub struct Run<'a> {
-    pass: &'a Pass<'a>,
+    cx: &'a Context<'a>,
     host: &'a Clients<'a>,
     service: &'a Service,
     lock: Option<&'a ServiceLock>,
@@ -148,46 +149,46 @@ impl<'a> Run<'a> {
     /// # Errors
     /// When the engine does not answer, a stack does not resolve, or the record cannot be used.
     pub fn begin(
-        pass: &'a Pass<'a>,
+        cx: &'a Context<'a>,
         service: &'a Service,
         lock: Option<&'a ServiceLock>,
     ) -> Result<Run<'a>, Problem> {
         // Without an engine nothing below is of use: not even compose is asked.
-        pass.clients.engine()?;
-        let record = pass.state.record(service.name.as_str())?;
+        cx.clients.engine()?;
+        let record = cx.state.record(service.name.as_str())?;
         record.keep_secret();
-        let record = probation::judge(pass, service, lock, record)?;
-        Run::open(pass, service, lock, record, Purpose::Follow)
+        let record = probation::judge(cx, service, lock, record)?;
+        Run::open(cx, service, lock, record, Purpose::Follow)
     }
 
     fn open(
-        pass: &'a Pass<'a>,
+        cx: &'a Context<'a>,
         service: &'a Service,
         lock: Option<&'a ServiceLock>,
         record: Record,
         purpose: Purpose,
     ) -> Result<Run<'a>, Problem> {
-        let stacks = Stacks::resolve(service, &pass.resolver, &pass.state, lock, pass.clients)?;
-        let stacks = stacks.with_renamed(&record, pass.clients, pass.git.top())?;
+        let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, lock, cx.clients)?;
+        let stacks = stacks.with_renamed(&record, cx.clients, cx.git.top())?;
         let (changes, no_time) = match (stacks.to_come(), &stacks.fallen_back) {
             // Nothing is known that was ever in force.
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(what), _) => (Changes::Deferred(what.to_owned()), None),
-            (None, _) => policy::changes(pass.clients, service, &stacks, &record)?,
+            (None, _) => window::changes(cx.clients, service, &stacks, &record)?,
         };
         let window = match changes {
             Changes::Deferred(ref until) => Some(until.clone()),
             Changes::Allowed | Changes::Observed => None,
         };
-        let gate = QuorumGate::new(pass.clients, service, record.local_url_answered.clone());
-        let (host, in_force) = (pass.clients, None);
+        let gate = QuorumGate::new(cx.clients, service, record.local_url_answered.clone());
+        let (host, in_force) = (cx.clients, None);
         let mut run = Run {
-            pass,
+            cx,
             host,
             service,
             lock,
             record,
-            exposures: exposure::exposures(pass, &stacks.list),
+            exposures: exposure::exposures(cx, &stacks.list),
             stacks,
             desired: Desired::default(),
             in_force,
@@ -198,10 +199,10 @@ impl<'a> Run<'a> {
             no_time,
         };
         run.declare(&changes);
-        read_anew(&mut run.record, &run.stacks, &run.desired, pass.git.top());
+        read_anew(&mut run.record, &run.stacks, &run.desired, cx.git.top());
         if purpose == Purpose::Follow {
-            pass.siblings.claim(pass, service, &run.stacks)?;
-            takeover::meet(pass, service, &run.stacks, &run.desired, &mut run.record)?;
+            cx.claim(service, &run.stacks)?;
+            takeover::meet(cx, service, &run.stacks, &run.desired, &mut run.record)?;
         }
         run.keep_up(None)?;
         Ok(run)
@@ -209,8 +210,8 @@ impl<'a> Run<'a> {
 
     /// What git declares, where changes may be made so far.
     fn declare(&mut self, changes: &Changes) {
-        self.desired = self.stacks.desired(self.service, self.pass.git.top(), changes);
-        self.desired.directories = directories(self.pass);
+        self.desired = self.stacks.desired(self.service, self.cx.git.top(), changes);
+        self.desired.directories = directories(self.cx);
         exposure::enter(&self.exposures, &mut self.desired);
     }
 
@@ -229,7 +230,7 @@ impl<'a> Run<'a> {
         let stacks =
             self.stacks.in_force(&self.record, &waits, |past| image_in_force(self.host, past))?;
         let all = self.window.clone().map_or(Changes::Allowed, Changes::Deferred);
-        let top = self.pass.git.top();
+        let top = self.cx.git.top();
         stacks.keep_secret(top, top);
         let desired = stacks.desired(self.service, top, &all);
         let directories = self.desired.directories.clone();
@@ -246,13 +247,13 @@ impl<'a> Run<'a> {
     pub fn look(&mut self) -> Result<Observation, Problem> {
         let in_force = self.in_force.as_ref().map(|in_force| &in_force.desired);
         let (stacks, desired) = (&self.stacks, &self.desired);
-        let sight = look(self.pass, self.service, stacks, desired, in_force, &self.record)?;
+        let sight = look(self.cx, self.service, stacks, desired, in_force, &self.record)?;
         let strange = sight.containers.iter().any(|container| {
             let known = self.desired.known_services.get(&container.project);
             known.is_some_and(|names| !names.contains(&container.compose_service))
         });
         if strange {
-            let others = self.pass.siblings.others(self.pass, self.service, self.lock);
+            let others = self.cx.declared_by_others(self.service, self.lock);
             let in_force = self.in_force.as_mut().map(|in_force| &mut in_force.desired);
             for desired in [Some(&mut self.desired), in_force].into_iter().flatten() {
                 desired.learn(&others);
@@ -272,7 +273,7 @@ impl<'a> Run<'a> {
             actions = in_force.put_off(actions, &self.desired, &memory, sight);
         }
         if self.purpose == Purpose::Follow {
-            self.gate.pass(&mut actions, sight)?;
+            self.gate.cx(&mut actions, sight)?;
             stay_as_one(&mut actions, &self.desired);
             if self.in_force.is_none() {
                 actions = keep_whole(actions, &self.desired, &memory, &sight.observed);
@@ -295,7 +296,7 @@ impl<'a> Run<'a> {
     }
 
     fn held(&self) -> Result<Unmoved, Problem> {
-        self.pass.held(self.service.name.as_str(), self.stacks.paths())
+        self.cx.worktree.held(self.service.name.as_str(), self.stacks.paths())
     }
 
     /// What is refused because nothing sets a variable. Those that wait are made from what is recorded,
@@ -327,7 +328,7 @@ impl<'a> Run<'a> {
         let so_far = (&deeds.failed, deeds.tried.as_slice());
         self.keep_up_unmade(&mut deeds.sight, so_far, &mut report)?;
         report.gate = self.gate.said();
-        let scripts = Scripts::new(self.pass, self.service, &self.record.commit);
+        let scripts = Scripts::new(self.cx, self.service, &self.record.commit);
         let done = self.deploy(lock, &scripts, &mut deeds, &mut report);
         report.story.seen = Some(self.seen(&deeds.sight));
         blocked::tell(&mut report.actions, &deeds.blocked);

@@ -1,6 +1,5 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
-pub mod local_work;
 pub mod open;
 pub mod path_owners;
 pub mod repository;

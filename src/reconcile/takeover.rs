@@ -12,20 +12,21 @@ use crate::config::Service;
 use crate::decide::plan::{Desired, DesiredStack, Lifetime, ServiceKey};
 use crate::docker::engine::{Container, Inspected, State};
 use crate::docker::reference::Reference;
+use crate::docker::temporary_name::is_temporary;
 use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::apply::leftovers::is_temporary;
+use crate::reconcile::context::Context;
+use crate::reconcile::model::difference;
+use crate::reconcile::model::ports::published;
 use crate::reconcile::model::variables::plain;
-use crate::reconcile::model::{difference, sha256};
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::sharing::Joins;
-use crate::reconcile::pass::Pass;
-use crate::reconcile::preflight::published;
 use crate::reconcile::record::made_from;
 use crate::reconcile::source::target::may_deploy;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord, Unlike};
+use crate::sys::sha256::sha256;
 use origin::{Origin, Stranger, by_label};
 
 /// How many commits that changed a stack are looked at for what its containers were made from.
@@ -36,7 +37,7 @@ const COMMITS_MAX: usize = 6;
 /// # Errors
 /// When the engine does not answer, or we are asked to stop.
 pub fn meet(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
     desired: &Desired,
@@ -46,20 +47,20 @@ pub fn meet(
         return Ok(());
     }
     let is_first = record.projects.is_empty();
-    let mut joins = Joins::new(pass.clients, desired, BTreeSet::new());
+    let mut joins = Joins::new(cx.clients, desired, BTreeSet::new());
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
-        let strangers = strangers(pass, stack, record, &mut joins)?;
+        let strangers = strangers(cx, stack, record, &mut joins)?;
         if strangers.is_empty() {
             continue;
         }
-        let held = pass.held(service.name.as_str(), stacks.paths())?;
+        let held = cx.worktree.held(service.name.as_str(), stacks.paths())?;
         let target = (stack.clone(), declared.clone());
-        let target = Origin::new(pass, target, &pass.target.id, &strangers)?;
-        let mut sight = FirstSight { pass, service, stacks, held, target, others: Vec::new() };
+        let target = Origin::new(cx, target, &cx.target.id, &strangers)?;
+        let mut sight = FirstSight { cx, service, stacks, held, target, others: Vec::new() };
         sight.look_back(&strangers)?;
         let project = stack.project();
         for stranger in &strangers {
-            let known = last_record(pass, service.name.as_str(), project, stranger);
+            let known = last_record(cx, service.name.as_str(), project, stranger);
             let one = known.map_or_else(|| sight.record_of(stranger), |one| Ok(Some(one)))?;
             if let Some(one) = one {
                 let past = record.projects.entry(project.to_owned()).or_default();
@@ -82,7 +83,7 @@ pub fn meet(
 
 /// The services of a stack that have containers and no record. What was begun or failed is no stranger.
 fn strangers(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     stack: &Stack,
     record: &Record,
     joins: &mut Joins<'_>,
@@ -95,7 +96,7 @@ fn strangers(
     };
     let mut unknown = model.services().map(|(name, _)| name).filter(|name| !is_known(name));
     let Some(first) = unknown.next() else { return Ok(Vec::new()) };
-    let engine = pass.clients.engine()?;
+    let engine = cx.clients.engine()?;
     let mut all = engine.containers(project)?;
     let ran = |one: &Container| {
         let ran = [State::Running, State::Restarting, State::Paused, State::Exited];
@@ -118,7 +119,7 @@ fn strangers(
 /// What was last recorded of the very containers, by this service before it left git, or by another one of the
 /// configuration, of now or before.
 fn last_record(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     own: &str,
     project: &str,
     stranger: &Stranger,
@@ -126,8 +127,8 @@ fn last_record(
     let is_of = |one: &ServiceRecord| {
         stranger.containers.iter().all(|container| one.containers.contains(&container.id.0))
     };
-    pass.state.recorded().iter().find_map(|name| {
-        let record = pass.state.record(name).ok()?;
+    cx.state.recorded().iter().find_map(|name| {
+        let record = cx.state.record(name).ok()?;
         let known = [&record.projects, &record.left];
         let known =
             known.into_iter().filter_map(|all| all.get(project)?.services.get(&stranger.name));
@@ -140,7 +141,7 @@ fn last_record(
 
 /// What is known of one stack while its strangers are looked at.
 struct FirstSight<'s> {
-    pass: &'s Pass<'s>,
+    cx: &'s Context<'s>,
     service: &'s Service,
     stacks: &'s Stacks,
     /// Files that are not as the target has them.
@@ -155,8 +156,8 @@ impl FirstSight<'_> {
     /// Finds earlier commits that declare what runs: the one that was checked out when renew came, then the
     /// last ones that changed the stack.
     fn look_back(&mut self, strangers: &[Stranger]) -> Result<(), Problem> {
-        let pass = self.pass;
-        let (target, top) = (&pass.target.id, pass.git.top());
+        let cx = self.cx;
+        let (target, top) = (&cx.target.id, cx.git.top());
         let open = |sight: &Self| {
             strangers.iter().any(|one| {
                 let mut all = std::iter::once(&sight.target).chain(&sight.others);
@@ -166,9 +167,9 @@ impl FirstSight<'_> {
         if self.held.0.is_empty() && !open(&*self) {
             return Ok(());
         }
-        let standing = pass.standing.borrow().clone();
-        let first = pass.state.first_head().filter(|id| id != target);
-        let first = first.map_or(Ok(None), |id| pass.git.commit(&id))?;
+        let standing = cx.worktree.position();
+        let first = cx.state.first_head().filter(|id| id != target);
+        let first = first.map_or(Ok(None), |id| cx.git.commit(&id))?;
         let heads = [standing.before, Some(standing.head), first];
         let mut tried = BTreeSet::from([target.clone()]);
         for commit in heads.into_iter().flatten() {
@@ -184,7 +185,7 @@ impl FirstSight<'_> {
         let listed = self.target.stack.spec.files.iter();
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
         let files: BTreeSet<String> = listed.chain(read.keys().cloned()).collect();
-        for commit in pass.git.last_changes(target, &files, COMMITS_MAX)? {
+        for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
             if !open(&*self) {
                 break;
             }
@@ -197,14 +198,13 @@ impl FirstSight<'_> {
 
     /// Adds the stack as a commit declares it. One that may not be deployed declares nothing.
     fn add(&mut self, commit: &Commit, strangers: &[Stranger]) -> Result<(), Problem> {
-        let pass = self.pass;
-        let is_trusted =
-            pass.trusts_tree() || may_deploy(pass.config, pass.git, commit, None).is_ok();
+        let cx = self.cx;
+        let is_trusted = cx.trusts_tree() || may_deploy(cx.config, cx.git, commit, None).is_ok();
         if !is_trusted {
             return Ok(());
         }
         let stack = (&self.target.stack, &self.stacks.env);
-        match Origin::at(pass, self.service, stack, commit, strangers) {
+        match Origin::at(cx, self.service, stack, commit, strangers) {
             Ok(origin) => self.others.push(origin),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => log::debug!("{} tells nothing: {problem}", commit.id),
@@ -219,7 +219,7 @@ impl FirstSight<'_> {
 
     /// The record of what runs of one service.
     fn record_of(&self, stranger: &Stranger) -> Result<Option<ServiceRecord>, Problem> {
-        let top = self.pass.git.top();
+        let top = self.cx.git.top();
         let mut all = std::iter::once(&self.target).chain(&self.others);
         let made = all.find(|origin| origin.made(stranger));
         let beyond = stranger.beyond_compare(&self.target.stack, top).filter(|_| made.is_none());
@@ -255,13 +255,13 @@ impl FirstSight<'_> {
         });
         let none = Unmoved::default();
         // What was made in another folder mounts nothing of this working tree.
-        let is_here = stranger.is_of(&self.target.stack.folder(self.pass.git.top()));
+        let is_here = stranger.is_of(&self.target.stack.folder(self.cx.git.top()));
         let held = if is_target && is_here { &self.held } else { &none };
         let Some(made) = made_from(&origin.stack, &stranger.name, declared, before.as_ref(), held)
         else {
             return Ok(None);
         };
-        let engine = self.pass.clients.engine()?;
+        let engine = self.cx.clients.engine()?;
         let first = &stranger.first;
         let digests = match Reference::parse(&first.image_id.0) {
             Ok(id) => engine.image(&id)?.map(|image| image.repo_digests).unwrap_or_default(),
@@ -287,12 +287,12 @@ impl FirstSight<'_> {
     fn unlike(&self, stranger: &Stranger) -> Result<Option<ServiceRecord>, Problem> {
         let Some(one) = self.as_declared(&self.target, stranger)? else { return Ok(None) };
         let stack = &self.target.stack;
-        let definition = by_label(self.pass, stack, stranger);
+        let definition = by_label(self.cx, stack, stranger);
         let keys = match &definition {
             Some(definition) => difference(definition, &one.definition),
             None => seen_difference(&one.definition["service"], &stranger.first),
         };
-        let how = how(stack, &self.target.declared, stranger, &keys, self.pass.git.top());
+        let how = how(stack, &self.target.declared, stranger, &keys, self.cx.git.top());
         let unlike = Unlike { how, declared_sha256: one.definition_sha256.clone() };
         let all: Vec<&Container> = stranger.containers.iter().collect();
         let definition = definition.unwrap_or_else(|| one.definition.clone());

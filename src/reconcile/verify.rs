@@ -4,11 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::decide::plan::Lifetime;
+use crate::decide::plan::{Lifetime, ServiceKey};
 use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
+
+/// The judgement on every compose service that was acted on or watched: project and name.
+pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
 
 /// How often the containers are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

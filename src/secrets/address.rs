@@ -3,7 +3,8 @@
 
 use std::ops::Range;
 
-use super::{cover, setting};
+use super::cover::cover;
+use super::setting;
 
 /// A text with the credentials hidden that are in addresses, and nothing else.
 #[must_use]

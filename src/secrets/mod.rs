@@ -7,14 +7,15 @@ mod known;
 mod reading;
 mod setting;
 
+mod cover;
+
+use std::collections::BTreeSet;
+
+use cover::cover;
+
 pub use address::hide_credentials;
 pub use known::{Scope, hide, hide_in_log, know, known_in};
 
-use std::collections::BTreeSet;
-use std::ops::Range;
-
-/// Stands in the place of what is hidden.
-const HIDDEN: &str = "***";
 /// One letter says nothing, and is in every text.
 const CHARS_MIN: usize = 2;
 /// A shorter line of a longer value is a bracket or the like.
@@ -118,21 +119,6 @@ fn hide_by(sets: &[&Secrets], text: &str) -> String {
         places.extend(reading::places(text, &values, &is_ordinary));
     }
     cover(text, places)
-}
-
-/// The text with `***` in these places; where they meet it stands once.
-fn cover(text: &str, mut places: Vec<Range<usize>>) -> String {
-    places.sort_by_key(|place| place.start);
-    let (mut shown, mut end) = (String::with_capacity(text.len()), None);
-    for place in places {
-        if end.is_none_or(|end| place.start > end) {
-            shown.push_str(text.get(end.unwrap_or(0)..place.start).unwrap_or_default());
-            shown.push_str(HIDDEN);
-        }
-        end = end.max(Some(place.end));
-    }
-    shown.push_str(text.get(end.unwrap_or(0)..).unwrap_or_default());
-    shown
 }
 
 #[cfg(test)]

@@ -1,9 +1,7 @@
 //! A seal on a JSON object: the SHA-256 of all the rest, as its first key. It tells a file that lost
 //! or changed a byte, as cards and power cuts do, from what was written. It keeps nobody out.
 
-use std::fmt::Write;
-
-use sha2::{Digest, Sha256};
+use crate::sys::sha256::sha256;
 
 /// What stands before the hash, and after it.
 const BEFORE: &[u8] = b"{\"seal\":\"";
@@ -15,7 +13,7 @@ const HASH_BYTES: usize = 64;
 pub fn seal(text: Vec<u8>) -> Vec<u8> {
     match text.strip_prefix(b"{") {
         Some(rest) if !rest.trim_ascii_start().starts_with(b"}") => {
-            [BEFORE, hash(rest).as_bytes(), AFTER, rest].concat()
+            [BEFORE, sha256(rest).as_bytes(), AFTER, rest].concat()
         }
         Some(_) | None => text,
     }
@@ -27,16 +25,7 @@ pub fn seal(text: Vec<u8>) -> Vec<u8> {
 pub fn holds(text: &[u8]) -> bool {
     let Some(sealed) = text.strip_prefix(BEFORE) else { return true };
     let Some((hex, rest)) = sealed.split_at_checked(HASH_BYTES) else { return false };
-    rest.strip_prefix(AFTER).is_some_and(|rest| hash(rest).as_bytes() == hex)
-}
-
-/// SHA-256, in hex.
-pub(super) fn hash(text: &[u8]) -> String {
-    Sha256::digest(text).iter().fold(String::new(), |mut hex, byte| {
-        // Writing to a String cannot fail.
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    })
+    rest.strip_prefix(AFTER).is_some_and(|rest| sha256(rest).as_bytes() == hex)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use super::secrets::Unsaid;
 use super::{checksum, newer_format};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
+use crate::sys::sha256::sha256;
 
 /// The format this renew writes. It reads this one and all before.
 pub const FORMAT: u32 = 1;
@@ -192,7 +193,7 @@ impl ServiceRecord {
     fn read_anew(&mut self) {
         let service = self.definition.get_mut("service").and_then(Value::as_object_mut);
         if service.is_some_and(|service| service.remove("develop").is_some()) {
-            self.definition_sha256 = checksum::hash(self.definition.to_string().as_bytes());
+            self.definition_sha256 = sha256(self.definition.to_string().as_bytes());
         }
     }
 }

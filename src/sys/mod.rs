@@ -18,6 +18,7 @@ pub mod notify;
 pub mod open_watch;
 pub mod pipes;
 pub mod ports;
+pub mod sha256;
 pub mod signal;
 pub mod stop;
 pub mod stoppable_wait;

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::leftovers;
 use super::{Apply, Work};
 use crate::decide::plan::{Action, ServiceKey};
 use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::{Container, State};
+use crate::docker::temporary_name::{is_temporary, temporary_name};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::turns::{Turn, rounds};
@@ -113,7 +113,7 @@ impl Apply<'_> {
                 engine.stop(&old.id, self.grace(giver))?;
             }
             if claims.contains(&Claim::Name(seen.name)) {
-                engine.rename(&old.id, &leftovers::temporary_name(old))?;
+                engine.rename(&old.id, &temporary_name(old))?;
             }
         }
         Ok(())
@@ -156,7 +156,7 @@ fn blame<'n>(
 
 /// Whether a container is one of this compose service, and no half-made replacement.
 pub fn is_of(container: &Container, name: &str) -> bool {
-    container.compose_service == name && !leftovers::is_temporary(&container.name)
+    container.compose_service == name && !is_temporary(&container.name)
 }
 
 /// Adds compose's words to what went wrong, unless the engine has said the same, and the way out if they

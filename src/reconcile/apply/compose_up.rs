@@ -7,17 +7,15 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::leftovers;
-use super::remove::STOP_GRACE;
-use super::{Apply, Work};
+use super::{Apply, Work, leftovers};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step, Tie};
 use crate::docker::compose::{Existing, Scope, Up};
 use crate::docker::engine::{Container, Network, State};
+use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::Model;
 use crate::reconcile::model::variables;
 use crate::reconcile::stack::Stack;
 use crate::secrets;
@@ -108,7 +106,7 @@ impl Apply<'_> {
             // A name that only compose gives, or a container that went away under its hands: the engine is still
             // at work on what another compose gave up, which may be the one that was asked for all at once.
             let vanished = diagnose(&words).is_some_and(|(reason, _)| reason == Cause::Vanished);
-            let passes = vanished || taken.is_some_and(leftovers::is_temporary);
+            let passes = vanished || taken.is_some_and(is_temporary);
             match pause {
                 Some(pause) if passes || in_the_way && *pause == AGAIN_AFTER[0] => {
                     log::info!("compose was disturbed, trying once more: {words}");
@@ -229,20 +227,4 @@ fn outside_a_network(work: &Work<'_>, name: &str, container: &Container) -> Opti
     let message = format!("{name} is not in its network {missing}");
     let resolution = format!("look at `docker network inspect {missing}`");
     Some(Problem::engine(Cause::NotConnected, message, resolution))
-}
-
-impl Model<'_> {
-    /// How long the slowest of the named services may take to stop: `stop_grace_period`, 10 s when
-    /// not said (compose specification).
-    #[must_use]
-    pub fn longest_stop(&self, names: &[&str]) -> Duration {
-        let of = |service: &serde_json::Value| {
-            service["stop_grace_period"]
-                .as_str()
-                .and_then(|text| crate::config::value::duration::parse(text).ok())
-                .unwrap_or(STOP_GRACE)
-        };
-        let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
-        named.map(|(_, service)| of(service)).max().unwrap_or(STOP_GRACE)
-    }
 }

@@ -1,7 +1,7 @@
 //! Having compose make containers as it makes them for a person in the working tree: out of the same
 //! files, with the same hash and labels, so that the next `docker compose up` finds nothing to do.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -11,16 +11,14 @@ use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::{Container, State};
 use crate::git;
 use crate::problem::Problem;
-use crate::reconcile::model::Model;
+use crate::reconcile::model::mounts::writable;
 use crate::reconcile::model::private_paths::refuse_private;
-use crate::reconcile::model::variables;
-use crate::reconcile::observe::mounts::writable;
+use crate::reconcile::model::{Model, variables};
 use crate::reconcile::preflight::is_own;
-use crate::reconcile::resolve::DEADLINE;
+use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::stack::Stack;
 use crate::sys::exec::Done;
-use crate::sys::fs::Stamp;
-use crate::sys::fs::real;
+use crate::sys::fs::{Stamp, real};
 
 /// Whether compose can be given the files of the working tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -229,39 +227,6 @@ impl Apply<'_> {
             }
         }
         self.host.compose()?.up(&Up { existing: Existing::Keep, ..*up })
-    }
-}
-
-impl Model<'_> {
-    /// What the named services depend on, and what that depends on, without themselves.
-    #[must_use]
-    pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
-        let mut found: BTreeSet<String> = BTreeSet::new();
-        let mut next: Vec<&str> = names.to_vec();
-        while let Some(name) = next.pop() {
-            let on = self.service(name).and_then(|service| service["depends_on"].as_object());
-            for other in on.into_iter().flat_map(|on| on.keys()) {
-                if self.service(other).is_some()
-                    && !names.contains(&other.as_str())
-                    && found.insert(other.clone())
-                {
-                    next.push(other);
-                }
-            }
-        }
-        found
-    }
-
-    /// Whether a container of a service only has to be started: compose puts configs and secrets that are
-    /// no files in before, and runs hooks around it.
-    fn is_simply_started(&self, name: &str) -> bool {
-        let Some(service) = self.service(name) else { return false };
-        let hooked = ["pre_start", "post_start", "provider", "models"];
-        let put_in = ["configs", "secrets"].into_iter().any(|section| {
-            let mut used = crate::reconcile::model::referred(&service[section]).into_iter();
-            used.any(|source| self.top(section, &source)["file"].is_null())
-        });
-        !put_in && !hooked.iter().any(|key| service.get(*key).is_some())
     }
 }
 

@@ -4,32 +4,12 @@
 use std::time::Duration;
 
 use crate::docker::engine::{Container, Engine, EngineError, State};
+use crate::docker::temporary_name::{is_temporary, real_name};
 use crate::problem::Problem;
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 
 /// How long containers that are being made or removed are waited for.
 const PATIENCE: Duration = Duration::from_secs(30);
-
-/// Whether compose gave this name to a replacement before the old container was gone: twelve hex
-/// digits of the old id, `_`, and the name it will have (docker/compose `recreateContainer`).
-#[must_use]
-pub fn is_temporary(name: &str) -> bool {
-    real_name(name).is_some()
-}
-
-/// The name that compose would give to the replacement of a container. An old one that has it is out of
-/// the way of whoever gets its name, and found by whoever clears up.
-#[must_use]
-pub fn temporary_name(old: &Container) -> String {
-    let id: String = old.id.as_str().chars().take(12).collect();
-    format!("{id}_{}", old.name)
-}
-
-fn real_name(name: &str) -> Option<&str> {
-    let (prefix, rest) = name.split_once('_')?;
-    let hex = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
-    (prefix.len() == 12 && prefix.chars().all(hex) && !rest.is_empty()).then_some(rest)
-}
 
 /// Clears the leftovers of one project, once the engine has done what it was last asked for: a compose
 /// that gives up leaves it in the middle of making and removing.
@@ -91,23 +71,4 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
         }
     }
     Ok(all_known)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::real_name;
-
-    #[test]
-    fn temporary_names_are_told_from_real_ones() {
-        let cases = [
-            ("41912f6b2361_p-s-1", Some("p-s-1")),
-            ("41912f6b236_p-s-1", None),
-            ("41912F6B2361_p", None),
-            ("p-s-1", None),
-            ("41912f6b2361_", None),
-        ];
-        for (name, expected) in cases {
-            assert_eq!(real_name(name), expected, "{name}");
-        }
-    }
 }

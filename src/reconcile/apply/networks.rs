@@ -1,61 +1,18 @@
-//! Top-level networks and volumes: which of the recorded ones no longer matter, and letting a network
-//! go whose changed definition a person accepted. Volumes are never touched.
+//! Removes networks whose changed definition was accepted or whose project was renamed. Volumes are
+//! never touched.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Apply, Work};
 use crate::decide::plan::{Action, Desired, DesiredStack, Kind, ServiceKey, changed_topology};
 use crate::decide::waves::waves;
-use crate::docker::engine::{Container, NetworkInspected, State};
+use crate::docker::engine::{Container, NetworkInspected};
 use crate::problem::foreign::engine::is_network_gone;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
 use crate::state::Record;
 
 /// Set by compose on the networks it makes.
 const PROJECT: &str = "com.docker.compose.project";
-
-/// Takes out of the record what does not stand in the way of a change of its definition: what is not
-/// there any more, since compose will make it as it is declared, and volumes whose old definition a
-/// person accepted to keep.
-///
-/// # Errors
-/// When the engine does not answer.
-pub fn forget(
-    host: &Clients<'_>,
-    desired: &Desired,
-    containers: &[Container],
-    record: &mut Record,
-) -> Result<(), Problem> {
-    let memory = record.memory();
-    for stack in &desired.stacks {
-        for danger in changed_topology(stack, &memory) {
-            let Some(real) = stack.real_names.get(&danger.topology) else { continue };
-            let gone = match danger.kind {
-                Kind::Volume => {
-                    record.accepted.contains(&danger.fingerprint)
-                        || !host.engine()?.has_volume(real)?
-                }
-                // Of one that got another name, the old one may still be in use.
-                _ => {
-                    !anybody_runs_on(&danger.topology, stack, containers)
-                        && host.engine()?.network(real)?.is_none()
-                }
-            };
-            if gone && let Some(project) = record.projects.get_mut(&stack.project) {
-                project.topology.remove(&danger.topology);
-            }
-        }
-    }
-    Ok(())
-}
-
-fn anybody_runs_on(network: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
-    containers.iter().filter(|c| c.project == stack.project && c.state != State::Exited).any(|c| {
-        let service = stack.services.get(&c.compose_service);
-        service.is_some_and(|service| service.networks.contains(network))
-    })
-}
 
 /// The networks of a stack that are declared otherwise than they were made.
 fn changed_networks<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(String, &'s str)> {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Verdicts, Work};
+use super::Work;
 use crate::decide::plan::{
     Action, DesiredService, Lifetime, Parent, ServiceKey, Shared, Step, Tie,
 };
@@ -14,7 +14,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::verify::Verdict;
+use crate::reconcile::verify::{Verdict, Verdicts};
 
 /// Who waits for whom in a stack. A dependent and the parent whose namespace or volumes it takes are
 /// made together: compose knows their order, and the dependent is cut off for no longer than it has

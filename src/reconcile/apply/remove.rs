@@ -3,17 +3,15 @@
 
 use std::time::Duration;
 
-use super::{Apply, Verdicts};
+use super::Apply;
 use crate::decide::plan::{Action, Reason, Sequence, ServiceKey};
 use crate::docker::engine::{Container, ContainerId, EngineError};
 use crate::problem::Problem;
+use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::preflight::claimed;
 use crate::reconcile::report::WHY;
 use crate::reconcile::stack::{Stack, declared};
-use crate::reconcile::verify::Verdict;
-
-/// How long a container that nobody declares any more may take to stop: docker's own default.
-pub const STOP_GRACE: Duration = Duration::from_secs(10);
+use crate::reconcile::verify::{Verdict, Verdicts};
 
 impl Apply<'_> {
     /// Removes the containers of some actions. What the engine refuses is a verdict.

@@ -1,7 +1,6 @@
 //! What the services of a configuration want of each other's containers, and what comes of it. Pure.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use crate::decide::handover::{HandOver, Side};
 use crate::decide::plan::{Action, ServiceKey, Step};
@@ -83,9 +82,6 @@ pub struct Unknown {
     /// Who gives that up.
     pub giver: ServiceKey,
 }
-
-/// What a service declares, or else the text of its files.
-pub type Declared = Rc<Result<Vec<Stack>, String>>;
 
 impl Exchange {
     /// Containers of others that give way to a service.

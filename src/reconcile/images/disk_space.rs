@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::pull::Failed;
+use super::Failed;
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 
 /// No image is as large. With so much to spare the registry is not asked for the size: on docker.io
 /// every question counts as a pull.

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use super::pull::Failed;
+use super::Failed;
 use super::retain::let_go;
 use crate::config::Service;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Engine, EngineError, Image, ImageId};
 use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::pass::Pass;
 use crate::state::{Images, Record};
 
 /// The images that are here before a pull: none of them was brought by it.
@@ -49,7 +49,7 @@ impl Here {
 
 /// Takes down what a change has put out of force, and removes what is no longer kept then.
 pub fn supersede(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     service: &Service,
     before: &Record,
     record: &mut Record,
@@ -57,21 +57,21 @@ pub fn supersede(
 ) {
     let n_kept = service.keep_releases.saturating_sub(1);
     let news = record.images.supersede(&before.projects, &record.projects, n_kept);
-    let_go(pass, record, sight);
+    let_go(cx, record, sight);
     if news {
-        prune(pass, service, record, sight);
+        prune(cx, service, record, sight);
     }
 }
 
 /// Removes what is no longer needed, and forgets it. That something cannot be removed is no failure:
 /// it is tried again after the next change.
-pub fn prune(pass: &Pass<'_>, service: &Service, record: &mut Record, sight: &Observation) {
+pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, sight: &Observation) {
     let declared = sight.observed.images.values().filter_map(|fact| fact.local_id.as_deref());
     let superseded = superseded(record, declared);
     if superseded.is_empty() || !service.prune_images {
         return;
     }
-    match remove_all(pass, service, &record.images, superseded) {
+    match remove_all(cx, service, &record.images, superseded) {
         Ok(gone) => record.images.pulled.retain(|id, _| !gone.contains(id)),
         Err(problem) => log::debug!("cannot remove old images: {problem}"),
     }
@@ -100,10 +100,10 @@ struct Needed {
 }
 
 impl Needed {
-    fn look(pass: &Pass<'_>, service: &Service) -> Result<Needed, Problem> {
+    fn look(cx: &Context<'_>, service: &Service) -> Result<Needed, Problem> {
         let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
-        for other in pass.services().iter().filter(|other| other.name != service.name) {
-            let record = pass.state.record(other.name.as_str())?;
+        for other in cx.services().iter().filter(|other| other.name != service.name) {
+            let record = cx.state.record(other.name.as_str())?;
             ids.extend(
                 record
                     .image_pairs()
@@ -113,7 +113,7 @@ impl Needed {
             );
             names.extend(record.image_pairs().filter_map(|(name, _)| listed(name)));
         }
-        Ok(Needed { in_use: pass.clients.engine()?.images_in_use()?, ids, names })
+        Ok(Needed { in_use: cx.clients.engine()?.images_in_use()?, ids, names })
     }
 
     /// Whether an image may go: nobody needs it, and it has no name but those it was pulled under.
@@ -127,13 +127,13 @@ impl Needed {
 
 /// Removes those of the images that may go, and returns the ids of those that are not here any more.
 fn remove_all(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     service: &Service,
     images: &Images,
     superseded: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, Problem> {
-    let needed = Needed::look(pass, service)?;
-    let engine = pass.clients.engine()?;
+    let needed = Needed::look(cx, service)?;
+    let engine = cx.clients.engine()?;
     let mut gone = BTreeSet::new();
     for id in superseded {
         let (Some(pulled_as), Ok(reference)) = (images.pulled.get(&id), Reference::parse(&id))

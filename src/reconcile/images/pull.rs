@@ -1,17 +1,15 @@
 //! Bringing images to this host, one reference at a time: a bad one does not cancel the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::Failed;
 use super::disk_space::{name_the_disk, room_for};
 use crate::decide::plan::Action;
 use crate::docker::engine::{PullProgress, pull_image};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
-
-/// The images that could not be had, and why.
-pub type Failed = BTreeMap<String, Problem>;
+use crate::reconcile::clients::Clients;
 
 /// How far a pull may go.
 #[derive(Debug, Clone, Copy)]

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
 use crate::docker::reference::Reference;
+use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::pass::Pass;
 use crate::state::Record;
 
 /// Names of containers by the id of the image that each holds.
@@ -68,13 +68,13 @@ fn make(engine: &Engine, id: &str, name: &str) -> Result<bool, EngineError> {
 
 /// Lets go of what nobody may go back to any more, and of what is in use again. What cannot be removed
 /// now is tried again after the next run.
-pub fn let_go(pass: &Pass<'_>, record: &mut Record, sight: &Observation) {
+pub fn let_go(cx: &Context<'_>, record: &mut Record, sight: &Observation) {
     if record.images.held.is_empty() {
         return;
     }
     let used = sight.containers.iter().map(|container| container.image_id.as_str()).collect();
     for (id, name) in superfluous(record, &used) {
-        let removed = pass.clients.engine().and_then(|engine| {
+        let removed = cx.clients.engine().and_then(|engine| {
             match engine.remove(&ContainerId(name.clone())) {
                 Err(EngineError::Refused { status: 404, .. }) => Ok(()),
                 removed => Ok(removed?),

@@ -1,5 +1,7 @@
 //! The part of a model that compose is shown to make some of its services.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::{Model, referred};
@@ -24,6 +26,37 @@ impl Model<'_> {
             }
         }
         model
+    }
+
+    /// What the named services depend on, and what that depends on, without themselves.
+    #[must_use]
+    pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
+        let mut found: BTreeSet<String> = BTreeSet::new();
+        let mut next: Vec<&str> = names.to_vec();
+        while let Some(name) = next.pop() {
+            let on = self.service(name).and_then(|service| service["depends_on"].as_object());
+            for other in on.into_iter().flat_map(|on| on.keys()) {
+                if self.service(other).is_some()
+                    && !names.contains(&other.as_str())
+                    && found.insert(other.clone())
+                {
+                    next.push(other);
+                }
+            }
+        }
+        found
+    }
+
+    /// Whether a container of a service only has to be started: compose puts configs and secrets that are
+    /// no files in before, and runs hooks around it.
+    pub fn is_simply_started(&self, name: &str) -> bool {
+        let Some(service) = self.service(name) else { return false };
+        let hooked = ["pre_start", "post_start", "provider", "models"];
+        let put_in = ["configs", "secrets"].into_iter().any(|section| {
+            let mut used = crate::reconcile::model::referred(&service[section]).into_iter();
+            used.any(|source| self.top(section, &source)["file"].is_null())
+        });
+        !put_in && !hooked.iter().any(|key| service.get(*key).is_some())
     }
 }
 

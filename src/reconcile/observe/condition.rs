@@ -13,7 +13,7 @@ use crate::docker::engine::{
 };
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 
 /// Who was restarted so often by its restart policy is in a loop.
 pub const RESTARTS_MAX: u64 = 3;

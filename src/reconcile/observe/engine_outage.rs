@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::docker::engine::{Engine, first_event_time};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 use crate::sys::http::OpenConnection;
 
 /// How long after the start of an engine containers may fail for want of each other: it heeds no order.

@@ -9,7 +9,7 @@ use crate::docker::engine::{
     Container, HealthStatus, Inspected, RestartPolicy, State, has_stop_event,
 };
 use crate::problem::Problem;
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 use crate::state::{Record, ServiceRecord};
 
 /// How long after the end of a container the engine may tell that it was stopped.

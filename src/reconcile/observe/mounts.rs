@@ -1,100 +1,27 @@
-//! What the data guard is asked about: what a model mounts, what a container has mounted, and which
-//! directories are ours. Looks at paths of this host; reads no content and changes nothing.
+//! Input for the data guard: the mounts of containers and the directories of our stacks. Looks at
+//! paths of this host; reads no content and changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
-use serde_json::Value;
-
-use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, Mounts, Source};
+use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, Source};
 use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Clients;
-use crate::reconcile::model::Model;
-use crate::reconcile::model::variables::plain;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::model::mounts::clean;
 use crate::sys::fs::real;
-
-fn real_text(path: &str) -> String {
-    real(Path::new(path)).to_string_lossy().into_owned()
-}
 
 /// The directories that the containers of a configuration's stacks belong to.
 #[must_use]
-pub fn directories(pass: &Pass<'_>) -> BTreeSet<String> {
-    let place = pass.git.top().join(pass.git.base());
-    let stacks = pass.services().iter().flat_map(|service| &service.stacks);
+pub fn directories(cx: &Context<'_>) -> BTreeSet<String> {
+    let place = cx.git.top().join(cx.git.base());
+    let stacks = cx.services().iter().flat_map(|service| &service.stacks);
     let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
     folders.chain([place.clone()]).map(|dir| real(&dir).to_string_lossy().into_owned()).collect()
-}
-
-/// What a service of a model mounts.
-#[must_use]
-pub fn declared(model: Model<'_>, service: &Value) -> Mounts {
-    let mut mounts = Mounts::default();
-    for volume in service["volumes"].as_array().into_iter().flatten() {
-        let text = |key: &str| volume[key].as_str().map(plain).unwrap_or_default();
-        let source = match (volume["type"].as_str().unwrap_or_default(), text("source")) {
-            ("volume", name) if name.is_empty() => Source::Anonymous(String::new()),
-            ("volume", name) => Source::Volume(model.real_name("volumes", &name)),
-            ("bind", path) => Source::Bind(real_text(&path)),
-            (kind, _) => Source::Other(kind.to_owned()),
-        };
-        mounts.declared.insert(clean(&text("target")), source);
-    }
-    let in_memory = match &service["tmpfs"] {
-        Value::String(one) => vec![one.as_str()],
-        list => list.as_array().into_iter().flatten().filter_map(Value::as_str).collect(),
-    };
-    for entry in in_memory {
-        let target = entry.split(':').next().unwrap_or(entry);
-        mounts.declared.insert(clean(&plain(target)), Source::Other("tmpfs".to_owned()));
-    }
-    for from in service["volumes_from"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        match from.strip_prefix("container:") {
-            Some(_) => mounts.borrows_elsewhere = true,
-            None => {
-                let name = from.split(':').next().unwrap_or(from);
-                mounts.borrowed_from.insert(name.to_owned());
-            }
-        }
-    }
-    mounts
-}
-
-/// What of this host the services of a model can write, by mounts or by volumes that are a folder of it.
-pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
-    let mut paths = Vec::new();
-    for (_, service) in model.services() {
-        for volume in service["volumes"].as_array().into_iter().flatten() {
-            let source = volume["source"].as_str().unwrap_or_default();
-            let path = match volume["type"].as_str() {
-                _ if volume["read_only"] == true => None,
-                Some("bind") => Some(source),
-                Some("volume") => model.top("volumes", source)["driver_opts"]["device"].as_str(),
-                _ => None,
-            };
-            let path = path.map(|path| PathBuf::from(plain(path)));
-            paths.extend(path.filter(|path| path.is_absolute()).map(|path| real(&path)));
-        }
-    }
-    paths
-}
-
-/// A path of a container as the engine tells it.
-fn clean(target: &str) -> String {
-    let mut plain = PathBuf::from("/");
-    for part in Path::new(target).components() {
-        match part {
-            Component::ParentDir => drop(plain.pop()),
-            Component::Normal(name) => plain.push(name),
-            Component::RootDir | Component::CurDir | Component::Prefix(_) => {}
-        }
-    }
-    plain.to_string_lossy().into_owned()
 }
 
 /// The mounts of a container that may hold data nobody else has: writable, and neither a file of the
@@ -175,68 +102,12 @@ pub fn ask_for_volumes(
 mod tests {
     use std::collections::BTreeMap;
     use std::os::unix::fs::symlink;
-    use std::path::{Path, PathBuf};
+    use std::path::Path;
 
-    use serde_json::json;
-
-    use super::{Model, clean, declared, is_id, observed, real, writable};
+    use super::{is_id, observed, real};
     use crate::decide::plan::Source;
     use crate::docker::engine;
-
-    #[test]
-    fn what_a_model_mounts() {
-        let model = json!({
-            "name": "p",
-            "services": {"s": {
-                "volumes": [
-                    {"type": "volume", "source": "data", "target": "/data/"},
-                    {"type": "volume", "source": "other", "target": "/other"},
-                    {"type": "volume", "target": "/anonymous"},
-                    {"type": "bind", "source": "/no/such/$$dir", "target": "/b/../bind"},
-                    {"type": "tmpfs", "target": "/tmp"}
-                ],
-                "tmpfs": ["/run:size=1m"],
-                "volumes_from": ["x:ro", "container:y"]
-            }},
-            "volumes": {"data": {"name": "p_data"}}
-        });
-        let mounts = declared(Model::new(&model), &model["services"]["s"]);
-        let found: Vec<String> =
-            mounts.declared.iter().map(|(target, source)| format!("{target} {source}")).collect();
-        assert_eq!(
-            found,
-            [
-                "/anonymous an anonymous volume",
-                "/bind /no/such/$dir",
-                "/data volume p_data",
-                "/other volume p_other",
-                "/run a tmpfs",
-                "/tmp a tmpfs",
-            ]
-        );
-        assert!(mounts.borrows_elsewhere && mounts.borrowed_from.contains("x"));
-    }
-
-    #[test]
-    fn what_a_model_can_write() {
-        let model = json!({
-            "services": {"s": {"volumes": [
-                {"type": "bind", "source": "/no/such", "target": "/a"},
-                {"type": "bind", "source": "/no/other", "target": "/b", "read_only": true},
-                {"type": "volume", "source": "folder", "target": "/c"},
-                {"type": "volume", "source": "data", "target": "/d"},
-                {"type": "volume", "source": "memory", "target": "/e"},
-                {"type": "volume", "target": "/f"}
-            ]}},
-            "volumes": {
-                "folder": {"driver_opts": {"type": "none", "o": "bind", "device": "/no/folder"}},
-                "data": {"name": "p_data"},
-                "memory": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}
-            }
-        });
-        let expected = ["/no/such", "/no/folder"].map(PathBuf::from);
-        assert_eq!(writable(Model::new(&model)), expected);
-    }
+    use crate::reconcile::model::mounts::clean;
 
     #[test]
     fn what_of_a_container_may_hold_data() {

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::made_from;
+use super::definition::made_from;
 use crate::decide::plan::{Definition, Join};
 use crate::docker::engine::{Container, Network, State};
 use crate::problem::Problem;
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 use crate::reconcile::model::{Model, referred};
-use crate::reconcile::pass::Pass;
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
 
@@ -70,7 +70,7 @@ fn lost(
 /// # Errors
 /// When the engine does not answer.
 pub fn of_container(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     stacks: &Stacks,
     record: &Record,
     container: &Container,
@@ -78,7 +78,7 @@ pub fn of_container(
 ) -> Result<Vec<String>, Problem> {
     let known = record.service(&container.key());
     if let (Definition::Known, Some(known)) = (definition, known) {
-        return lost(pass.clients, &known.definition, &known.apart, container);
+        return lost(cx.clients, &known.definition, &known.apart, container);
     }
     let of_project = stacks.list.iter().filter(|stack| stack.project() == container.project);
     let mut declared = of_project.filter_map(|stack| {
@@ -88,11 +88,11 @@ pub fn of_container(
     let Some(declared) = declared.next().filter(|_| definition != Definition::Foreign) else {
         return Ok(Vec::new());
     };
-    let lost = lost(pass.clients, &declared, &BTreeSet::new(), container)?;
+    let lost = lost(cx.clients, &declared, &BTreeSet::new(), container)?;
     // Of one that is seen for the first time nobody knows whether it was ever to be in there.
     let is_declared = lost.is_empty()
         || definition == Definition::Declared
-        || made_from(pass, stacks, container, joins) == Definition::Declared;
+        || made_from(cx, stacks, container, joins) == Definition::Declared;
     Ok(if is_declared { lost } else { Vec::new() })
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Desired, DesiredService, Join, Joined, Parent, Shared};
 use crate::docker::engine::{Container, ContainerId, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 
 /// Asks about each container once.
 pub struct Joins<'a> {

@@ -1,20 +1,14 @@
-//! What a person accepted: taken down for the next run, and forgotten as soon as it no longer
-//! describes what would be done. Changes no container.
-
-use std::collections::BTreeSet;
+//! `renew accept`: stores accepted dangers for the next run. Changes no container.
 
 use crate::config::Service;
-use crate::decide::plan::{
-    Action, Danger, Desired, Kind, Reason, ServiceKey, dangers, wanted, withholds,
-};
+use crate::decide::plan::{Danger, Kind, ServiceKey, dangers, wanted};
 use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::pass::{Order, foreseeing};
 use crate::reconcile::run::Run;
-use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::containment::not_allowed;
-use crate::secrets::hide;
-use crate::state::Record;
+use crate::secrets::{self, hide};
 
 /// What `accept` found of one service.
 #[derive(Debug, Default)]
@@ -37,14 +31,36 @@ impl Accepted {
     }
 }
 
+/// Takes down that a person accepts what renew refuses to do to a service at the newest commit.
+/// Nothing else changes.
+///
+/// # Errors
+/// When no plan can be made, or the state cannot be written.
+pub fn accept(
+    host: &Clients<'_>,
+    order: &Order<'_>,
+    service: &Service,
+) -> Result<Accepted, Problem> {
+    let _run = secrets::Scope::open();
+    let accepted = foreseeing(host, order, |cx, unreached| {
+        for problem in cx.report(unreached).problems {
+            // The next run works towards the same older commit, or refuses what is not this.
+            log::warn!("{problem}");
+        }
+        cx.state.prepare()?;
+        store(cx, service)
+    });
+    accepted.flatten().map(Accepted::without_secrets).map_err(Problem::without_secrets)
+}
+
 /// Takes down that a person accepts exactly what renew refuses to do to a service now.
 ///
 /// # Errors
 /// When no plan can be made, another run works on the service, or the state cannot be written; `not_allowed` where
 /// nothing is refused that a person could accept.
-pub fn accept(pass: &Pass<'_>, service: &Service) -> Result<Accepted, Problem> {
-    let lock = pass.state.lock(service.name.as_str())?;
-    let mut run = Run::begin(pass, service, None)?;
+fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
+    let lock = cx.state.lock(service.name.as_str())?;
+    let mut run = Run::begin(cx, service, None)?;
     if let Some(problem) = &run.stacks.fallen_back {
         return Err(problem.clone());
     }
@@ -75,37 +91,6 @@ pub fn accept(pass: &Pass<'_>, service: &Service) -> Result<Accepted, Problem> {
         found.partition(|danger| run.record.accepted.contains(&danger.fingerprint));
     let mut record = run.record.clone();
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
-    pass.state.store(&lock, &record)?;
+    cx.state.store(&lock, &record)?;
     Ok(Accepted { now, before })
-}
-
-/// Whether a plan refuses a change. Then no files move, be it that what stands still is started as
-/// it was.
-#[must_use]
-pub fn refuses(
-    actions: &[Action],
-    stacks: &Stacks,
-    desired: &Desired,
-    sight: &Observation,
-) -> bool {
-    let memory = stacks.memory(&sight.record);
-    actions.iter().any(|action| action.reason == Reason::Refused)
-        || withholds(actions, desired, &memory, &sight.observed)
-}
-
-/// What stays accepted after a run: what is still to be done. The rest was used, or git or the
-/// containers say something else now.
-#[must_use]
-pub fn still_accepted(
-    record: &Record,
-    stacks: &Stacks,
-    desired: &Desired,
-    sight: &Observation,
-) -> BTreeSet<String> {
-    if record.accepted.is_empty() || stacks.fallen_back.is_some() {
-        return record.accepted.clone();
-    }
-    let found = dangers(desired, &stacks.memory(record), &sight.observed);
-    let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
-    record.accepted.intersection(&found).cloned().collect()
 }

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Pass;
 use crate::config::Config;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerId, EngineError, State};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::context::Context;
 use crate::state::{Former, Record, StateDir};
 
 /// What the configuration had before and has not any more.
@@ -43,14 +43,14 @@ pub fn carry_over(config: &Config, state: &StateDir) -> BTreeMap<String, Problem
 
 /// Says whose containers nobody looks after any more, and lets go of what was kept for them. Called once the
 /// services of a pass had their runs: one of them may have taken the containers over.
-pub fn let_go(pass: &Pass<'_>) {
-    let (config, state) = (pass.config, &pass.state);
+pub fn let_go(cx: &Context<'_>) {
+    let (config, state) = (cx.config, &cx.state);
     let mut names: BTreeSet<String> = config.files_here().into_keys().collect();
     for name in former(config, state).removed {
         if config.services.iter().any(|one| one.name.as_str() == name) {
             // It is for another host, or this one has another name for a while.
             names.insert(name);
-        } else if let Err(problem) = leave(pass, &name) {
+        } else if let Err(problem) = leave(cx, &name) {
             log::debug!("{name} is not let go of yet: {problem}");
             names.insert(name);
         }
@@ -61,39 +61,39 @@ pub fn let_go(pass: &Pass<'_>) {
 }
 
 /// The same for a plan, which changes nothing.
-pub fn foretell(pass: &Pass<'_>) {
-    for name in former(pass.config, &pass.state).removed {
-        let told = pass.state.record(&name).and_then(|record| tell(pass, &name, &record));
+pub fn foretell(cx: &Context<'_>) {
+    for name in former(cx.config, &cx.state).removed {
+        let told = cx.state.record(&name).and_then(|record| tell(cx, &name, &record));
         if let Err(problem) = told {
             log::debug!("{name}: {problem}");
         }
     }
 }
 
-fn leave(pass: &Pass<'_>, name: &str) -> Result<(), Problem> {
-    let lock = pass.state.lock(name)?;
-    let record = pass.state.record(name)?;
-    if let Some(compose_service) = awaited(pass, &record)? {
+fn leave(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
+    let lock = cx.state.lock(name)?;
+    let record = cx.state.record(name)?;
+    if let Some(compose_service) = awaited(cx, &record)? {
         let message = format!("{compose_service} has not been seen by the service that has it now");
         return Err(Problem::setup(Cause::NotReached, message, ""));
     }
-    tell(pass, name, &record)?;
+    tell(cx, name, &record)?;
     for holder in record.images.held.values() {
-        match pass.clients.engine()?.remove(&ContainerId(holder.clone())) {
+        match cx.clients.engine()?.remove(&ContainerId(holder.clone())) {
             Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}
             Err(error) => return Err(error.into()),
         }
     }
-    pass.state.forget_service(&lock)
+    cx.state.forget_service(&lock)
 }
 
 /// A compose service that another service of the configuration declares and has no record of yet: it wants to
 /// know how it ran.
-fn awaited(pass: &Pass<'_>, record: &Record) -> Result<Option<String>, Problem> {
-    let declared = pass.siblings.here(pass).map_err(|why| {
+fn awaited(cx: &Context<'_>, record: &Record) -> Result<Option<String>, Problem> {
+    let declared = cx.declared_here().map_err(|why| {
         Problem::setup(Cause::NotReached, format!("somebody may have its containers: {why}"), "")
     })?;
-    let ownership = pass.ownership.borrow();
+    let ownership = cx.worktree.ownership();
     let is_awaited = |project: &String, name: &String| {
         declared.get(project).is_some_and(|names| names.contains(name))
             && ownership.keepers(&ServiceKey::new(project, name)).is_empty()
@@ -106,13 +106,13 @@ fn awaited(pass: &Pass<'_>, record: &Record) -> Result<Option<String>, Problem> 
 }
 
 /// Says which containers of a service run on, if no other service has them now.
-fn tell(pass: &Pass<'_>, name: &str, record: &Record) -> Result<(), Problem> {
-    let declared = pass.siblings.here(pass).map_err(|why| {
+fn tell(cx: &Context<'_>, name: &str, record: &Record) -> Result<(), Problem> {
+    let declared = cx.declared_here().map_err(|why| {
         Problem::setup(Cause::NotReached, format!("somebody may have its containers: {why}"), "")
     })?;
     for (project, past) in &record.projects {
         let others = declared.get(project);
-        let all = pass.clients.engine()?.containers(project)?;
+        let all = cx.clients.engine()?.containers(project)?;
         let runs = |one: &&Container| {
             let ours = past.services.contains_key(&one.compose_service);
             let theirs = others.is_some_and(|others| others.contains(&one.compose_service));
@@ -136,7 +136,7 @@ fn tell(pass: &Pass<'_>, name: &str, record: &Record) -> Result<(), Problem> {
         log::warn!(
             "{name} is not in {} any more: {} of project {project} run on, and renew does not look after them; \
              `{command}` removes them and leaves their volumes",
-            pass.config.path.display(),
+            cx.config.path.display(),
             services.join(", ")
         );
     }

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::addresses::{Address, fixed};
-use super::data::{Data, writes, written_by};
-use super::plain;
-use super::ports::wanted;
 use crate::docker::engine::Container;
+use crate::reconcile::model::addresses::{Address, fixed};
+use crate::reconcile::model::data::{Data, writes, written_by};
+use crate::reconcile::model::ports::wanted;
+use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
 use crate::sys::ports::Port;
 
@@ -153,7 +153,7 @@ mod tests {
 
     use super::{Claim, keeps, may_get};
     use crate::reconcile::model::Model;
-    use crate::reconcile::preflight::addresses::Address;
+    use crate::reconcile::model::addresses::Address;
 
     #[test]
     fn who_lets_go_of_an_address() {

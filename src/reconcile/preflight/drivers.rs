@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Candidate, Preflight, plain};
+use super::{Candidate, Preflight};
 use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::model::variables::plain;
 use crate::sys;
 
 /// By which the engine knows at its start that it can hand out GPUs of this kind (moby

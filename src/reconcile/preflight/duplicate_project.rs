@@ -1,11 +1,11 @@
 //! A stack that runs already, under the name of another project: made a second time, both would write the
 //! same data.
 
-use super::data::{writes, written_by};
 use super::{Candidate, Preflight};
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::model::data::{writes, written_by};
 
 impl Preflight<'_> {
     /// A container of another project that nobody here declares, with the name of this compose service and all
@@ -28,8 +28,8 @@ impl Preflight<'_> {
         };
         let Some(twin) = self.running()?.iter().find(is_twin) else { return Ok(None) };
         // Whoever declares both means it.
-        let Some((pass, _)) = self.among else { return Ok(None) };
-        if pass.siblings.here(pass).map_or(true, |all| all.contains_key(&twin.project)) {
+        let Some((cx, _)) = self.among else { return Ok(None) };
+        if cx.declared_here().map_or(true, |all| all.contains_key(&twin.project)) {
             return Ok(None);
         }
         let (theirs, id) = (&twin.project, twin.id.short());

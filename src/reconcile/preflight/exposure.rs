@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use crate::config::risks::Sensitive;
 use crate::decide::plan::{Desired, ServiceKey, exposing};
 use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::context::Context;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::{Access, mounted_paths};
-use crate::reconcile::pass::Pass;
 use crate::reconcile::stack::Stack;
 use crate::state::Record;
 use crate::sys::fs::real;
@@ -39,9 +39,8 @@ impl Exposure {
 
 /// Lists the exposures of some stacks, wherever the links of the commit and of this host lead.
 #[must_use]
-pub fn exposures(pass: &Pass<'_>, stacks: &[Stack]) -> Vec<Exposure> {
-    let sensitive =
-        Sensitive::of(pass.config, [pass.git.top().join(".git"), pass.git.common_dir()]);
+pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
+    let sensitive = Sensitive::of(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()]);
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
     for stack in stacks {
         let model = stack.model();

@@ -3,11 +3,12 @@
 
 use serde_json::Value;
 
-use super::{Candidate, Preflight, plain};
+use super::{Candidate, Preflight};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{AddressPool, NetworkInspected};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::referred;
+use crate::reconcile::model::variables::plain;
 use crate::sys::http::Cidr;
 
 /// Set by compose on the networks it makes: their name in the compose file. One that has another is no

@@ -10,7 +10,7 @@ use crate::decide::plan::{
     together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::reconcile::images::pull::Failed;
+use crate::reconcile::images::Failed;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
 

@@ -3,11 +3,12 @@
 
 use serde_json::Value;
 
-use super::{Candidate, Doomed, Preflight, plain};
+use super::{Candidate, Doomed, Preflight};
 use crate::decide::plan::{Parent, ServiceKey, Shared, Step, is_name_of};
 use crate::docker::engine::{ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::sharing;
+use crate::reconcile::model::variables::plain;
 
 /// What is wanted of another container.
 #[derive(Debug, PartialEq, Eq)]

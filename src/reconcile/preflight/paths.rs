@@ -4,8 +4,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Candidate, Preflight, plain};
+use super::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{inside, referred};
 
 impl Preflight<'_> {

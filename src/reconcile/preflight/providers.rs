@@ -5,7 +5,7 @@ use super::{Candidate, Preflight};
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::ContainerId;
 use crate::problem::Problem;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::context::Context;
 use crate::reconcile::stack::providers::made_by;
 
 /// Somebody of this configuration who makes a network, volume or container.
@@ -20,8 +20,8 @@ impl<'a> Preflight<'a> {
     /// The same check with knowledge of the other services of a pass; `name` is the one whose actions these
     /// are.
     #[must_use]
-    pub fn among(self, pass: &'a Pass<'a>, name: &'a str) -> Preflight<'a> {
-        Preflight { among: Some((pass, name)), ..self }
+    pub fn among(self, cx: &'a Context<'a>, name: &'a str) -> Preflight<'a> {
+        Preflight { among: Some((cx, name)), ..self }
     }
 
     /// The same check where these containers of other services give way.
@@ -41,8 +41,8 @@ impl<'a> Preflight<'a> {
             let comes = stack.model().services().any(|(name, _)| acts(name));
             return Some(Maker { words: format!("project {}", stack.project()), comes });
         }
-        let (pass, own) = self.among?;
-        let (other, comes) = pass.makers.maker(pass, own, &what)?;
+        let (cx, own) = self.among?;
+        let (other, comes) = cx.maker(own, &what)?;
         Some(Maker { words: format!("service {other}"), comes })
     }
 
@@ -51,10 +51,10 @@ impl<'a> Preflight<'a> {
     /// # Errors
     /// When the engine does not answer.
     pub fn comes_after(&self) -> Result<Option<String>, Problem> {
-        let Some((pass, own)) = self.among else { return Ok(None) };
+        let Some((cx, own)) = self.among else { return Ok(None) };
         for candidate in self.candidates() {
             for what in self.lacking(&candidate)? {
-                if let Some((other, true)) = pass.makers.maker(pass, own, &what) {
+                if let Some((other, true)) = cx.maker(own, &what) {
                     return Ok(Some(other));
                 }
             }

@@ -11,7 +11,7 @@ use crate::decide::plan::{Action, Join, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{GateQuery, HealthUrl, HostIdentity, Prober, UrlHistory};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
@@ -78,7 +78,7 @@ impl<'a> QuorumGate<'a> {
     ///
     /// # Errors
     /// When we are asked to stop, the engine does not answer, or TLS cannot be set up.
-    pub fn pass(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
+    pub fn cx(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
         if self.service.health.peers_required == 0 {
             return Ok(());
         }

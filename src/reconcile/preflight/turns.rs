@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Claim, Doomed, claimed, keeps, may_get, writes};
+use super::{Claim, Doomed, claimed, keeps, may_get};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
+use crate::reconcile::model::data::writes;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, declared};
 

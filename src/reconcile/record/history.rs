@@ -10,8 +10,8 @@ use crate::config::Config;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::Clients;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport, Story};
 use crate::secrets::hide;
 use crate::state::history::{Done, Entry, Failed, Images, Judged, Standing, Told, Unasked, Waits};
@@ -19,7 +19,7 @@ use crate::state::{Record, ServiceLock, StateDir};
 
 /// Writes down how a run ended that `began` then, and what it did. What differs from the time before in
 /// nothing but its time is not written.
-pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
+pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let (Some(result), story) = (report.result, &report.story) else { return };
     let interrupted =
         report.error.as_ref().map(|error| error.trouble) == Some(Trouble::Interrupted);
@@ -27,11 +27,11 @@ pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began:
         // It says nothing about the service.
         return;
     }
-    let before = match pass.state.history(lock.service()) {
+    let before = match cx.state.history(lock.service()) {
         Ok(history) => history,
         Err(problem) => return log::debug!("{problem}"),
     };
-    let (mut history, now) = (before.clone(), pass.clients.clock.now());
+    let (mut history, now) = (before.clone(), cx.clients.clock.now());
     let judged = judged(result);
     let standing = Standing {
         result: at_rest(result).name().to_owned(),
@@ -42,7 +42,7 @@ pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began:
         until: None,
     };
     if !story.tried.is_empty() {
-        history.add(entry(pass, report, &standing, result, began), judged);
+        history.add(entry(cx, report, &standing, result, began), judged);
     }
     history.end(standing, judged);
     if let Some(seen) = &story.seen {
@@ -59,7 +59,7 @@ pub fn write(pass: &Pass<'_>, lock: &ServiceLock, report: &ServiceReport, began:
     if history == before {
         return;
     }
-    if let Err(problem) = pass.state.store_history(lock, &history) {
+    if let Err(problem) = cx.state.store_history(lock, &history) {
         log::debug!("{problem}");
     }
 }
@@ -137,22 +137,22 @@ fn judged(result: Outcome) -> Judged {
 }
 
 fn entry(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     report: &ServiceReport,
     standing: &Standing,
     result: Outcome,
     began: DateTime<Utc>,
 ) -> Entry {
     let story = &report.story;
-    let about = pass
+    let about = cx
         .git
         .author_and_subject(&story.commit)
         .inspect_err(|problem| log::debug!("{problem}"))
         .ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
-    let world = World::look(pass.clients, &story.tried, began, standing.since);
-    let record = pass.state.record(&report.name).unwrap_or_default();
-    let (by_commit, causes) = causes(story, moved(pass, story));
+    let world = World::look(cx.clients, &story.tried, began, standing.since);
+    let record = cx.state.record(&report.name).unwrap_or_default();
+    let (by_commit, causes) = causes(story, moved(cx, story));
     let done = |action: &Action| Done {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
@@ -177,7 +177,7 @@ fn entry(
         from: Some(story.from.clone()).filter(|from| !from.is_empty()),
         author,
         subject,
-        trigger: pass.clients.trigger.to_owned(),
+        trigger: cx.clients.trigger.to_owned(),
         result: result.name().to_owned(),
         gate: standing.gate.clone(),
         error: standing.error.clone(),
@@ -190,10 +190,10 @@ fn entry(
 }
 
 /// Whether the files that the service uses are others than at the release before.
-fn moved(pass: &Pass<'_>, story: &Story) -> bool {
+fn moved(cx: &Context<'_>, story: &Story) -> bool {
     let (from, to) = (story.from.as_str(), story.commit.as_str());
     // Where git cannot tell, the commit is the best guess.
-    from.is_empty() || from != to && pass.git.differ_in((from, to), &story.used).unwrap_or(true)
+    from.is_empty() || from != to && cx.git.differ_in((from, to), &story.used).unwrap_or(true)
 }
 
 /// The image that was tried for a compose service in a run that `began` then, if it went bad.

@@ -2,20 +2,19 @@
 //! goes to compose in a private copy and nowhere else; what is remembered is a hash.
 
 use std::borrow::Cow;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
+use super::secrets::of_env_file;
 use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
-use crate::reconcile::model::sha256_of;
-use crate::reconcile::stack::secrets::of_env_file;
+use crate::reconcile::clients::Clients;
 use crate::secrets;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::{Stamp, read_bounded, replace};
+use crate::sys::sha256::sha256;
 use crate::sys::temp::TempDir;
 
 /// No env file is larger.
@@ -74,7 +73,7 @@ impl Env {
         let text = String::from_utf8_lossy(&content);
         secrets::know(of_env_file(&text));
         refuse_compose_keys(path, &text)?;
-        let sha256 = sha256_of(&content);
+        let sha256 = sha256(&content);
         Ok(Env::Read(EnvFile { path: path.to_path_buf(), content, sha256 }))
     }
 

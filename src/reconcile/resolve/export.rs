@@ -10,25 +10,25 @@ pub mod surroundings;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::{fs, io};
 
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
 use crate::git::{self, Commit, EntryKind, Git, Listing, Tracked, TreeEntry};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::stack::upgrade::PROGRAM;
 use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
 use crate::sys::open_watch::OpenWatch;
 use crate::sys::temp::TempDir;
+use lay_out::is_laid_out;
 use links::Links;
 use selection::Wanted;
 use surroundings::Around;
 
-use lay_out::is_laid_out;
+/// How the content of a file that may be executed ends.
+pub const PROGRAM: &str = "+x";
 
 /// A commit in a folder of its own.
 pub struct Export {

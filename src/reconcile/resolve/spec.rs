@@ -1,11 +1,15 @@
 //! What the configuration says of one stack: its compose files and how they are read.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::key_text::KeyText;
-use crate::reconcile::model::sha256;
 use crate::state::Resolved;
 use crate::sys::fs::{Stamp, read_bounded};
+use crate::sys::sha256::sha256;
+
+/// Compose resolves in tens of milliseconds; one that takes this long hangs.
+pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// One stack as the configuration describes it.
 #[derive(Debug, Clone)]
@@ -67,7 +71,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// What tells the content of a file that compose read from another; nothing for what is no file.
 fn content_of(path: &Path) -> String {
     match (read_bounded(path, BYTES_MAX), Stamp::of(path)) {
-        (Ok(content), _) => sha256(&String::from_utf8_lossy(&content)),
+        (Ok(content), _) => sha256(String::from_utf8_lossy(&content).as_bytes()),
         (Err(_), stamp @ Stamp::Present { size, .. }) if size > BYTES_MAX => stamp.key_text(),
         (Err(_), _) => String::new(),
     }

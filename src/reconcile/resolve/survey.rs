@@ -5,16 +5,14 @@
 mod special;
 mod texts;
 
-pub use special::Authors;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::DEADLINE;
 use super::referenced_files::{Variables, interpolated};
+use super::spec::DEADLINE;
 use crate::config::value::path::normal;
 use crate::docker::compose::{Compose, Scope, home};
 use crate::docker::dotenv::assignments;
@@ -23,8 +21,9 @@ use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
 use crate::sys::fs::{read_bounded, real, replace};
 use crate::sys::temp::TempDir;
-
 use texts::{as_written, decode, documents};
+
+pub use special::Authors;
 
 /// Paths of this host, by the compose service that needs them; those of an empty name are needed by all.
 pub type Reached = BTreeMap<String, BTreeSet<String>>;

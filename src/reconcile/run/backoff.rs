@@ -7,8 +7,7 @@ use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step, ties};
 use crate::key_text::KeyText;
 use crate::problem::{Owner, Problem, Retry, Trouble};
-use crate::reconcile::images::pull::Failed;
-use crate::reconcile::model::sha256;
+use crate::reconcile::images::Failed;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::turns::{Turn, turns, unready};
@@ -16,6 +15,7 @@ use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Delay, Delays};
+use crate::sys::sha256::sha256;
 
 impl Run<'_> {
     /// Images that are wanted and not pulled yet, and why; then those of them which their registry refuses

@@ -73,10 +73,9 @@ impl Run<'_> {
         actions: &[Action],
         given: &[ContainerId],
     ) -> Result<Doomed, Problem> {
-        let (stacks, top) = (self.effective().0, self.pass.git.top());
+        let (stacks, top) = (self.effective().0, self.cx.git.top());
         let check = Preflight::new(self.host, stacks, sight, actions, top);
-        let mut doomed =
-            check.among(self.pass, self.service.name.as_str()).given(given).doomed()?;
+        let mut doomed = check.among(self.cx, self.service.name.as_str()).given(given).doomed()?;
         if self.purpose == Purpose::Follow {
             let following: Vec<&Action> =
                 actions.iter().filter(|action| !self.restores(&action.key())).collect();

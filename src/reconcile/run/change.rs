@@ -1,8 +1,7 @@
 //! The part of a run that changes something: first what is begun is written down, then networks that
 //! are to be made anew go, then actions are carried out.
 
-use std::mem;
-use std::thread;
+use std::{mem, thread};
 
 use super::{Deeds, Purpose, Run};
 use crate::decide::plan::{Action, Sequence, ServiceKey};
@@ -41,7 +40,7 @@ impl Run<'_> {
         };
         begun.images.held.extend(holders.clone());
         if begun != self.record {
-            match self.pass.state.store(lock, &begun) {
+            match self.cx.state.store(lock, &begun) {
                 Ok(()) => self.record = begun,
                 Err(problem) => {
                     todo.retain(Action::starts_again);
@@ -57,7 +56,7 @@ impl Run<'_> {
             return Ok(());
         }
         // Secrets may have come with the files that moved.
-        let top = self.pass.git.top();
+        let top = self.cx.git.top();
         self.effective().0.keep_secret(top, top);
         if !self.host.stop.may_change() {
             return Err(Problem::interrupted());
@@ -127,7 +126,7 @@ impl Run<'_> {
         }
         // The one before stays until it is known whether the change is good: else only what is in
         // force were left to go back to.
-        self.pass.state.keep_release(lock, &self.record, self.n_earlier() + 1)
+        self.cx.state.keep_release(lock, &self.record, self.n_earlier() + 1)
     }
 
     /// How many releases are kept beside the one in force: at least one.
@@ -143,11 +142,11 @@ impl Run<'_> {
             stacks,
             desired,
             sight: &deeds.sight,
-            state: &self.pass.state,
-            git: self.pass.git,
-            top: self.pass.git.top().to_path_buf(),
+            state: &self.cx.state,
+            git: self.cx.git,
+            top: self.cx.git.top().to_path_buf(),
             sequence: Sequence::Forward,
-            tree: if self.pass.trusts_tree() { Tree::Mixed } else { Tree::Barred },
+            tree: if self.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
             turns: &deeds.turns,
         }
     }
@@ -171,7 +170,7 @@ impl Run<'_> {
                     record.projects.get_mut(&project).map(|past| past.topology.remove(&name));
                 }
             }
-            self.pass.state.store(lock, &self.record)
+            self.cx.state.store(lock, &self.record)
         });
         if let Err(problem) = stored {
             todo.retain(|action| !action.makes());

@@ -11,15 +11,16 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{Witness, is_silence};
-use crate::reconcile::operator::accept::{refuses, still_accepted};
 use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::accepted::{refuses, still_accepted};
 use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::record::{Facts, remember};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::policy::{self, Moving};
+use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::policy;
 use crate::reconcile::verify::Verdict;
 use crate::state::ServiceLock;
 
@@ -120,7 +121,7 @@ impl Run<'_> {
         let Some(gone) = gone else { return seen };
         let begun = self.record.attempts.values_mut().flat_map(BTreeMap::values_mut);
         begun.filter(|attempt| !attempt.ended).for_each(|attempt| attempt.excused = true);
-        if let Err(problem) = self.pass.state.store(lock, &self.record) {
+        if let Err(problem) = self.cx.state.store(lock, &self.record) {
             log::warn!("{}: {problem}", self.service.name.as_str());
         }
         seen.and(Err(gone))
@@ -186,7 +187,10 @@ impl Run<'_> {
         };
         self.keep_first_sight();
         let unmoved = match moves && objection.is_none() {
-            true => self.pass.move_files(self.service, &self.stacks, &moving).err(),
+            true => {
+                let used = self.stacks.used_paths(self.cx.git.top());
+                self.cx.worktree.move_files(self.service, &used, &moving).err()
+            }
             false => None,
         };
         let unmoved = unmoved.or(self.move_back(&moving).err());
@@ -200,7 +204,7 @@ impl Run<'_> {
     fn keep_first_sight(&self) {
         let is_first = self.record.memory().is_first_sight();
         let Some(lock) = self.lock.filter(|_| is_first) else { return };
-        if let Err(problem) = self.pass.state.store(lock, &self.record) {
+        if let Err(problem) = self.cx.state.store(lock, &self.record) {
             log::debug!("{problem}");
         }
     }
@@ -254,7 +258,7 @@ impl Run<'_> {
         }
         let mut to =
             back.into_iter().filter(|(commit, paths)| !commit.is_empty() && !paths.is_empty());
-        to.try_for_each(|(commit, paths)| self.pass.move_back(self.service, &paths, commit))
+        to.try_for_each(|(commit, paths)| self.cx.worktree.move_back(self.service, &paths, commit))
     }
 
     /// The files of those who do not wait.
@@ -301,7 +305,7 @@ impl Run<'_> {
             actions: &report.actions,
             verdicts: &deeds.verdicts,
             sight: &deeds.sight,
-            commit: &self.pass.target.id,
+            commit: &self.cx.target.id,
             arrived,
             held,
         };
@@ -310,14 +314,14 @@ impl Run<'_> {
         record.delays = self.delays(deeds, &report.actions);
         record.accepted = still_accepted(&record, &self.stacks, &self.desired, &deeds.sight);
         self.number(&mut record, deeds);
-        supersede(self.pass, self.service, &self.record, &mut record, &deeds.sight);
+        supersede(self.cx, self.service, &self.record, &mut record, &deeds.sight);
         let came = record.release != self.record.release;
         // The one before this may turn out to be bad yet: then the one before that is the last good one.
         let is_watched =
             self.record.probation.as_ref().is_some_and(|one| self.host.clock.now() < one.until);
         let n_earlier = self.n_earlier() + usize::from(is_watched);
-        let stored = self.pass.state.store(lock, &record).and_then(|()| match came {
-            true => self.pass.state.forget_releases(lock, n_earlier),
+        let stored = self.cx.state.store(lock, &record).and_then(|()| match came {
+            true => self.cx.state.forget_releases(lock, n_earlier),
             false => Ok(()),
         });
         if let Err(problem) = stored {

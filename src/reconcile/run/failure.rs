@@ -199,7 +199,7 @@ impl Run<'_> {
             let mut failed = Quarantine {
                 target: self.target_of(key, tried, deeds).unwrap_or_default(),
                 absent: self.desired.service(key).is_none(),
-                commit: self.pass.target.id.clone(),
+                commit: self.cx.target.id.clone(),
                 since: now,
                 reason,
                 message,

@@ -9,7 +9,7 @@ use super::{Purpose, Run};
 use crate::decide::plan::{ImageFact, ServiceKey, Wait, Waits};
 use crate::decide::quarantine::{self, AllFailed, Failed, Target};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::resolve::short;
+use crate::reconcile::source::target::short;
 use crate::state::Quarantine;
 
 impl Run<'_> {

@@ -8,6 +8,7 @@ use super::{Purpose, Run};
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
+use crate::reconcile::handover::partners;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 
@@ -27,7 +28,7 @@ impl Run<'_> {
         left: &[Action],
         deeds: &mut Deeds,
     ) -> Result<(), Problem> {
-        let (own, lineup) = (self.service.name.as_str(), &self.pass.lineup);
+        let (own, lineup) = (self.service.name.as_str(), &self.cx.lineup);
         let exchange = self.exchange(left, &deeds.sight)?;
         // Who takes something is next, and who has to fetch an image for that does it first.
         let first = exchange.givers(own).into_iter().chain(exchange.fetchers(own));
@@ -61,8 +62,8 @@ impl Run<'_> {
         actions: &[Action],
     ) -> Result<Doomed, Problem> {
         let own = self.service.name.as_str();
-        if self.pass.supposes.get() {
-            return self.doomed_with(sight, actions, &self.pass.of_others(own)?);
+        if self.cx.supposes.get() {
+            return self.doomed_with(sight, actions, &partners::of_others(self.cx, own)?);
         }
         let exchange = self.exchange(actions, sight)?;
         let mut doomed = self.doomed_with(sight, actions, &exchange.given_to(own))?;
@@ -74,19 +75,20 @@ impl Run<'_> {
     fn exchange(&self, actions: &[Action], sight: &Observation) -> Result<Exchange, Problem> {
         let own = self.service.name.as_str();
         let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
-        if !changes || self.purpose == Purpose::Undo || !self.pass.has_others(own) {
+        if !changes || self.purpose == Purpose::Undo || !partners::has_others(self.cx, own) {
             return Ok(Exchange::default());
         }
         let outlook = Outlook { actions: actions.to_vec(), made: self.effective().0.list.clone() };
-        self.pass.exchange(own, (outlook, &self.stacks.list), |given| {
+        let outlook_of = |other: &_| super::preview::outlook(self.cx, other);
+        partners::exchange(self.cx, own, outlook, &self.stacks.list, outlook_of, |given| {
             self.doomed_with(sight, actions, given)
         })
     }
 
     /// That another run is at a service, and goes on for longer than we wait.
     fn other_run_of(&self, other: &str) -> Option<Problem> {
-        let waits = (self.pass.clients.clock, &self.pass.clients.cancel);
-        let busy = self.pass.state.lock_within(other, TAKER_PATIENCE, waits).err();
+        let waits = (self.cx.clients.clock, &self.cx.clients.cancel);
+        let busy = self.cx.state.lock_within(other, TAKER_PATIENCE, waits).err();
         busy.filter(|busy| busy.trouble == Trouble::Busy)
     }
 }

@@ -8,17 +8,17 @@ use chrono::{DateTime, Utc};
 use crate::config::Service;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, HealthStatus, Inspected, State};
+use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
-use crate::reconcile::apply::leftovers::is_temporary;
+use crate::reconcile::context::Context;
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::incidents::was_stopped;
-use crate::reconcile::pass::Pass;
 use crate::state::Record;
 
 /// The containers of a service of which something is on probation.
 pub(super) struct Company<'a> {
-    pub pass: &'a Pass<'a>,
+    pub cx: &'a Context<'a>,
     pub service: &'a Service,
     pub record: &'a Record,
     /// When the change was done.
@@ -46,7 +46,7 @@ impl Company<'_> {
     pub fn is_missed_by(&self, sick: &ServiceKey) -> Result<bool, Problem> {
         let needed = self.below(sick);
         for (project, past) in &self.record.projects {
-            let containers = self.pass.clients.engine()?.containers(project)?;
+            let containers = self.cx.clients.engine()?.containers(project)?;
             let is_gone = |name: &String| {
                 let known = past.services.get(name);
                 known.is_some_and(|known| !known.completed && !known.containers.is_empty())
@@ -72,7 +72,7 @@ impl Company<'_> {
     pub fn stopped_by_hand(&self, seen: &Inspected) -> Result<bool, Problem> {
         let known = self.record.stopped.get(&seen.id.0);
         let is_known = known.is_some() && known == seen.finished_at.as_ref();
-        Ok(is_known || was_stopped(self.pass.clients, seen)?)
+        Ok(is_known || was_stopped(self.cx.clients, seen)?)
     }
 
     fn bond(&self, sick: &ServiceKey, other: &ServiceKey, needed: &BTreeSet<ServiceKey>) -> Bond {
@@ -92,7 +92,7 @@ impl Company<'_> {
     fn below(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
         let stacks = 0..self.service.stacks.len();
         let mut below = BTreeSet::new();
-        for stack in stacks.filter_map(|i| self.pass.state.cached(self.service.name.as_str(), i)) {
+        for stack in stacks.filter_map(|i| self.cx.state.cached(self.service.name.as_str(), i)) {
             let model = Model::new(&stack.model);
             if model.project() == key.project {
                 let names = model.below(&[&key.service]).into_iter();
@@ -106,7 +106,7 @@ impl Company<'_> {
         if bond == Bond::Client {
             return Ok(false);
         }
-        let Some(seen) = self.pass.clients.engine()?.inspect(&one.id)? else { return Ok(false) };
+        let Some(seen) = self.cx.clients.engine()?.inspect(&one.id)? else { return Ok(false) };
         let has_ended = matches!(seen.state, State::Exited | State::Dead);
         let by_hand = has_ended && self.stopped_by_hand(&seen)?;
         Ok(is_missed(&seen, one.is_young(), by_hand, bond, self.changed))

@@ -30,11 +30,11 @@ impl Run<'_> {
             let runs =
                 |key: &ServiceKey| sight.of(key).any(|container| container.state == State::Running);
             // Or another service of the configuration, with the same files and the profile on.
-            let ownership = self.pass.ownership.borrow();
+            let ownership = self.cx.worktree.ownership();
             let others = |key: &ServiceKey| {
                 let mut keepers = ownership.keepers(key).iter();
                 keepers.any(|keeper| keeper != self.service.name.as_str())
-                    || self.pass.siblings.is_claimed(key)
+                    || self.cx.siblings.is_claimed(key)
             };
             inactive.extend(keys.filter(|key| runs(key) && !others(key)));
         }
@@ -58,8 +58,8 @@ impl Run<'_> {
         let from = self.record.commit.clone();
         // What is kept up may be what was there before, or what a person put back.
         let stays = self.stacks.fallen_back.is_some() || self.record.hold.is_some();
-        let commit = if stays { from.clone() } else { self.pass.target.id.clone() };
-        let top = self.pass.git.top();
+        let commit = if stays { from.clone() } else { self.cx.target.id.clone() };
+        let top = self.cx.git.top();
         let beside = self.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked);
         let here = beside.filter(|(path, _)| path.exists()).map(|(path, _)| path);
         let beside = here.map(|path| path.strip_prefix(top).unwrap_or(path).display().to_string());

@@ -2,11 +2,10 @@
 
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::apply::Verdicts;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::verify::Verdict;
+use crate::reconcile::verify::{Verdict, Verdicts};
 
 /// Changes that are not made because their files must not move now.
 pub fn waiting_for_files(actions: &[Action], obstacles: &Obstacles<'_>) -> Vec<String> {

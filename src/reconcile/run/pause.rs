@@ -6,7 +6,7 @@ use chrono::Local;
 use crate::config::Service;
 use crate::decide::plan::{Action, ImagePair, Reason, Step};
 use crate::problem::Problem;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::Pause;
 
@@ -14,14 +14,14 @@ use crate::state::Pause;
 ///
 /// # Errors
 /// When it cannot be told whether it is.
-pub fn paused(pass: &Pass<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
+pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
     let name = service.name.as_str();
-    let Some(pause) = pass.state.paused(name, pass.clients.clock.now())? else { return Ok(None) };
+    let Some(pause) = cx.state.paused(name, cx.clients.clock.now())? else { return Ok(None) };
     let words = in_words(&pause);
     let mut report = ServiceReport::new(name);
     report.result = Some(Outcome::Paused);
     // What was recorded is all that is known: nobody is asked.
-    let record = pass.state.record(name).unwrap_or_default();
+    let record = cx.state.record(name).unwrap_or_default();
     record.keep_secret();
     for (project, recorded) in record.projects {
         let actions = recorded.services.into_iter().map(|(compose_service, known)| Action {
@@ -41,9 +41,9 @@ pub fn paused(pass: &Pass<'_>, service: &Service) -> Result<Option<ServiceReport
 }
 
 /// Removes a pause that is over. Where that cannot be, it is ignored all the same.
-pub fn sweep(pass: &Pass<'_>, service: &Service) {
+pub fn sweep(cx: &Context<'_>, service: &Service) {
     let name = service.name.as_str();
-    match pass.state.sweep_pause(name, pass.clients.clock) {
+    match cx.state.sweep_pause(name, cx.clients.clock) {
         Ok(true) => log::info!("{name}: its pause is over"),
         Ok(false) => {}
         Err(problem) => log::debug!("{problem}"),

@@ -8,12 +8,11 @@ use crate::reconcile::apply::networks::changes;
 use crate::reconcile::images::prune::{Here, prune};
 use crate::reconcile::images::pull::{Limits, pull};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Preflight;
 use crate::reconcile::preflight::obstacles::{before_pull, replanned};
 use crate::reconcile::preflight::turns::new_data;
+use crate::reconcile::preflight::{Preflight, window};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::declared;
-use crate::reconcile::stack::policy;
 
 impl Run<'_> {
     /// Plans, pulls what the plan wants, and plans again: a pull that changes nothing is no drift.
@@ -56,7 +55,7 @@ impl Run<'_> {
         if !early.is_empty() {
             self.change(lock, early, &held, &mut deeds, report)?;
         }
-        let floor_bytes = self.pass.disk_floor_bytes();
+        let floor_bytes = self.cx.disk_floor_bytes();
         let limits = Limits { stall: self.service.timeouts.pull, floor_bytes };
         let here = Here::look(self.host, self.service);
         let (unasked, mut refused) = self.images_delayed(&wanted, &deeds.sight);
@@ -67,8 +66,8 @@ impl Run<'_> {
         self.ask_again()?;
         deeds.sight = self.look()?;
         here.note(&mut self.record.images, &wanted, &deeds.failed, &deeds.sight);
-        prune(self.pass, self.service, &mut self.record, &deeds.sight);
-        if let Err(problem) = self.pass.state.store(lock, &self.record) {
+        prune(self.cx, self.service, &mut self.record, &deeds.sight);
+        if let Err(problem) = self.cx.state.store(lock, &self.record) {
             // Whatever is pulled and not written down is nobody's, and stays.
             log::debug!("{problem}");
         }
@@ -110,10 +109,10 @@ impl Run<'_> {
     /// # Errors
     /// When it does, or the engine does not answer.
     fn let_pass(&self, sight: &Observation, actions: &[Action]) -> Result<(), Problem> {
-        let (name, top) = (self.service.name.as_str(), self.pass.git.top());
+        let (name, top) = (self.service.name.as_str(), self.cx.git.top());
         let check = Preflight::new(self.host, self.effective().0, sight, actions, top);
-        let Some(other) = check.among(self.pass, name).comes_after()? else { return Ok(()) };
-        self.pass.lineup.put_off(name);
+        let Some(other) = check.among(self.cx, name).comes_after()? else { return Ok(()) };
+        self.cx.lineup.put_off(name);
         log::debug!("{name} comes after {other}, which makes what it needs");
         // Nobody is told: it has its turn in this very pass.
         Err(Problem::interrupted())
@@ -127,7 +126,7 @@ impl Run<'_> {
             return Ok(());
         }
         let (changes, no_time) =
-            policy::changes(self.host, self.service, &self.stacks, &self.record)?;
+            window::changes(self.host, self.service, &self.stacks, &self.record)?;
         if let Changes::Deferred(until) = &changes {
             self.no_time = no_time;
             self.window = Some(until.clone());

@@ -6,26 +6,26 @@ use super::{Deeds, Run, blocked};
 use crate::config::Service;
 use crate::decide::plan::{Action, Step, Waits};
 use crate::problem::Problem;
+use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::Outlook;
 use crate::reconcile::images::disk_space::lacking;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::operator::accept::refuses;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::preflight::accepted::refuses;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::policy::{self, Moving};
+use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::secrets::of_service;
+use crate::reconcile::stack::{Stacks, policy};
 use crate::secrets;
 
 /// Says what [`run`](super::run) would do, and which images it would fetch. Changes nothing.
-pub fn foresee(pass: &Pass<'_>, service: &Service) -> (ServiceReport, Vec<String>) {
+pub fn foresee(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<String>) {
     let _run = secrets::Scope::open();
     secrets::know(of_service(service));
-    let foretold = || match paused(pass, service)? {
+    let foretold = || match paused(cx, service)? {
         Some(report) => Ok(report),
-        None => Run::begin(pass, service, None)?.foretell(),
+        None => Run::begin(cx, service, None)?.foretell(),
     };
     let name = service.name.as_str();
     let report = foretold().unwrap_or_else(|problem| ServiceReport::stopped(name, problem));
@@ -34,12 +34,12 @@ pub fn foresee(pass: &Pass<'_>, service: &Service) -> (ServiceReport, Vec<String
 }
 
 /// What [`run`](super::run) would do if all other services gave way.
-pub fn outlook(pass: &Pass<'_>, service: &Service) -> Outlook {
+pub fn outlook(cx: &Context<'_>, service: &Service) -> Outlook {
     let foretold = || {
-        if let Some(report) = paused(pass, service)? {
+        if let Some(report) = paused(cx, service)? {
             return Ok(Outlook { actions: report.actions, ..Outlook::default() });
         }
-        let mut run = Run::begin(pass, service, None)?;
+        let mut run = Run::begin(cx, service, None)?;
         let report = run.foretell()?;
         Ok::<Outlook, Problem>(Outlook { actions: report.actions, made: run.into_kept_up().list })
     };
@@ -63,12 +63,12 @@ impl Run<'_> {
         let mut report = self.report();
         report.actions = self.plan(&sight)?;
         let (unasked, refused) = self.images_delayed(&report.actions, &sight);
-        let (supposes, floor_bytes) = (self.pass.supposes.get(), self.pass.disk_floor_bytes());
+        let (supposes, floor_bytes) = (self.cx.supposes.get(), self.cx.disk_floor_bytes());
         let mut failed = lacking(self.host, &report.actions, floor_bytes, !supposes);
         failed.extend(refused.into_iter().chain(unasked.clone()));
         self.keep_up_unmade(&mut sight, (&failed, &[]), &mut report)?;
         report.gate = self.gate.said();
-        report.actions.retain(|one| supposes || self.pass.siblings.is_first_to_remove(one));
+        report.actions.retain(|one| supposes || self.cx.siblings.is_first_to_remove(one));
         let unset = self.unset(&report.actions);
         let mut doomed = self.doomed_beside_others(&sight, &report.actions)?;
         let stuck = self.stuck(&report.actions, &failed, &doomed, unset.as_ref());
@@ -96,14 +96,14 @@ impl Run<'_> {
         let unmade = self.blocked(&report.actions, &[], &obstacles, sight);
         blocked::tell(&mut report.actions, &unmade);
         if report.actions.iter().any(|action| stops(action, sight)) {
-            let scripts = Scripts::new(self.pass, self.service, &self.record.commit);
+            let scripts = Scripts::new(self.cx, self.service, &self.record.commit);
             report.error = report.error.or_else(|| scripts.unusable());
         }
         let all: Vec<&Action> = report.actions.iter().collect();
         report.error = report.error.or_else(|| self.asks_too_much(&all));
         let replaced = report.actions.iter().filter(|action| action.step == Step::Recreate);
         if !supposes {
-            self.pass.foresee(replaced.flat_map(|action| sight.ids_of(&action.key())));
+            self.cx.foresee(replaced.flat_map(|action| sight.ids_of(&action.key())));
         }
         let seen = self.seen(sight);
         report
@@ -113,8 +113,11 @@ impl Run<'_> {
             let name = key.service;
             format!("{name} runs and is not active: no profile of it is on; it is left alone")
         }));
-        report.notes.extend(self.pass.shared_paths(self.service.name.as_str(), &self.stacks));
-        report.notes.extend(self.pass.foresee_files(self.service, &self.stacks, &moving));
+        report
+            .notes
+            .extend(self.cx.worktree.shared_paths(self.service.name.as_str(), self.stacks.paths()));
+        let used = self.stacks.used_paths(self.cx.git.top());
+        report.notes.extend(self.cx.worktree.foresee_files(self.service, &used, &moving));
         Ok(report)
     }
 

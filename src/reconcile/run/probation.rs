@@ -11,11 +11,11 @@ use crate::config::Service;
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{HealthStatus, Inspected, State};
+use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::apply::leftovers;
+use crate::reconcile::context::Context;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
-use crate::reconcile::pass::Pass;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Probation, Projects, Quarantine, Record, Release, ServiceLock, ServiceRecord};
 
@@ -24,12 +24,12 @@ use crate::state::{Probation, Projects, Quarantine, Record, Release, ServiceLock
 /// # Errors
 /// When the engine does not answer.
 pub(super) fn judge(
-    pass: &Pass<'_>,
+    cx: &Context<'_>,
     service: &Service,
     lock: Option<&ServiceLock>,
     record: Record,
 ) -> Result<Record, Problem> {
-    let now = pass.clients.clock.now();
+    let now = cx.clients.clock.now();
     let Some(probation) = record.probation.clone().filter(|one| now < one.until) else {
         return Ok(record);
     };
@@ -39,18 +39,18 @@ pub(super) fn judge(
         // The clock was put back: nothing that happened since can be told from what was before.
         return Ok(record);
     }
-    let company = Company { pass, service, record: &record, changed };
+    let company = Company { cx, service, record: &record, changed };
     let mut bad = Vec::new();
     for (project, names) in &probation.services {
-        let containers = pass.clients.engine()?.containers(project)?;
+        let containers = cx.clients.engine()?.containers(project)?;
         for name in names {
             let mine = containers.iter().filter(|c| c.compose_service == *name);
-            for container in mine.filter(|c| !leftovers::is_temporary(&c.name)) {
+            for container in mine.filter(|c| !is_temporary(&c.name)) {
                 let known = record.service(&ServiceKey::new(project, name));
                 if !known.is_some_and(|known| known.containers.contains(&container.id.0)) {
                     continue;
                 }
-                let seen = pass.clients.engine()?.inspect(&container.id)?;
+                let seen = cx.clients.engine()?.inspect(&container.id)?;
                 let older = probation.ran_before.contains(&container.id.0);
                 let Some(seen) = seen else { continue };
                 let key = ServiceKey::new(project, name);
@@ -75,7 +75,7 @@ pub(super) fn judge(
         None => migrated,
     };
     bad.retain(|(key, ..)| !keeps(key));
-    let earlier = pass.state.releases(service.name.as_str());
+    let earlier = cx.state.releases(service.name.as_str());
     let earlier = earlier.iter().rev().find(|release| release.id != record.release);
     match (bad.first(), earlier) {
         (Some(_), Some(earlier)) => {
@@ -84,7 +84,7 @@ pub(super) fn judge(
                 log::warn!("{}: within its probation: {message}", service.name.as_str());
             }
             if let Some(lock) = lock {
-                pass.state.store(lock, &record)?;
+                cx.state.store(lock, &record)?;
             }
             Ok(record)
         }
@@ -119,14 +119,14 @@ fn fault(name: &str, seen: &Inspected, older: bool, now: DateTime<Utc>) -> Optio
 /// Whether a fault is the container's own: nobody stopped it, neither an engine that ended; and it was not
 /// started by a new engine, which starts all at once, whoever needs whom.
 fn is_its_own(company: &Company<'_>, seen: &Inspected) -> Result<bool, Problem> {
-    let Company { pass, changed, .. } = *company;
-    let now = pass.clients.clock.now();
+    let Company { cx, changed, .. } = *company;
+    let now = cx.clients.clock.now();
     let has_ended = seen.state == State::Exited;
     if has_ended && company.stopped_by_hand(seen)? {
         return Ok(false);
     }
     // Not the engine of the pass: one that is about to end would still answer there.
-    let engine = pass.clients.connect_engine()?;
+    let engine = cx.clients.connect_engine()?;
     let started = seen.started_at.unwrap_or(now) - SETTLING;
     let since = if has_ended { seen.finished_at } else { None };
     was_there_since(&engine, since.unwrap_or(changed.max(started)), now)

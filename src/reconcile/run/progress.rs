@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::decide::plan::Action;
 use crate::docker::engine::{ContainerId, State};
-use crate::reconcile::apply::Verdicts;
-use crate::reconcile::images::pull::Failed;
+use crate::reconcile::images::Failed;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::turns::Turn;
+use crate::reconcile::verify::Verdicts;
 use crate::state::history::Evidence;
 
 /// What a run did so far.

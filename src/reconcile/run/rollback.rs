@@ -27,14 +27,14 @@ impl Run<'_> {
         report.error = failure.problem();
         report.result = Some(Outcome::Failed);
         log::warn!("{name}: {}, putting back what was in force", failure.words());
-        if let Err(problem) = self.pass.state.store(lock, &record) {
+        if let Err(problem) = self.cx.state.store(lock, &record) {
             // Without it the same is tried again some day; what is down must come up all the same.
             log::warn!("{name}: {problem}");
         }
-        let mut run = Run::open(self.pass, self.service, Some(lock), record, Purpose::Undo)?;
+        let mut run = Run::open(self.cx, self.service, Some(lock), record, Purpose::Undo)?;
         let mut undone = ServiceReport::new(name);
         let mut back = run.plan_and_pull(&mut undone)?;
-        let scripts = Scripts::new(self.pass, self.service, &self.record.commit);
+        let scripts = Scripts::new(self.cx, self.service, &self.record.commit);
         run.deploy(lock, &scripts, &mut back, &mut undone)?;
         report.notes.extend(undone.notes);
         // What was in force may have gone bad as well.

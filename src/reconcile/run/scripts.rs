@@ -11,14 +11,13 @@ use crate::config::Service;
 use crate::decide::plan::Action;
 use crate::git::EntryKind;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::pass::Pass;
+use crate::reconcile::context::Context;
 use crate::reconcile::report::Outcome;
-use crate::reconcile::resolve::short;
+use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
-use crate::secrets;
-use crate::sys;
 use crate::sys::exec::{ExecError, Exit, Job, Output};
 use crate::sys::files::Files;
+use crate::{secrets, sys};
 
 /// So many of its last lines are told when a script fails.
 const LINES_MAX: usize = 5;
@@ -27,7 +26,7 @@ const LINE_CHARS_MAX: usize = 200;
 
 /// The scripts around one run of one service.
 pub struct Scripts<'a> {
-    pass: &'a Pass<'a>,
+    cx: &'a Context<'a>,
     service: &'a Service,
     /// The commit of the release in force; empty before the first.
     previous: String,
@@ -37,8 +36,8 @@ pub struct Scripts<'a> {
 impl<'a> Scripts<'a> {
     /// The scripts of a service, none of which has run.
     #[must_use]
-    pub fn new(pass: &'a Pass<'a>, service: &'a Service, previous: &str) -> Scripts<'a> {
-        Scripts { pass, service, previous: previous.to_owned(), agreed: Cell::new(false) }
+    pub fn new(cx: &'a Context<'a>, service: &'a Service, previous: &str) -> Scripts<'a> {
+        Scripts { cx, service, previous: previous.to_owned(), agreed: Cell::new(false) }
     }
 
     /// Asks `pre_script` whether the actions may be carried out, and returns its objection.
@@ -121,11 +120,11 @@ impl<'a> Scripts<'a> {
             ("LANG", "C.UTF-8".into()),
             ("RENEW_SCRIPT", key.into()),
             ("RENEW_SERVICE", self.service.name.as_str().into()),
-            ("RENEW_COMMIT", self.pass.target.id.as_str().into()),
+            ("RENEW_COMMIT", self.cx.target.id.as_str().into()),
             ("RENEW_PREVIOUS_COMMIT", self.previous.as_str().into()),
             ("RENEW_ACTIONS", list.into()),
         ];
-        env.extend(self.pass.clients.docker_env());
+        env.extend(self.cx.clients.docker_env());
         env
     }
 
@@ -138,14 +137,14 @@ impl<'a> Scripts<'a> {
     ) -> Result<(), Problem> {
         let program = self.lay_out(key, path)?;
         // It may print what lies beside it.
-        stacks.keep_secret(self.pass.git.top(), self.pass.resolver.export()?.root());
+        stacks.keep_secret(self.cx.git.top(), self.cx.resolver.export()?.root());
         log::info!("{}: running {key} {}", self.service.name.as_str(), path.display());
         let mut job = Job::new(&program, self.service.timeouts.script);
-        job.cwd = Some(self.pass.git.top().join(self.pass.git.base()));
+        job.cwd = Some(self.cx.git.top().join(self.cx.git.base()));
         job.output = Output::Together;
-        job.record = Some(self.pass.state.running(self.service.name.as_str()));
+        job.record = Some(self.cx.state.running(self.service.name.as_str()));
         job = env.into_iter().fold(job, |job, (name, value)| job.env(name, value));
-        let (how, said) = match self.pass.clients.exec.run(&job) {
+        let (how, said) = match self.cx.clients.exec.run(&job) {
             Ok(done) if done.ok() => {
                 log::debug!("{key} said: {}", done.complaint());
                 return Ok(());
@@ -180,10 +179,10 @@ impl<'a> Scripts<'a> {
             let message = format!("{key} {} {what}", self.named(path));
             Err(Problem::setup(reason, message, way_out))
         };
-        let export = self.pass.resolver.export()?;
-        export.complete(self.pass.git)?;
+        let export = self.cx.resolver.export()?;
+        export.complete(self.cx.git)?;
         // A link is followed as in the tree; the files beside the script are those beside the file itself.
-        let path = export.links().inside(&self.pass.git.base().join(path))?;
+        let path = export.links().inside(&self.cx.git.base().join(path))?;
         let name = path.to_string_lossy();
         let Some(entry) = export.entry(&name) else {
             let way_out = format!("correct {key}, or push the file");
@@ -198,7 +197,7 @@ impl<'a> Scripts<'a> {
             return Ok(place);
         }
         // Too large to be laid out with the rest, or run by its first line alone.
-        let content = self.pass.git.content(entry)?;
+        let content = self.cx.git.content(entry)?;
         if entry.kind == EntryKind::File && !content.starts_with(b"#!") {
             let what = "is not executable and does not begin with `#!`";
             let way_out = format!("run `git update-index --chmod=+x {name}` and push that");
@@ -212,7 +211,7 @@ impl<'a> Scripts<'a> {
     }
 
     fn cannot_run(&self, key: &str, path: &Path, program: &Path, error: &ExecError) -> Problem {
-        let dir = self.pass.state.temp();
+        let dir = self.cx.state.temp();
         let (why, way_out) = match error {
             ExecError::NotFound(_) => (
                 "this host has no program as its first line names".to_owned(),
@@ -233,7 +232,7 @@ impl<'a> Scripts<'a> {
 
     /// As messages call a script.
     fn named(&self, path: &Path) -> String {
-        format!("{} of commit {}", path.display(), short(&self.pass.target.id))
+        format!("{} of commit {}", path.display(), short(&self.cx.target.id))
     }
 }
 

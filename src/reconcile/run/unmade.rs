@@ -7,7 +7,7 @@ use super::{Purpose, Run};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::State;
 use crate::problem::Problem;
-use crate::reconcile::images::pull::Failed;
+use crate::reconcile::images::Failed;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::exposure::not_accepted;
 use crate::reconcile::report::ServiceReport;

@@ -7,7 +7,7 @@ use super::validate::brings_no_state;
 use crate::config::Config;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 
 /// Opens the working tree, with the credentials of the configuration for its remote. Where these are
 /// missing or open to others, the remote cannot be asked, and that is all.

@@ -1,8 +1,6 @@
 //! The repository of a pass: opened with its credentials, and which commit may be worked towards.
 //! A refusal never stops healing: what was accepted last stays in force.
 
-pub use super::open::{open, open_for_plan, open_or_clone};
-
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,10 +10,12 @@ use super::validate::{Listed, sound};
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
-use crate::reconcile::Clients;
+use crate::reconcile::clients::Clients;
 use crate::state::StateDir;
 use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
+
+pub use super::open::{open, open_for_plan, open_or_clone};
 
 /// The commit that a pass works towards, and how the tree differs from it.
 pub struct Aim {
@@ -278,4 +278,10 @@ fn check_branch(git: &Git<'_>, standing: &TreePosition, branch: &str) -> Result<
         format!("{} has {now} checked out, not {branch}", git.top().display()),
         format!("run `git -C {} switch {branch}`, or set repo.branch", git.top().display()),
     ))
+}
+
+/// A commit id as people read it.
+#[must_use]
+pub fn short(id: &str) -> &str {
+    id.get(..12).unwrap_or(id)
 }

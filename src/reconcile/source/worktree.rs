@@ -1,23 +1,99 @@
 //! The working tree of a pass: which of its paths follow the branch at once, and which wait for the
 //! run of a service. Moves files and nothing else.
 
-use std::collections::BTreeSet;
+mod local_work;
+
+use std::cell::{Ref, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 
-use super::path_owners::meets;
-use super::target;
+use super::path_owners::{Ownership, meets};
+use super::repository::Keeper;
+use super::target::{self, Aim, short};
 use super::unmoved::Unmoved;
-use crate::config::Service;
-use crate::git::{self, Git, Move, Moves, SavedWork};
+use crate::config::{Config, Service};
+use crate::git::{self, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::pass::Pass;
-use crate::reconcile::resolve::short;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::policy::{self, Moving};
+use crate::reconcile::clients::Clients;
+use crate::state::StateDir;
+use crate::sys::env::hostname;
 use crate::sys::lock::Lock;
 
-impl Pass<'_> {
+/// Which files of a service may move.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Moving {
+    /// None: its changes wait, or it is only observed.
+    Nothing,
+    /// All but these mounted ones, whose compose services are only observed.
+    AllBut(BTreeSet<String>),
+}
+
+/// The paths of the repository that the stacks of one service use.
+pub struct UsedPaths {
+    /// Every path that compose reads or a container mounts.
+    pub all: BTreeSet<String>,
+    /// Mounted paths with content in large file storage.
+    pub large: BTreeSet<String>,
+    /// Mounted paths by compose service.
+    pub mounted: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// The working tree on its way to the target commit of a pass.
+pub struct Worktree<'a> {
+    /// Source of the time and of stop requests.
+    pub clients: &'a Clients<'a>,
+    /// The configuration of the pass.
+    pub config: &'a Config,
+    /// The state directory.
+    pub state: &'a StateDir,
+    /// The repository.
+    pub git: &'a Git<'a>,
+    /// Locks and repairs the repository. A plan has none and moves nothing.
+    pub keeper: Option<Keeper<'a>>,
+    /// The target commit, and the position of the tree when the pass began.
+    pub aim: &'a Aim,
+    position: RefCell<TreePosition>,
+    ownership: RefCell<Ownership>,
+    differences: RefCell<Option<Rc<Vec<Move>>>>,
+}
+
+impl<'a> Worktree<'a> {
+    /// Reads from the state which service uses which path. Moves nothing yet.
+    pub fn new(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        state: &'a StateDir,
+        git: &'a Git<'a>,
+        keeper: Option<Keeper<'a>>,
+        aim: &'a Aim,
+    ) -> Worktree<'a> {
+        let in_repo = target::config_path(config, git);
+        let ownership =
+            Ownership::read(&config.services, &hostname(), git.base(), state, in_repo.as_deref());
+        Worktree {
+            clients,
+            config,
+            state,
+            git,
+            keeper,
+            aim,
+            position: RefCell::new(aim.standing.clone()),
+            ownership: RefCell::new(ownership),
+            differences: RefCell::new(aim.differences.clone()),
+        }
+    }
+
+    /// Returns the position of the tree after the moves so far.
+    pub fn position(&self) -> TreePosition {
+        self.position.borrow().clone()
+    }
+
+    /// Returns the owners of paths and compose services.
+    pub fn ownership(&self) -> Ref<'_, Ownership> {
+        self.ownership.borrow()
+    }
+
     /// Moves every path that no service uses. Returns whether the configuration file was one. Where renew only
     /// looks on, the tree is somebody else's to move, unless that file itself changes.
     ///
@@ -33,7 +109,7 @@ impl Pass<'_> {
         if self.only_observes() && !config_moves {
             return Ok(false);
         }
-        let behind = self.standing.borrow().head != *self.target;
+        let behind = self.position.borrow().head != self.aim.target;
         if behind || !moving.is_empty() {
             let put_aside = self.move_tree(self.git, &moving, &held)?;
             self.tell_aside(lock, self.git, put_aside, None);
@@ -42,9 +118,9 @@ impl Pass<'_> {
     }
 
     /// Whether no service of this host is ever changed.
-    pub fn only_observes(&self) -> bool {
+    fn only_observes(&self) -> bool {
         let mut here = self.config.here().peekable();
-        here.peek().is_some() && here.all(policy::is_observed)
+        here.peek().is_some() && here.all(Service::is_observed)
     }
 
     /// The paths that a service uses and that are not yet as the target has them.
@@ -70,18 +146,18 @@ impl Pass<'_> {
     pub fn move_files(
         &self,
         service: &Service,
-        stacks: &Stacks,
+        used: &UsedPaths,
         moving: &Moving,
     ) -> Result<(), Problem> {
         if *moving == Moving::Nothing {
             return Ok(());
         }
         self.take_up_checkout()?;
-        self.ownership.borrow_mut().add(service.name.as_str(), stacks.paths());
+        self.ownership.borrow_mut().add(service.name.as_str(), used.all.clone());
         let changes = self.differences()?;
         let (moving, held): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.moves_with(service, moving, change));
-        let large = stacks.large_paths();
+        let large = &used.large;
         if moving.is_empty() && large.is_empty() {
             return Ok(());
         }
@@ -93,7 +169,7 @@ impl Pass<'_> {
         }
         if !moving.is_empty() {
             let put_aside = keeper.work(&lock, |git| self.move_tree(git, &moving, &held))?;
-            self.tell_aside(&lock, self.git, put_aside, Some(stacks));
+            self.tell_aside(&lock, self.git, put_aside, Some(used));
         }
         if !large.is_empty() {
             keeper.work(&lock, |git| git::lfs::fill_pointers(git, &large))?;
@@ -102,7 +178,7 @@ impl Pass<'_> {
     }
 
     /// Whether a path moves with the files of a service.
-    pub fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
+    fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
         let Moving::AllBut(staying) = moving else { return false };
         self.ownership.borrow().uses(service.name.as_str(), &change.path)
             && !meets(staying, &change.path)
@@ -143,7 +219,7 @@ impl Pass<'_> {
             return Ok(());
         }
         let lock = keeper.lock()?;
-        let standing = self.standing.borrow().clone();
+        let standing = self.position();
         let save_as = self.save_as();
         let count = moving.len();
         let moves = Moves {
@@ -192,12 +268,12 @@ impl Pass<'_> {
         *self.differences.borrow_mut() = None;
         let save_as = self.save_as();
         let count = moving.len();
-        let standing = self.standing.borrow().clone();
+        let standing = self.position();
         let put_aside = git::checkout::follow(
             git,
             &Moves {
                 from: &standing,
-                target: self.target,
+                target: &self.aim.target,
                 moving: moving.to_vec(),
                 staying: held.to_vec(),
                 save_as: &save_as,
@@ -205,35 +281,35 @@ impl Pass<'_> {
         )?;
         if count > 0 {
             let paths = if count == 1 { "path" } else { "paths" };
-            log::info!("moved {count} {paths} to {}", short(&self.target.id));
+            log::info!("moved {count} {paths} to {}", short(&self.aim.target.id));
         } else {
             // Only the branch moved: what differed still does, or it is looked at again.
             let taught: Option<Vec<Move>> =
                 held.iter().map(|change| change.after_index_update()).collect();
             *self.differences.borrow_mut() = taught.map(Rc::new);
         }
-        let mut standing = self.standing.borrow_mut();
-        if standing.head != *self.target {
-            standing.before = Some(std::mem::replace(&mut standing.head, self.target.clone()));
+        let mut standing = self.position.borrow_mut();
+        if standing.head != self.aim.target {
+            standing.before = Some(std::mem::replace(&mut standing.head, self.aim.target.clone()));
         }
         Ok(put_aside)
     }
 
     /// Where the tree differs from the target, looked up again after every move.
-    pub fn differences(&self) -> Result<Rc<Vec<Move>>, Problem> {
+    fn differences(&self) -> Result<Rc<Vec<Move>>, Problem> {
         if let Some(known) = self.differences.borrow().as_ref() {
             return Ok(Rc::clone(known));
         }
-        let found = Rc::new(git::differences::list(self.git, self.target)?);
+        let found = Rc::new(git::differences::list(self.git, &self.aim.target)?);
         *self.differences.borrow_mut() = Some(Rc::clone(&found));
         Ok(found)
     }
 
     /// Changed paths that a service shares with others: they move with the first of them.
     #[must_use]
-    pub fn shared_paths(&self, service: &str, stacks: &Stacks) -> Vec<String> {
+    pub fn shared_paths(&self, service: &str, paths: BTreeSet<String>) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
-        self.ownership.borrow_mut().add(service, stacks.paths());
+        self.ownership.borrow_mut().add(service, paths);
         let ownership = self.ownership.borrow();
         let note = |change: &Move| {
             let others = ownership.others(service, &change.path);
@@ -241,12 +317,5 @@ impl Pass<'_> {
             mine.then(|| format!("{} moves for {} too", change.path, others.join(", ")))
         };
         changes.iter().filter_map(note).collect()
-    }
-}
-
-impl Stacks {
-    /// Mounted paths with something in large file storage.
-    fn large_paths(&self) -> BTreeSet<String> {
-        self.list.iter().flat_map(|stack| stack.resolved.large.iter().cloned()).collect()
     }
 }

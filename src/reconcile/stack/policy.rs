@@ -3,20 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use chrono::{DateTime, Local, Utc};
 use serde_json::Value;
 
-use super::Stacks;
 use crate::config::value::choice;
 use crate::config::{ImageCheck, Reason, Service};
 use crate::decide::plan::{
     Changes, Desired, DesiredService, Fetch, FilesAction, Heal, Policy, ServiceKey, Waits,
 };
-use crate::decide::window::{self, Opening, Window};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
-use crate::state::Record;
-use crate::sys::zone;
+use crate::reconcile::source::worktree::Moving;
 
 /// How a compose service may be treated while the changes of its service may be made at `changes`.
 #[must_use]
@@ -43,64 +37,6 @@ pub fn of(service: &Service, compose_service: &str, changes: &Changes) -> Policy
         },
         ..Policy::default()
     }
-}
-
-/// When changes of a service may be made: in its windows, and at any time while nothing of it was
-/// ever here, since then there is nothing that a window protects. Where the local time is not known,
-/// no window is known to be open, and the problem is told.
-///
-/// # Errors
-/// When the engine does not answer.
-pub fn changes(
-    host: &Clients<'_>,
-    service: &Service,
-    stacks: &Stacks,
-    record: &Record,
-) -> Result<(Changes, Option<Problem>), Problem> {
-    match in_windows(&service.windows, host.clock.now()) {
-        (Changes::Deferred(_), _) if is_first(host, stacks, record)? => {
-            Ok((Changes::Allowed, None))
-        }
-        known => Ok(known),
-    }
-}
-
-fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Problem>) {
-    if windows.is_empty() {
-        return (Changes::Allowed, None);
-    }
-    if let Err(bad) = zone::check() {
-        let problem = Problem::setup(Cause::TimeZone, bad.to_string(), "windows are in local time");
-        return (Changes::Deferred("the time zone is known".to_owned()), Some(problem));
-    }
-    let changes = match window::opening(windows, now, &Local) {
-        Opening::Open => Changes::Allowed,
-        Opening::Closed { opens: None } => Changes::Deferred("a window opens".to_owned()),
-        Opening::Closed { opens: Some(opens) } => {
-            Changes::Deferred(opens.with_timezone(&Local).format("%Y-%m-%d %H:%M %:z").to_string())
-        }
-    };
-    (changes, None)
-}
-
-fn is_first(host: &Clients<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
-    if !record.projects.is_empty() {
-        return Ok(false);
-    }
-    for project in stacks.projects() {
-        if !host.engine()?.containers(&project)?.is_empty() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-/// Whether renew only looks on, whatever changes in a service.
-#[must_use]
-pub fn is_observed(service: &Service) -> bool {
-    let observes = |mode: choice::Mode| mode == choice::Mode::Observe;
-    observes(service.policy.mode)
-        && service.per_service.keys().all(|one| observes(service.for_compose_service(one).mode))
 }
 
 /// What holds for containers that no compose service stands behind.
@@ -139,14 +75,6 @@ fn fetch_said(policy: Option<&str>, refresh_after: Option<&str>) -> Fetch {
     }
 }
 
-/// Whether the image of a service with a `build:` section is fetched all the same: git names it, and says
-/// in so many words when. Others build it.
-#[must_use]
-pub fn is_fetched(service: &Value) -> bool {
-    let policy = service["pull_policy"].as_str().unwrap_or_default();
-    service["image"].is_string() && !["", "never", "build"].contains(&policy)
-}
-
 /// `2w`, `1d12h`: weeks, days, hours, minutes and seconds.
 fn period_of(text: &str) -> Option<Duration> {
     let (mut seconds, mut number) = (0_u64, None);
@@ -167,15 +95,6 @@ fn period_of(text: &str) -> Option<Duration> {
         seconds = seconds.checked_add(number.take()?.checked_mul(unit)?)?;
     }
     (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
-}
-
-/// Which files of a service may move.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Moving {
-    /// None: its changes wait, or it is only observed.
-    Nothing,
-    /// All but these mounted ones, whose compose services are only observed.
-    AllBut(BTreeSet<String>),
 }
 
 /// Which files of a service may move with what is planned, while some of it may wait.

@@ -6,80 +6,16 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::{Stack, Stacks};
-use crate::decide::plan::{
-    Action, ContainerFact, Definition, Desired, Kind, Memory, Observed, ServiceKey, Wait, Waits,
-    dangers, plan, put_off, resting,
-};
+use crate::decide::plan::{ServiceKey, Waits};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::Clients;
-use crate::reconcile::model::{NOT_DEFINITION, sha256};
-use crate::reconcile::observe::Observation;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::NOT_DEFINITION;
 use crate::state::{Record, ServiceRecord};
+use crate::sys::sha256::sha256;
 
 /// The parts of a recorded definition beside the service itself.
 const SECTIONS: &[&str] = &["networks", "volumes", "configs", "secrets"];
-
-/// What is kept up while changes wait.
-pub struct InForce {
-    /// The stacks, with those that wait as they were recorded.
-    pub stacks: Stacks,
-    /// The same for the planner.
-    pub desired: Desired,
-    /// Who waits, and why.
-    pub waits: Waits,
-}
-
-impl InForce {
-    /// The plan for what git declares, with what heals or restores what is in force in the place of
-    /// those that wait.
-    #[must_use]
-    pub fn put_off(
-        &self,
-        actions: Vec<Action>,
-        declared: &Desired,
-        memory: &Memory,
-        sight: &Observation,
-    ) -> Vec<Action> {
-        let mut remembered = self.stacks.memory(&sight.record);
-        let mut desired = resting(&self.desired, &self.waits);
-        let observed = self.told_apart(&sight.observed, &sight.record, &mut desired);
-        if self.waits.of.values().any(Wait::restores) {
-            // What was put elsewhere by the target that failed stays where it is, and is nobody's loss.
-            let found = dangers(&desired, &remembered, &observed).into_iter();
-            let moved = found.filter(|danger| danger.kind == Kind::MountMoved);
-            remembered.accepted.extend(moved.map(|danger| danger.fingerprint));
-        }
-        let healed = plan(&desired, &remembered, &observed);
-        put_off(actions, (&healed, &self.desired), declared, memory, &sight.observed, &self.waits)
-    }
-
-    /// What was seen, with the containers of those that are restored told apart: only the recorded ones
-    /// are of the release in force, whatever their labels say. One that is loses nothing by the loss
-    /// of its image.
-    fn told_apart(&self, observed: &Observed, record: &Record, desired: &mut Desired) -> Observed {
-        let mut observed = observed.clone();
-        for key in self.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
-            let past = record.service(key);
-            let mut all_in_force = true;
-            let mine = |c: &&mut ContainerFact| c.belongs_to(key);
-            for container in observed.containers.iter_mut().filter(mine) {
-                let known = past.is_some_and(|past| past.containers.contains(&container.id));
-                container.definition = if known { Definition::Known } else { Definition::Foreign };
-                all_in_force &= past.is_some_and(|past| past.image_id == container.image_id);
-            }
-            let stacks = desired.stacks.iter_mut().filter(|stack| stack.project == key.project);
-            let declared = stacks.filter_map(|stack| stack.services.get_mut(&key.service));
-            for declared in declared {
-                declared.policy.on_image &= !all_in_force;
-                if let Some(past) = past {
-                    declared.files.clone_from(&past.files);
-                }
-            }
-        }
-        observed
-    }
-}
 
 impl Stacks {
     /// The same stacks with the recorded definitions in the place of the declared ones, for those that
@@ -117,7 +53,7 @@ impl Stacks {
                 let image = if wait.restores() { image(past)? } else { past.image.clone() };
                 let differs = !declared
                     || wait.restores()
-                    || stack.differs(name, past, &meant.definition, &image);
+                    || differs(stack, name, past, &meant.definition, &image);
                 if differs && placed.insert(key) {
                     overlay(&mut stack.resolved.model, name, past, &image);
                     stack.in_force.insert(name.clone());
@@ -154,18 +90,16 @@ pub fn image_in_force(host: &Clients<'_>, past: &ServiceRecord) -> Result<String
     }
 }
 
-impl Stack {
-    /// Whether one compose service is declared otherwise than recorded; `meant` is its recorded
-    /// definition as compose reads it now.
-    fn differs(&self, name: &str, past: &ServiceRecord, meant: &str, image: &str) -> bool {
-        let model = self.model();
-        let Some((_, value)) = model.services().find(|(other, _)| *other == name) else {
-            return false;
-        };
-        model.image(name, value) != image
-            || model.replicas(value) != past.replicas
-            || sha256(&model.definition(value).to_string()) != meant
-    }
+/// Whether one compose service is declared otherwise than recorded; `meant` is its recorded
+/// definition as compose reads it now.
+fn differs(stack: &Stack, name: &str, past: &ServiceRecord, meant: &str, image: &str) -> bool {
+    let model = stack.model();
+    let Some((_, value)) = model.services().find(|(other, _)| *other == name) else {
+        return false;
+    };
+    model.image(name, value) != image
+        || model.replicas(value) != past.replicas
+        || sha256(&model.definition(value).to_string()) != meant
 }
 
 /// One recorded compose service in a resolved model, with all it refers to.

@@ -9,11 +9,12 @@ use serde_json::Value;
 
 use super::{Stack, Stacks};
 use crate::decide::plan::Desired;
-use crate::reconcile::model::sha256;
 use crate::reconcile::model::variables;
+use crate::reconcile::resolve::export::PROGRAM;
 use crate::reconcile::resolve::spec::inputs;
 use crate::state::{Record, ServiceRecord};
 use crate::sys::fs::Stamp;
+use crate::sys::sha256::sha256;
 
 /// What is written down of a compose service in the form of this version.
 #[derive(Debug, Clone, Copy)]
@@ -140,9 +141,6 @@ fn without_the_fault(former: &str, top: &str) -> String {
     }
     value + rest
 }
-
-/// How the content of a file that may be executed ends.
-pub const PROGRAM: &str = "+x";
 
 /// The hash of what compose read, as former versions reckoned it: an `.env` of the commit counted as one
 /// beside it, too.

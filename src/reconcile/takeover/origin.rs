@@ -12,11 +12,12 @@ use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, Inspected};
 use crate::git::Commit;
 use crate::problem::Problem;
-use crate::reconcile::clients::{Hashes, join};
+use crate::reconcile::context::Context;
 use crate::reconcile::model::variables;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
+use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::Env;
-use crate::reconcile::resolve::{DEADLINE, Resolver};
+use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::Resolved;
 
@@ -87,7 +88,7 @@ impl Origin {
     /// # Errors
     /// When compose cannot be asked.
     pub fn new(
-        pass: &Pass<'_>,
+        cx: &Context<'_>,
         (stack, declared): (Stack, DesiredStack),
         commit: &str,
         strangers: &[Stranger],
@@ -101,7 +102,7 @@ impl Origin {
                 *image = one.first.image_ref.replace('$', "$$").into();
             }
         }
-        let hashes = pass.clients.hashes_of(&stack, model, pass.resolver.temp())?;
+        let hashes = hashes_of(cx.clients, &stack, model, cx.resolver.temp())?;
         Ok(Origin { commit: commit.to_owned(), stack, declared, hashes })
     }
 
@@ -110,25 +111,25 @@ impl Origin {
     /// # Errors
     /// When that commit is not here, or compose cannot resolve it there.
     pub fn at(
-        pass: &Pass<'_>,
+        cx: &Context<'_>,
         service: &Service,
         (stack, env): (&Stack, &Env),
         commit: &Commit,
         strangers: &[Stranger],
     ) -> Result<Origin, Problem> {
-        let compose = pass.clients.compose()?;
-        let (temp, skip) = (pass.resolver.temp().to_path_buf(), pass.config.state_dir.clone());
-        let aimed = (commit, None, pass.services());
-        let resolver = Resolver::new(pass.git, pass.keeper, aimed, &compose, temp, skip);
+        let compose = cx.clients.compose()?;
+        let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
+        let aimed = (commit, None, cx.services());
+        let resolver = Resolver::new(cx.git, cx.worktree.keeper, aimed, &compose, temp, skip);
         resolver.learn(&stack.resolved);
-        let resolved = resolver.resolve(&stack.spec, env, pass.clients.clock.now())?;
+        let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
         let stack = Stack { spec: stack.spec.clone(), resolved, in_force: BTreeSet::new() };
         let (list, renamed) = (vec![stack.clone()], Vec::new());
         let (fallen_back, contained) = (None, None);
         let stacks = Stacks { list, env: env.clone(), fallen_back, renamed, contained };
-        let desired = stacks.desired(service, pass.git.top(), &Changes::Allowed);
+        let desired = stacks.desired(service, cx.git.top(), &Changes::Allowed);
         let declared = desired.stacks.into_iter().next().unwrap_or_default();
-        Origin::new(pass, (stack, declared), &commit.id, strangers)
+        Origin::new(cx, (stack, declared), &commit.id, strangers)
     }
 
     /// Whether all containers of a service were made from it.
@@ -143,8 +144,8 @@ impl Origin {
 
 /// The stack out of the files that the label of a container names, as they are now, if the container was made
 /// from that: its definition is known then, though no commit has it.
-pub fn by_label(pass: &Pass<'_>, stack: &Stack, stranger: &Stranger) -> Option<Value> {
-    let container = stranger.containers.first().filter(|_| pass.trusts_tree())?;
+pub fn by_label(cx: &Context<'_>, stack: &Stack, stranger: &Stranger) -> Option<Value> {
+    let container = stranger.containers.first().filter(|_| cx.trusts_tree())?;
     let paths = |text: &str| text.split(',').map(PathBuf::from).collect::<Vec<PathBuf>>();
     let files = paths(container.config_files.as_deref()?);
     let env_files = container.labels.get(ENV_FILES).map_or_else(Vec::new, |text| paths(text));
@@ -161,14 +162,14 @@ pub fn by_label(pass: &Pass<'_>, stack: &Stack, stranger: &Stranger) -> Option<V
         variables: BTreeMap::new(),
     };
     let resolve = || {
-        let compose = pass.clients.compose()?;
+        let compose = cx.clients.compose()?;
         let (text, _) = compose.config(&scope, DEADLINE)?;
         let mut model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        variables::learn(&compose, &scope, &mut model, pass.resolver.temp(), DEADLINE)?;
+        variables::learn(&compose, &scope, &mut model, cx.resolver.temp(), DEADLINE)?;
         let resolved = Resolved { model, ..stack.resolved.clone() };
         let stack = Stack { resolved, ..stack.clone() };
         let of_it = std::slice::from_ref(stranger);
-        Origin::new(pass, (stack, DesiredStack::default()), "", of_it)
+        Origin::new(cx, (stack, DesiredStack::default()), "", of_it)
     };
     let origin: Result<Origin, Problem> = resolve();
     let origin = origin.inspect_err(|problem| log::debug!("{problem}")).ok()?;

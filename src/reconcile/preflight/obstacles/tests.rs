@@ -9,7 +9,7 @@ use crate::decide::plan::{
 };
 use crate::decide::waves::{Condition, Dependencies};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::images::pull::Failed;
+use crate::reconcile::images::Failed;
 use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::source::unmoved::Unmoved;

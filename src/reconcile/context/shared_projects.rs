@@ -4,11 +4,11 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Context;
 use crate::config::Service;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::renamed_projects::renamed;
-use crate::reconcile::pass::Pass;
+use crate::reconcile::stack::renamed_projects::renamed;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::ServiceLock;
 use crate::sys::env;
@@ -25,54 +25,60 @@ pub struct Siblings {
 }
 
 impl Siblings {
-    /// Enters what a service declares.
-    ///
-    /// # Errors
-    /// When another stack declares the same compose service: both would make it anew for ever. Of two
-    /// services the one that already runs it goes on; if both do, or neither, the first of the
-    /// configuration.
-    pub fn claim(
-        &self,
-        pass: &Pass<'_>,
-        service: &Service,
-        stacks: &Stacks,
-    ) -> Result<(), Problem> {
-        let name = service.name.as_str();
-        self.names.borrow_mut().insert(name.to_owned(), names(stacks));
-        let mut mine = BTreeSet::new();
-        for key in declared(stacks) {
-            let owner = match mine.contains(&key) {
-                true => Some(name.to_owned()),
-                // A run that was put off is begun a second time.
-                false => self.owner(pass, name, &key).filter(|owner| owner != name),
-            };
-            if let Some(owner) = owner {
-                return Err(declared_twice(&key, &owner, name));
-            }
-            mine.insert(key);
-        }
-        self.owners.borrow_mut().extend(mine.into_iter().map(|key| (key, name.to_owned())));
-        Ok(())
-    }
-
     /// Whether a service of this pass declares it as active.
     #[must_use]
     pub fn is_claimed(&self, key: &ServiceKey) -> bool {
         self.owners.borrow().contains_key(key)
     }
 
+    /// Whether a plan may say this: of an orphan that two services see only the first removes it.
+    pub fn is_first_to_remove(&self, action: &Action) -> bool {
+        let removes = action.step == Step::Remove && action.reason == Reason::Orphan;
+        !removes || self.removed.borrow_mut().insert(action.key())
+    }
+}
+
+impl Context<'_> {
+    /// Enters what a service declares.
+    ///
+    /// # Errors
+    /// When another stack declares the same compose service: both would make it anew for ever. Of two
+    /// services the one that already runs it goes on; if both do, or neither, the first of the
+    /// configuration.
+    pub fn claim(&self, service: &Service, stacks: &Stacks) -> Result<(), Problem> {
+        let name = service.name.as_str();
+        self.siblings.names.borrow_mut().insert(name.to_owned(), names(stacks));
+        let mut mine = BTreeSet::new();
+        for key in declared(stacks) {
+            let owner = match mine.contains(&key) {
+                true => Some(name.to_owned()),
+                // A run that was put off is begun a second time.
+                false => self.owner(name, &key).filter(|owner| owner != name),
+            };
+            if let Some(owner) = owner {
+                return Err(declared_twice(&key, &owner, name));
+            }
+            mine.insert(key);
+        }
+        self.siblings
+            .owners
+            .borrow_mut()
+            .extend(mine.into_iter().map(|key| (key, name.to_owned())));
+        Ok(())
+    }
+
     /// The other service that a compose service is left to: it claimed it in this pass, or ran it
     /// before and still declares it.
-    fn owner(&self, pass: &Pass<'_>, name: &str, key: &ServiceKey) -> Option<String> {
-        if let Some(owner) = self.owners.borrow().get(key) {
+    fn owner(&self, name: &str, key: &ServiceKey) -> Option<String> {
+        if let Some(owner) = self.siblings.owners.borrow().get(key) {
             return Some(owner.clone());
         }
-        let ownership = pass.ownership.borrow();
+        let ownership = self.worktree.ownership();
         let before = ownership.keepers(key).iter().take_while(|keeper| *keeper != name);
         let services =
-            before.filter_map(|keeper| pass.services().iter().find(|s| s.name.as_str() == keeper));
+            before.filter_map(|keeper| self.services().iter().find(|s| s.name.as_str() == keeper));
         let declares = |other: &&Service| {
-            let stacks = Stacks::resolve(other, &pass.resolver, &pass.state, None, pass.clients);
+            let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
             stacks.is_ok_and(|stacks| declared(&stacks).any(|one| one == *key))
         };
         services.into_iter().find(declares).map(|other| other.name.to_string())
@@ -83,15 +89,14 @@ impl Siblings {
     ///
     /// # Errors
     /// When it cannot be told of one of them, and why.
-    pub fn others(
+    pub fn declared_by_others(
         &self,
-        pass: &Pass<'_>,
         service: &Service,
         lock: Option<&ServiceLock>,
     ) -> Result<Names, String> {
         let mut all = Names::new();
-        for other in pass.services().iter().filter(|other| other.name != service.name) {
-            for (project, names) in self.of(pass, other, lock)? {
+        for other in self.services().iter().filter(|other| other.name != service.name) {
+            for (project, names) in self.declared_by(other, lock)? {
                 all.entry(project).or_default().extend(names);
             }
         }
@@ -102,48 +107,37 @@ impl Siblings {
     ///
     /// # Errors
     /// When it cannot be told of one of them, and why.
-    pub fn here(&self, pass: &Pass<'_>) -> Result<Names, String> {
+    pub fn declared_here(&self) -> Result<Names, String> {
         let mut all = Names::new();
-        for service in pass.config.here() {
-            for (project, names) in self.of(pass, service, None)? {
+        for service in self.config.here() {
+            for (project, names) in self.declared_by(service, None)? {
                 all.entry(project).or_default().extend(names);
             }
         }
         Ok(all)
     }
 
-    fn of(
-        &self,
-        pass: &Pass<'_>,
-        other: &Service,
-        lock: Option<&ServiceLock>,
-    ) -> Result<Names, String> {
+    fn declared_by(&self, other: &Service, lock: Option<&ServiceLock>) -> Result<Names, String> {
         let name = other.name.as_str();
-        if let Some(known) = self.names.borrow().get(name) {
+        if let Some(known) = self.siblings.names.borrow().get(name) {
             return known.clone();
         }
         // Who runs on this host keeps its own, and would find itself busy with our lock.
         let here = [env::hostname()];
         let lock = lock.filter(|_| !other.runs_on(&here));
-        let lock = lock.and_then(|_| pass.state.lock(name).ok());
+        let lock = lock.and_then(|_| self.state.lock(name).ok());
         let stacks =
-            Stacks::resolve(other, &pass.resolver, &pass.state, lock.as_ref(), pass.clients);
+            Stacks::resolve(other, &self.resolver, &self.state, lock.as_ref(), self.clients);
         let found = match stacks {
             Ok(mut stacks) => {
-                let record = pass.state.record(name).unwrap_or_default();
+                let record = self.state.record(name).unwrap_or_default();
                 stacks.renamed = renamed(&stacks.list, &record);
                 names(&stacks)
             }
             Err(problem) => Err(format!("{name} does not resolve ({})", problem.cause)),
         };
-        self.names.borrow_mut().insert(name.to_owned(), found.clone());
+        self.siblings.names.borrow_mut().insert(name.to_owned(), found.clone());
         found
-    }
-
-    /// Whether a plan may say this: of an orphan that two services see only the first removes it.
-    pub fn is_first_to_remove(&self, action: &Action) -> bool {
-        let removes = action.step == Step::Remove && action.reason == Reason::Orphan;
-        !removes || self.removed.borrow_mut().insert(action.key())
     }
 }
 

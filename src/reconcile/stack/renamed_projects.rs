@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::Observation;
-use crate::decide::plan::{Desired, Renamed, ServiceKey};
+use super::{Stack, Stacks};
+use crate::decide::plan::{Renamed, ServiceKey};
 use crate::docker::engine::Container;
+use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
-use crate::reconcile::Clients;
-use crate::reconcile::apply::leftovers::is_temporary;
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::clients::Clients;
 use crate::state::{Record, Resolved};
 
 /// The projects of a record that stacks have under another name. What is in force under a name that is still
@@ -134,39 +133,4 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
         ..successor.resolved.clone()
     };
     Stack { spec, resolved, in_force: BTreeSet::new() }
-}
-
-/// Takes down what is in force under the old names for as long as the new ones are not, and forgets what has
-/// moved.
-pub fn remember_renamed(record: &mut Record, old: &Record, desired: &Desired, sight: &Observation) {
-    for renamed in &desired.renamed {
-        let Renamed { from, to, services } = renamed;
-        let stays = |name: &String| sight.of(&ServiceKey::new(from, name)).next().is_some();
-        let is_missed = |name: &String| {
-            desired.service(&ServiceKey::new(to, name)).is_some()
-                && record.service(&ServiceKey::new(to, name)).is_none()
-        };
-        let is_through = !services.iter().any(|name| stays(name) || is_missed(name))
-            && !record.attempts.contains_key(to)
-            && record.projects.get(to).is_some_and(|project| !project.services.is_empty());
-        let past = old.projects.get(from);
-        let project = record.projects.entry(from.clone()).or_default();
-        for name in services {
-            let known = past.and_then(|past| past.services.get(name));
-            match known {
-                Some(known) if !is_through => {
-                    project.services.entry(name.clone()).or_insert_with(|| known.clone());
-                }
-                _ => drop(project.services.remove(name)),
-            }
-        }
-        if let Some(past) = past.filter(|_| !is_through) {
-            project.topology.clone_from(&past.topology);
-        }
-        for name in [from, to] {
-            if record.projects.get(name).is_some_and(|project| project.services.is_empty()) {
-                record.projects.remove(name);
-            }
-        }
-    }
 }

@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::{Moving, UsedPaths, Worktree};
 use crate::config::{Retention, Service};
 use crate::git::{self, Git, LocalWork, Move, Moves};
 use crate::problem::Problem;
-use crate::reconcile::pass::Pass;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::policy::Moving;
+use crate::reconcile::source::path_owners::covers;
 use crate::state::PutAside;
 use crate::sys::lock::Lock;
 
-impl Pass<'_> {
+impl Worktree<'_> {
     /// What a sync would put aside of that which no service uses.
     #[must_use]
     pub fn foresee_branch(&self) -> Vec<String> {
@@ -30,7 +29,7 @@ impl Pass<'_> {
     pub fn foresee_files(
         &self,
         service: &Service,
-        stacks: &Stacks,
+        used: &UsedPaths,
         moving: &Moving,
     ) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
@@ -38,15 +37,15 @@ impl Pass<'_> {
         let own: Vec<&Move> = changes.iter().filter(moves).collect();
         match own.is_empty() {
             true => Vec::new(),
-            false => self.foretell_aside(own, Some(stacks)),
+            false => self.foretell_aside(own, Some(used)),
         }
     }
 
-    fn foretell_aside(&self, moving: Vec<&Move>, stacks: Option<&Stacks>) -> Vec<String> {
-        let standing = self.standing.borrow();
+    fn foretell_aside(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
+        let standing = self.position.borrow();
         let moves = Moves {
             from: &standing,
-            target: self.target,
+            target: &self.aim.target,
             moving,
             staying: Vec::new(),
             save_as: "",
@@ -55,27 +54,27 @@ impl Pass<'_> {
             Ok(work) => work,
             Err(problem) => return vec![problem.message.clone()],
         };
-        if stacks.is_some() {
+        if used.is_some() {
             // Told with what no service uses.
             work.commits.clear();
         }
         let top = self.git.top().display();
-        let mounted_by = stacks.map(|stacks| mounting(stacks, &work.edited, self.git));
+        let mounted_by = used.map(|used| mounting(used, &work.edited));
         let said = said(&work, mounted_by.as_deref());
         let told = |what| format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…");
         said.map(told).into_iter().collect()
     }
 
     /// Tells what was put aside, takes it down for `renew status`, and lets go of what is kept long enough.
-    pub fn tell_aside(
+    pub(super) fn tell_aside(
         &self,
         lock: &Lock,
         git: &Git<'_>,
         put: Option<git::SavedWork>,
-        stacks: Option<&Stacks>,
+        used: Option<&UsedPaths>,
     ) {
         let Some(git::SavedWork { reference, work }) = put else { return };
-        let mounted_by = stacks.map(|stacks| mounting(stacks, &work.edited, git));
+        let mounted_by = used.map(|used| mounting(used, &work.edited));
         let what = said(&work, mounted_by.as_deref()).unwrap_or_default();
         let now = self.clients.clock.now();
         let one = PutAside {
@@ -107,17 +106,14 @@ impl Pass<'_> {
 }
 
 /// The compose services that mount one of these paths.
-fn mounting(stacks: &Stacks, paths: &[String], git: &Git<'_>) -> Vec<String> {
-    let mut names = BTreeSet::new();
-    for stack in &stacks.list {
-        for (name, service) in stack.model().services() {
-            let mounted = stack.model().mounted(service, git.top());
-            if paths.iter().any(|path| super::path_owners::covers(&mounted, path)) {
-                names.insert(name.clone());
-            }
+fn mounting(used: &UsedPaths, paths: &[String]) -> Vec<String> {
+    let mut names = Vec::new();
+    for (name, mounted) in &used.mounted {
+        if paths.iter().any(|path| covers(mounted, path)) {
+            names.push(name.clone());
         }
     }
-    names.into_iter().collect()
+    names
 }
 
 /// Local work in words, if there is any.

@@ -1,15 +1,14 @@
 //! Data that containers write: named volumes, and files and folders of the host. Looks at paths of this host,
 //! and changes nothing.
 
-use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
 use serde_json::Value;
 
-use super::plain;
+use super::Model;
+use super::variables::plain;
 use crate::docker::engine::{Container, ContainerMount};
-use crate::reconcile::model::Model;
 use crate::sys::fs::real;
 
 /// A place where data is kept.

@@ -1,0 +1,45 @@
+//! The name that compose gives a new container until the one it replaces is removed.
+
+use super::engine::Container;
+
+/// Whether compose gave this name to a replacement before the old container was gone: twelve hex
+/// digits of the old id, `_`, and the name it will have (docker/compose `recreateContainer`).
+#[must_use]
+pub fn is_temporary(name: &str) -> bool {
+    real_name(name).is_some()
+}
+
+/// The name that compose would give to the replacement of a container. An old one that has it is out of
+/// the way of whoever gets its name, and found by whoever clears up.
+#[must_use]
+pub fn temporary_name(old: &Container) -> String {
+    let id: String = old.id.as_str().chars().take(12).collect();
+    format!("{id}_{}", old.name)
+}
+
+/// Returns the name behind the prefix of twelve hex digits, if `name` is a temporary one.
+#[must_use]
+pub fn real_name(name: &str) -> Option<&str> {
+    let (prefix, rest) = name.split_once('_')?;
+    let hex = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
+    (prefix.len() == 12 && prefix.chars().all(hex) && !rest.is_empty()).then_some(rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::real_name;
+
+    #[test]
+    fn temporary_names_are_told_from_real_ones() {
+        let cases = [
+            ("41912f6b2361_p-s-1", Some("p-s-1")),
+            ("41912f6b236_p-s-1", None),
+            ("41912F6B2361_p", None),
+            ("p-s-1", None),
+            ("41912f6b2361_", None),
+        ];
+        for (name, expected) in cases {
+            assert_eq!(real_name(name), expected, "{name}");
+        }
+    }
+}

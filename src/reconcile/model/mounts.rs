@@ -1,0 +1,148 @@
+//! The mounts that a model declares. Follows links on this host and reads no content.
+
+use std::path::{Component, Path, PathBuf};
+
+use serde_json::Value;
+
+use super::Model;
+use super::variables::plain;
+use crate::decide::plan::{Mounts, Source};
+use crate::sys::fs::real;
+
+impl Model<'_> {
+    /// What a service of a model mounts.
+    #[must_use]
+    pub fn mounts(&self, service: &Value) -> Mounts {
+        let mut mounts = Mounts::default();
+        for volume in service["volumes"].as_array().into_iter().flatten() {
+            let text = |key: &str| volume[key].as_str().map(plain).unwrap_or_default();
+            let source = match (volume["type"].as_str().unwrap_or_default(), text("source")) {
+                ("volume", name) if name.is_empty() => Source::Anonymous(String::new()),
+                ("volume", name) => Source::Volume(self.real_name("volumes", &name)),
+                ("bind", path) => Source::Bind(real_text(&path)),
+                (kind, _) => Source::Other(kind.to_owned()),
+            };
+            mounts.declared.insert(clean(&text("target")), source);
+        }
+        let in_memory = match &service["tmpfs"] {
+            Value::String(one) => vec![one.as_str()],
+            list => list.as_array().into_iter().flatten().filter_map(Value::as_str).collect(),
+        };
+        for entry in in_memory {
+            let target = entry.split(':').next().unwrap_or(entry);
+            mounts.declared.insert(clean(&plain(target)), Source::Other("tmpfs".to_owned()));
+        }
+        for from in
+            service["volumes_from"].as_array().into_iter().flatten().filter_map(Value::as_str)
+        {
+            match from.strip_prefix("container:") {
+                Some(_) => mounts.borrows_elsewhere = true,
+                None => {
+                    let name = from.split(':').next().unwrap_or(from);
+                    mounts.borrowed_from.insert(name.to_owned());
+                }
+            }
+        }
+        mounts
+    }
+}
+
+/// What of this host the services of a model can write, by mounts or by volumes that are a folder of it.
+pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for (_, service) in model.services() {
+        for volume in service["volumes"].as_array().into_iter().flatten() {
+            let source = volume["source"].as_str().unwrap_or_default();
+            let path = match volume["type"].as_str() {
+                _ if volume["read_only"] == true => None,
+                Some("bind") => Some(source),
+                Some("volume") => model.top("volumes", source)["driver_opts"]["device"].as_str(),
+                _ => None,
+            };
+            let path = path.map(|path| PathBuf::from(plain(path)));
+            paths.extend(path.filter(|path| path.is_absolute()).map(|path| real(&path)));
+        }
+    }
+    paths
+}
+
+/// A path of a container as the engine tells it.
+pub fn clean(target: &str) -> String {
+    let mut plain = PathBuf::from("/");
+    for part in Path::new(target).components() {
+        match part {
+            Component::ParentDir => drop(plain.pop()),
+            Component::Normal(name) => plain.push(name),
+            Component::RootDir | Component::CurDir | Component::Prefix(_) => {}
+        }
+    }
+    plain.to_string_lossy().into_owned()
+}
+
+fn real_text(path: &str) -> String {
+    real(Path::new(path)).to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use serde_json::json;
+
+    use super::{Model, writable};
+
+    #[test]
+    fn what_a_model_mounts() {
+        let model = json!({
+            "name": "p",
+            "services": {"s": {
+                "volumes": [
+                    {"type": "volume", "source": "data", "target": "/data/"},
+                    {"type": "volume", "source": "other", "target": "/other"},
+                    {"type": "volume", "target": "/anonymous"},
+                    {"type": "bind", "source": "/no/such/$$dir", "target": "/b/../bind"},
+                    {"type": "tmpfs", "target": "/tmp"}
+                ],
+                "tmpfs": ["/run:size=1m"],
+                "volumes_from": ["x:ro", "container:y"]
+            }},
+            "volumes": {"data": {"name": "p_data"}}
+        });
+        let mounts = Model::new(&model).mounts(&model["services"]["s"]);
+        let found: Vec<String> =
+            mounts.declared.iter().map(|(target, source)| format!("{target} {source}")).collect();
+        assert_eq!(
+            found,
+            [
+                "/anonymous an anonymous volume",
+                "/bind /no/such/$dir",
+                "/data volume p_data",
+                "/other volume p_other",
+                "/run a tmpfs",
+                "/tmp a tmpfs",
+            ]
+        );
+        assert!(mounts.borrows_elsewhere && mounts.borrowed_from.contains("x"));
+    }
+
+    #[test]
+    fn what_a_model_can_write() {
+        let model = json!({
+            "services": {"s": {"volumes": [
+                {"type": "bind", "source": "/no/such", "target": "/a"},
+                {"type": "bind", "source": "/no/other", "target": "/b", "read_only": true},
+                {"type": "volume", "source": "folder", "target": "/c"},
+                {"type": "volume", "source": "data", "target": "/d"},
+                {"type": "volume", "source": "memory", "target": "/e"},
+                {"type": "volume", "target": "/f"}
+            ]}},
+            "volumes": {
+                "folder": {"driver_opts": {"type": "none", "o": "bind", "device": "/no/folder"}},
+                "data": {"name": "p_data"},
+                "memory": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}
+            }
+        });
+        let expected = ["/no/such", "/no/folder"].map(PathBuf::from);
+        assert_eq!(writable(Model::new(&model)), expected);
+    }
+}

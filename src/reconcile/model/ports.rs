@@ -1,0 +1,58 @@
+//! The host ports that a compose service publishes.
+
+use serde_json::Value;
+
+use crate::sys::ports::{Port, Protocol};
+
+/// The ports of this host that a service wants, each as the choices there are.
+pub fn wanted(declared: &Value) -> Vec<Vec<Port>> {
+    let one = |port: &Value| {
+        let protocol = Protocol::named(port["protocol"].as_str().unwrap_or("tcp"))?;
+        let address = port["host_ip"].as_str().and_then(|text| text.parse().ok());
+        let numbers = Port::numbers(port["published"].as_str()?)?;
+        Some(numbers.map(|number| Port { address, number, protocol }).collect())
+    };
+    let host_network = declared["network_mode"] == "host";
+    let ports = declared["ports"].as_array().into_iter().flatten();
+    ports.filter(|_| !host_network).filter_map(one).collect()
+}
+
+/// The numbers of the ports of this host that a service wants.
+pub fn published(declared: &Value) -> impl Iterator<Item = u16> {
+    wanted(declared).into_iter().flatten().map(|port| port.number)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{Port, Protocol, wanted};
+
+    #[test]
+    fn what_is_published() {
+        let port = |address: &str, number, protocol| Port {
+            address: address.parse().ok(),
+            number,
+            protocol,
+        };
+        let declared = json!({"ports": [
+            {"mode": "ingress", "host_ip": "127.0.0.1", "target": 80, "published": "80", "protocol": "tcp"},
+            {"mode": "host", "target": 5, "published": "77", "protocol": "udp"},
+            {"target": 80, "published": "9000-9001", "protocol": "tcp"},
+            {"target": 99, "protocol": "tcp"},
+            {"target": 98, "published": "0"},
+            {"target": 97, "published": "97", "protocol": "sctp"},
+            {"target": 96, "published": "9-7"},
+            {"target": 95, "published": "x"},
+        ]});
+        let expected = [
+            vec![port("127.0.0.1", 80, Protocol::Tcp)],
+            vec![port("", 77, Protocol::Udp)],
+            vec![port("", 9000, Protocol::Tcp), port("", 9001, Protocol::Tcp)],
+        ];
+        assert_eq!(wanted(&declared), expected);
+        let on_host = json!({"network_mode": "host", "ports": [{"published": "80"}]});
+        assert!(wanted(&on_host).is_empty());
+        assert!(wanted(&json!({})).is_empty());
+    }
+}

@@ -1,0 +1,120 @@
+//! Asks compose for config hashes, to find out which definition a container was created from.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::decide::plan::{Definition, Join, Shared};
+use crate::docker::compose::Scope;
+use crate::docker::engine::Container;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::model::variables;
+use crate::reconcile::stack::{Stack, Stacks};
+use crate::sys::temp::TempDir;
+
+/// Compose computes a hash in tens of milliseconds.
+pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
+
+/// What compose labels containers with, by compose service.
+pub type Hashes = BTreeMap<String, String>;
+
+/// Whether a container of somebody else was made from what is declared now, as compose says.
+pub fn made_from(
+    cx: &Context<'_>,
+    stacks: &Stacks,
+    container: &Container,
+    joins: &[Join],
+) -> Definition {
+    let label = container.config_hash.as_deref().unwrap_or_default();
+    let declares = |stack: &&Stack| {
+        stack.project() == container.project
+            && stack.model().services().any(|(name, _)| *name == container.compose_service)
+    };
+    let Some(stack) = stacks.list.iter().find(declares) else { return Definition::Known };
+    // Compose puts the id of their container into the hash, and cannot be asked for that.
+    if joins.iter().any(|join| join.shared == Shared::Volumes) {
+        return Definition::Known;
+    }
+    let (name, temp) = (&container.compose_service, cx.resolver.temp());
+    match compose_hashes(cx.clients, stack, name, joins, temp) {
+        Ok(hashes) if hashes.iter().any(|hash| hash == label) => Definition::Declared,
+        Ok(_) => Definition::Foreign,
+        Err(problem) => {
+            log::warn!("cannot tell who made {}: {problem}", container.name);
+            Definition::Known
+        }
+    }
+}
+
+/// The hashes that compose may give a service of a stack as it is declared: with what it depends
+/// on, and as `--no-deps` makes it, which is another one with compose 2.26. Into both goes which
+/// containers it joined. `temp` is where the model is written for the question.
+///
+/// # Errors
+/// When compose cannot be run.
+fn compose_hashes(
+    clients: &Clients<'_>,
+    stack: &Stack,
+    service: &str,
+    joins: &[Join],
+    temp: &Path,
+) -> Result<[String; 2], Problem> {
+    let (mut model, _) = variables::for_compose(&stack.resolved.model);
+    join(&mut model, service, joins);
+    let all = hashes_of(clients, stack, model, temp)?;
+    Ok(all.map(|mut hashes| hashes.remove(service).unwrap_or_default()))
+}
+
+/// The same for all services of a stack; `model` is that of the stack as compose takes it.
+///
+/// # Errors
+/// When compose cannot be run.
+pub fn hashes_of(
+    clients: &Clients<'_>,
+    stack: &Stack,
+    mut model: Value,
+    temp: &Path,
+) -> Result<[Hashes; 2], Problem> {
+    let fail = |cause: std::io::Error| {
+        Problem::setup(
+            Cause::TempDir,
+            format!("cannot write below {}: {cause}", temp.display()),
+            "free space or make it writable",
+        )
+    };
+    let space = TempDir::create_in(temp).map_err(fail)?;
+    let hashes = |model: &Value| {
+        let file = space.path().join("model.json");
+        crate::sys::fs::replace(&file, model.to_string().as_bytes()).map_err(fail)?;
+        let scope = Scope {
+            project: Some(stack.project().to_owned()),
+            directory: space.path().to_path_buf(),
+            files: vec![file],
+            profiles: stack.model().profiles(),
+            ..Scope::default()
+        };
+        clients.compose()?.hashes(&scope, HASH_DEADLINE)
+    };
+    let whole = hashes(&model)?;
+    let services = model["services"].as_object_mut().into_iter().flatten();
+    for (_, service) in services {
+        service.as_object_mut().map(|own| own.remove("depends_on"));
+    }
+    Ok([whole, hashes(&model)?])
+}
+
+/// Writes into a model which containers a service joined, as compose does before it hashes.
+pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
+    let Some(service) = model["services"].get_mut(service) else { return };
+    for join in joins {
+        let mode = join.shared.mode_key().and_then(|key| service.get_mut(key));
+        let Some(mode) = mode else { continue };
+        if mode.as_str().is_some_and(|mode| mode.starts_with("service:")) {
+            *mode = format!("container:{}", join.with).into();
+        }
+    }
+}

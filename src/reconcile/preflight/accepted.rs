@@ -1,0 +1,39 @@
+//! Checks refusals against what an operator accepted. An acceptance ends when its danger is gone.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Action, Desired, Reason, dangers, withholds};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::stack::Stacks;
+use crate::state::Record;
+
+/// Whether a plan refuses a change. Then no files move, be it that what stands still is started as
+/// it was.
+#[must_use]
+pub fn refuses(
+    actions: &[Action],
+    stacks: &Stacks,
+    desired: &Desired,
+    sight: &Observation,
+) -> bool {
+    let memory = stacks.memory(&sight.record);
+    actions.iter().any(|action| action.reason == Reason::Refused)
+        || withholds(actions, desired, &memory, &sight.observed)
+}
+
+/// What stays accepted after a run: what is still to be done. The rest was used, or git or the
+/// containers say something else now.
+#[must_use]
+pub fn still_accepted(
+    record: &Record,
+    stacks: &Stacks,
+    desired: &Desired,
+    sight: &Observation,
+) -> BTreeSet<String> {
+    if record.accepted.is_empty() || stacks.fallen_back.is_some() {
+        return record.accepted.clone();
+    }
+    let found = dangers(desired, &stacks.memory(record), &sight.observed);
+    let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
+    record.accepted.intersection(&found).cloned().collect()
+}

@@ -1,0 +1,62 @@
+//! Decides from the deploy windows of a service if changes are allowed now.
+
+use chrono::{DateTime, Local, Utc};
+
+use crate::config::Service;
+use crate::decide::plan::Changes;
+use crate::decide::window::{self, Opening, Window};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::stack::Stacks;
+use crate::state::Record;
+use crate::sys::zone;
+
+/// When changes of a service may be made: in its windows, and at any time while nothing of it was
+/// ever here, since then there is nothing that a window protects. Where the local time is not known,
+/// no window is known to be open, and the problem is told.
+///
+/// # Errors
+/// When the engine does not answer.
+pub fn changes(
+    host: &Clients<'_>,
+    service: &Service,
+    stacks: &Stacks,
+    record: &Record,
+) -> Result<(Changes, Option<Problem>), Problem> {
+    match in_windows(&service.windows, host.clock.now()) {
+        (Changes::Deferred(_), _) if is_first(host, stacks, record)? => {
+            Ok((Changes::Allowed, None))
+        }
+        known => Ok(known),
+    }
+}
+
+fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Problem>) {
+    if windows.is_empty() {
+        return (Changes::Allowed, None);
+    }
+    if let Err(bad) = zone::check() {
+        let problem = Problem::setup(Cause::TimeZone, bad.to_string(), "windows are in local time");
+        return (Changes::Deferred("the time zone is known".to_owned()), Some(problem));
+    }
+    let changes = match window::opening(windows, now, &Local) {
+        Opening::Open => Changes::Allowed,
+        Opening::Closed { opens: None } => Changes::Deferred("a window opens".to_owned()),
+        Opening::Closed { opens: Some(opens) } => {
+            Changes::Deferred(opens.with_timezone(&Local).format("%Y-%m-%d %H:%M %:z").to_string())
+        }
+    };
+    (changes, None)
+}
+
+fn is_first(host: &Clients<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
+    if !record.projects.is_empty() {
+        return Ok(false);
+    }
+    for project in stacks.projects() {
+        if !host.engine()?.containers(&project)?.is_empty() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
