@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use chrono::{DateTime, FixedOffset, Utc};
-use renew::cli::validate::{Report, ValidateOptions, report, run};
+use renew::cli::validate::{ValidateOptions, ValidationReport, report, run};
 use renew::config::ConfigFile;
 use tempfile::TempDir;
 
@@ -36,7 +36,7 @@ impl Sandbox {
         self.dir.path().join("renew.json")
     }
 
-    fn report(&self) -> Report {
+    fn report(&self) -> ValidationReport {
         let zone = FixedOffset::east_opt(3_600).expect("an offset");
         report(&ConfigFile::named(self.config()), now(), &zone, &["node1".to_owned()])
     }

@@ -1,67 +1,85 @@
-//! `renew accept`: a person lets the next run make a change that renew refuses to make by itself.
+//! `renew accept`: allows the next run to make a change that the data guard refuses.
 
-use std::io::{self, Write};
-
-use super::args::SyncArgs;
+use super::clients::clients;
+use super::command::{Args, Command, Usage};
 use super::signals::Signals;
-use super::sync::{EXIT_SETUP, host, incoming, load, order};
-use super::{NO_CONFIG, ended, render};
+use super::sync::{SyncArgs, incoming, load_config, order};
+use super::{load, output};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, Accepted, Report, Restart};
+use crate::problem::Problem;
+use crate::reconcile::{self, Accepted, Restart};
 use crate::sys::clock::SystemClock;
 
-/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
-pub fn run(file: Option<&ConfigFile>, service: &str, signals: &Signals) -> u8 {
-    let accepted = match file {
-        Some(file) => accept(file, service, signals),
-        None => {
-            let (message, resolution) = NO_CONFIG;
-            Err(vec![Problem::setup(Cause::Config, message, resolution)])
-        }
-    };
-    let (written, code) = match accepted {
-        Ok(accepted) => (say(&mut io::stdout().lock(), service, &accepted), 0),
-        Err(problems) => {
-            let report = Report { problems, ..Report::default() };
-            (render::problems(&mut io::stderr().lock(), &report), EXIT_SETUP)
-        }
-    };
-    ended(written, signals.exit_code().unwrap_or(code))
+/// The `accept` command.
+pub(super) const COMMAND: Command = Command {
+    name: "accept",
+    summary: "let the next run make a change that renew refuses",
+    help: HELP,
+    options: &[],
+    takes_service: true,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] accept NAME
+
+Lets the next run make a change of service NAME that renew refuses to make by
+itself (`refused` in `renew plan`): a mount that would point elsewhere, a
+project that belongs to another directory, a changed network or volume. It
+lists what it accepts, and changes nothing itself. It covers exactly what is
+refused now, until that change is made or git declares something else. Volumes
+are never removed: a changed one is kept as it is.
+
+A writable mount of the git directory or the state directory (such as .:/app)
+lets that container take over this host. Once accepted, it stays accepted for
+as long as the compose service has such a mount.
+
+Exit codes: 0, also if nothing is refused; 1 if no plan could be made.
+
+Example:
+  renew plan; renew accept shop && renew sync
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let service = args.service()?;
+    let signals = Signals::listen();
+    let accepted = load::require(file).and_then(|file| accept(file, service, &signals));
+    let code = output::print_result(accepted.map(|accepted| summary(service, &accepted)));
+    Ok(signals.exit_code().unwrap_or(code))
 }
 
 fn accept(file: &ConfigFile, name: &str, signals: &Signals) -> Result<Accepted, Vec<Problem>> {
     let args = SyncArgs { services: vec![name.to_owned()], dry_run: true, ..SyncArgs::default() };
-    let first = load(file, &args)?;
+    let first = load_config(file, &args)?;
     let clock = SystemClock::default();
-    let host = host(&clock, &first.config, signals);
-    let ready = incoming(&host, first, &args);
-    let service = match ready.config.service_here(name) {
+    let clients = clients(&clock, &first.config, signals.stop.clone());
+    let usable = incoming(&clients, first, &args);
+    let service = match usable.config.service_here(name) {
         Ok(service) => service,
-        Err(problem) => return Err(ready.broken.into_iter().chain([problem]).collect()),
+        Err(problem) => return Err(usable.file_errors.into_iter().chain([problem]).collect()),
     };
-    let order = order(&ready.config, &args, Restart::Done);
-    reconcile::accept(&host, &order, service).map_err(|problem| vec![problem])
+    let order = order(&usable.config, &args, Restart::Done);
+    reconcile::accept(&clients, &order, service).map_err(|problem| vec![problem])
 }
 
-fn say(out: &mut impl Write, service: &str, accepted: &Accepted) -> io::Result<()> {
+fn summary(service: &str, accepted: &Accepted) -> String {
     let Accepted { now, before } = accepted;
     if now.is_empty() && before.is_empty() {
-        return writeln!(out, "{service}: nothing is refused that could be accepted");
+        return format!("{service}: nothing is refused that could be accepted\n");
     }
-    for (word, dangers) in [("accepted", now), ("accepted before", before)] {
+    let mut text = String::new();
+    for (label, dangers) in [("accepted", now), ("accepted before", before)] {
         for danger in dangers {
-            writeln!(out, "{service}: {word}: {}", in_words(danger))?;
+            text.push_str(&format!("{service}: {label}: {}\n", describe(danger)));
         }
     }
-    writeln!(out, "The next `renew sync` makes the change.")
+    text + "The next `renew sync` makes the change.\n"
 }
 
-fn in_words(danger: &Danger) -> String {
-    let who = match danger.services.len() {
+fn describe(danger: &Danger) -> String {
+    let prefix = match danger.services.len() {
         1 => danger.services.first().map(|name| format!("{name}: ")).unwrap_or_default(),
         _ => String::new(),
     };
-    format!("{}: {who}{}", danger.kind.name(), danger.words)
+    format!("{}: {prefix}{}", danger.kind.name(), danger.words)
 }

@@ -1,21 +1,47 @@
-//! `renew history`: what runs changed or tried to, as it was written down. Asks nobody.
+//! `renew history`: lists the changes that runs made or attempted. Reads stored state only.
 
 use serde::Serialize;
 
+use super::command::{Command, JSON, SERVICE};
 use super::last_output;
 use super::load;
-use super::render::WIDTH;
-use super::sync::EXIT_SETUP;
-use super::table::Table;
+use super::output::{self, EXIT_SETUP};
+use super::table::{Table, WIDTH};
 use super::time::minute;
-use super::untrusted_text::{folded, one_line};
+use super::untrusted_text::{fold_lines, one_line};
 use crate::config::ConfigFile;
 use crate::decide::plan::BACK;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::history::{Done, Entry, Told};
 
-/// How much of a message the table has.
+/// The `history` command.
+pub(super) const COMMAND: Command = Command {
+    name: "history",
+    summary: "list past changes and their results",
+    help: HELP,
+    options: &[SERVICE, JSON],
+    takes_service: false,
+    run: |file, args| Ok(run(file, &args.values(SERVICE), args.has(JSON))),
+};
+
+const HELP: &str = "Usage: renew [--config PATH] history [--service NAME]... [--json]
+
+Lists the changes that runs made or attempted, newest last: the time, the
+commit, the action on each compose service, and the result. Runs that had
+nothing to do are not listed. The last 20 entries of each service are kept.
+
+Options:
+  --service NAME  only this service of renew.json; may be repeated
+  --json          print one JSON document
+
+Exit codes: 0; 1 if the configuration or the state cannot be read.
+
+Example:
+  renew history --service shop
+";
+
+/// Length at which the table cuts a message off.
 const MESSAGE_CHARS_MAX: usize = 90;
 
 #[derive(Serialize)]
@@ -30,30 +56,29 @@ struct ServicePart {
     entries: Vec<Entry>,
 }
 
-/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
-pub fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
+fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
     let (services, problems) = read(file, names);
     if json {
         let errors: Vec<Told> = problems.iter().map(Told::from).collect();
         let code = if errors.is_empty() { 0 } else { EXIT_SETUP };
-        return load::print_json(&Document { services, errors }, code);
+        return output::print_json(&Document { services, errors }, code);
     }
     let entries: usize = services.iter().map(|service| service.entries.len()).sum();
     let text = match entries {
         0 if problems.is_empty() => "nothing was changed yet\n".to_owned(),
         0 => String::new(),
-        _ => table(&services) + &last_heard(&services),
+        _ => table(&services) + &last_failures(&services),
     };
-    load::print_text(&text, problems)
+    output::print_text(&text, problems)
 }
 
 fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<Problem>) {
-    let stored = match load::load(file) {
-        Ok(stored) => stored,
+    let usable = match load::load(file) {
+        Ok(usable) => usable,
         Err(problems) => return (Vec::new(), problems),
     };
-    let mut problems = stored.broken.clone();
-    let found = stored.named(names).and_then(|services| Ok((services, stored.state()?)));
+    let mut problems = usable.file_errors.clone();
+    let found = usable.named(names).and_then(|services| Ok((services, usable.state()?)));
     let (services, state) = match found {
         Ok(found) => found,
         Err(problem) => {
@@ -72,7 +97,7 @@ fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<P
     (parts, problems)
 }
 
-/// All services together, the newest last.
+/// One table for all services, the newest entry last.
 fn table(services: &[ServicePart]) -> String {
     let mut rows: Vec<(&str, &Entry)> = Vec::new();
     for service in services {
@@ -81,37 +106,37 @@ fn table(services: &[ServicePart]) -> String {
     rows.sort_by_key(|(_, entry)| entry.last_at);
     let mut table = Table::new(&["SERVICE", "ID", "WHEN", "COMMIT", "WHAT", "RESULT"]);
     for (name, entry) in rows {
-        let mut what: Vec<String> = entry.actions.iter().map(action).collect();
-        what.extend(entry.error.as_ref().map(|error| short_of(&error.message)));
+        let mut details: Vec<String> = entry.actions.iter().map(action).collect();
+        details.extend(entry.error.as_ref().map(|error| truncate(&error.message)));
         if entry.times > 1 {
-            what.push(format!("{} times, last {}", entry.times, minute(entry.last_at)));
+            details.push(format!("{} times, last {}", entry.times, minute(entry.last_at)));
         }
         table.row(&[
             name,
             &entry.id.to_string(),
             &minute(entry.at),
             short(&entry.commit),
-            &what.join("\n"),
+            &details.join("\n"),
             &entry.result,
         ]);
     }
     table.render(WIDTH)
 }
 
-/// What was heard of the last thing that went bad in each service; `--json` has it of all.
-fn last_heard(services: &[ServicePart]) -> String {
+/// The container output of the latest failure of each service. `--json` has that of all failures.
+fn last_failures(services: &[ServicePart]) -> String {
     let mut lines = Vec::new();
     for service in services {
-        let bad = service.entries.iter().rev().find(|entry| !entry.evidence.is_empty());
-        let Some(entry) = bad else { continue };
+        let failure = service.entries.iter().rev().find(|entry| !entry.evidence.is_empty());
+        let Some(entry) = failure else { continue };
         lines.push(format!("{}, {}:", service.name, minute(entry.at)));
         lines.extend(last_output::lines(&entry.evidence, "  "));
     }
-    lines.iter().flat_map(|line| folded(line)).map(|line| line + "\n").collect()
+    fold_lines(&lines)
 }
 
 /// The beginning of a message, for a column of a table; `renew why` has all of it.
-fn short_of(message: &str) -> String {
+fn truncate(message: &str) -> String {
     let line = one_line(message);
     match line.char_indices().nth(MESSAGE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", line[..end].trim_end()),
@@ -119,22 +144,22 @@ fn short_of(message: &str) -> String {
     }
 }
 
-/// What was done to one compose service, in short.
+/// Summarizes the action on one compose service.
 fn action(done: &Done) -> String {
-    let (action, who, reason) = (&done.action, &done.compose_service, &done.reason);
+    let (action, name, reason) = (&done.action, &done.compose_service, &done.reason);
     one_line(&match images(done) {
-        Some(images) => format!("{action} {who}: {images}"),
-        None => format!("{action} {who}: {reason}"),
+        Some(images) => format!("{action} {name}: {images}"),
+        None => format!("{action} {name}: {reason}"),
     })
 }
 
-/// From which image to which, if it is another one.
+/// Describes the change of image, if there was one.
 pub fn images(done: &Done) -> Option<String> {
     let image = &done.image;
     let declared = image.declared.as_deref()?;
-    // After an undo the old one runs again.
-    let came = image.tried.as_ref().or(image.now.as_ref());
-    match (&image.before, &image.running, came) {
+    // After a rollback, `now` is the old image again.
+    let new = image.tried.as_ref().or(image.now.as_ref());
+    match (&image.before, &image.running, new) {
         (Some(before), _, _) if before != declared => Some(format!("{before} -> {declared}")),
         (_, Some(running), Some(now)) if running != now => {
             let back = done.detail.starts_with(BACK);

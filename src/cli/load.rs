@@ -1,48 +1,44 @@
-//! What the commands share that read or write stored state: the configuration and the services that
-//! are meant. They ask neither git nor the network.
+//! Loads the configuration for commands that work on stored state. Uses neither git nor the network.
 
-use std::io::{self, Write};
-
-use serde::Serialize;
-
-use super::sync::{EXIT_SETUP, problems_of};
-use super::{NO_CONFIG, ended, render};
-use crate::config::{self, Config, ConfigFile, Service};
+use crate::config::{self, Config, ConfigFile, Diagnostic, Service};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Report;
 use crate::state::StateDir;
 
-/// A configuration to find the state with.
-pub struct Stored {
+/// The message and the resolution for a missing configuration file.
+pub const NO_CONFIG: (&str, &str) = (
+    "no renew.json here, in any folder above, or in /etc/renew",
+    "name one with --config, or write one: see renew.example.json",
+);
+
+/// The configuration that a command works from.
+pub struct UsableConfig {
     /// The configuration, or the last one that loaded.
     pub config: Config,
-    /// Why it is only that.
-    pub broken: Vec<Problem>,
+    /// The errors of the file if `config` is only the last good copy; otherwise empty.
+    pub file_errors: Vec<Problem>,
 }
 
-/// Loads the configuration, or the last one that did. Writes nothing.
+/// Loads the configuration, or else its last good copy. Writes nothing.
 ///
 /// # Errors
-/// When there is neither.
-pub fn load(file: Option<&ConfigFile>) -> Result<Stored, Vec<Problem>> {
-    let Some(file) = file else {
-        let (message, resolution) = NO_CONFIG;
-        return Err(vec![Problem::setup(Cause::Config, message, resolution)]);
-    };
-    match config::load_or_last_good(file) {
-        config::Outcome::Good(loaded) => Ok(Stored { config: loaded.config, broken: Vec::new() }),
+/// Fails if neither loads.
+pub fn load(file: Option<&ConfigFile>) -> Result<UsableConfig, Vec<Problem>> {
+    match config::load_or_last_good(require(file)?) {
+        config::Outcome::Good(loaded) => {
+            Ok(UsableConfig { config: loaded.config, file_errors: Vec::new() })
+        }
         config::Outcome::LastGood { loaded, errors } => {
-            Ok(Stored { config: loaded.config, broken: problems_of(&errors) })
+            Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
         }
         config::Outcome::Bad(errors) => Err(problems_of(&errors)),
     }
 }
 
-impl Stored {
+impl UsableConfig {
     /// The services of this host that are named, or all of them.
     ///
     /// # Errors
-    /// When the configuration has none of such a name, or not for this host.
+    /// Fails if a name is unknown or belongs to a service of another host.
     pub fn named(&self, names: &[String]) -> Result<Vec<&Service>, Problem> {
         if names.is_empty() {
             return Ok(self.config.here().collect());
@@ -57,7 +53,7 @@ impl Stored {
     /// The state directory.
     ///
     /// # Errors
-    /// When others can write it.
+    /// Fails if other users can write to it.
     pub fn state(&self) -> Result<StateDir, Problem> {
         let state = StateDir::at(&self.config.state_dir);
         state.check()?;
@@ -65,17 +61,21 @@ impl Stored {
     }
 }
 
-/// Prints a document, and answers the exit code.
-pub fn print_json(document: &impl Serialize, code: u8) -> u8 {
-    let mut out = io::stdout().lock();
-    let written = serde_json::to_writer_pretty(&mut out, document).map_err(io::Error::from);
-    ended(written.and_then(|()| writeln!(out)), code)
+/// Returns the configuration file.
+///
+/// # Errors
+/// Fails if none was named or found.
+pub fn require(file: Option<&ConfigFile>) -> Result<&ConfigFile, Vec<Problem>> {
+    let (message, resolution) = NO_CONFIG;
+    file.ok_or_else(|| vec![Problem::setup(Cause::Config, message, resolution)])
 }
 
-/// Prints text, and what went wrong beside it, and answers the exit code.
-pub fn print_text(text: &str, problems: Vec<Problem>) -> u8 {
-    let written = io::stdout().lock().write_all(text.as_bytes());
-    let code = if problems.is_empty() { 0 } else { EXIT_SETUP };
-    let report = Report { problems, ..Report::default() };
-    ended(render::problems(&mut io::stderr().lock(), &report).and(written), code)
+/// Converts the errors of a configuration file into problems.
+pub fn problems_of(errors: &[Diagnostic]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for error in errors {
+        let hint = error.hint.clone().unwrap_or_default();
+        problems.push(Problem::setup(Cause::Config, error.headline(), hint));
+    }
+    problems
 }

@@ -1,9 +1,8 @@
-//! Logs: lines on standard error, filtered by `RUST_LOG`. A person at a terminal gets the bare
-//! words; under journald the time is left to it and the priority is told in its own way
-//! (sd-daemon(3)). It never lets a library log what it sends and receives.
+//! Log lines on standard error, filtered by `RUST_LOG`. A terminal gets the bare message; journald
+//! gets a priority prefix (sd-daemon(3)) and adds the time itself. Libraries never log their traffic.
 //!
-//! One who reads both streams is told each change once: at a terminal lines are progress and leave the
-//! why to the table at the end, in the journal lines have it all, and elsewhere the table has.
+//! Each change is printed once per reader. A terminal gets progress lines, and the reasons in the
+//! final table. The journal gets full lines. A file that takes both streams gets only the table.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -13,19 +12,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use log::{Level, LevelFilter};
 
-use super::render::Told;
+use super::render::LoggedDetail;
 use super::untrusted_text::one_line;
 use crate::config::value::choice::LogFormat;
-use crate::reconcile::WHY;
+use crate::reconcile::STEP_LOG;
 use crate::{secrets, sys};
 
-/// What libraries may not say less important things than, whatever `RUST_LOG` says: below it they
-/// print requests and answers, and with them the environment of containers.
+/// Libraries that log only warnings and errors, regardless of `RUST_LOG`. At lower levels they print
+/// requests and responses, which contain the environment of containers.
 const LIBRARIES: &[&str] = &["ureq", "rustls"];
 
-/// Who reads the lines.
+/// The destination of standard error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reader {
+enum Destination {
     Terminal,
     Journal,
     /// A file or a pipe that gets standard output as well, as from cron.
@@ -33,120 +32,122 @@ enum Reader {
     File,
 }
 
-impl Reader {
-    fn find() -> Reader {
+impl Destination {
+    fn find() -> Destination {
         let err = io::stderr();
         match () {
             // A terminal inherits the variable from the session that started it.
-            () if err.is_terminal() => Reader::Terminal,
-            () if is_journal(&err) => Reader::Journal,
-            () if place_of(&err).is_some() && place_of(&err) == place_of(&io::stdout()) => {
-                Reader::Both
+            () if err.is_terminal() => Destination::Terminal,
+            () if is_journal(&err) => Destination::Journal,
+            () if stream_id(&err).is_some() && stream_id(&err) == stream_id(&io::stdout()) => {
+                Destination::Both
             }
-            () => Reader::File,
+            () => Destination::File,
         }
     }
 
-    /// What is shown unless `RUST_LOG` says otherwise. The table tells every change in the end, so
-    /// that whoever reads both streams needs no line for each.
+    /// The level without `RUST_LOG`. The final table lists every change, so a reader of both streams
+    /// needs no line for each.
     fn level(self) -> LevelFilter {
         match self {
-            Reader::Terminal | Reader::Journal | Reader::File => LevelFilter::Info,
-            Reader::Both => LevelFilter::Warn,
+            Destination::Terminal | Destination::Journal | Destination::File => LevelFilter::Info,
+            Destination::Both => LevelFilter::Warn,
         }
     }
 }
 
-/// Whether lines are JSON objects, for a program to read.
+/// True if each line is a JSON object.
 static JSON: AtomicBool = AtomicBool::new(false);
 
-/// From now on lines are as the configuration wants them. A person at a terminal gets words.
+/// Switches to the configured format. A terminal always gets plain text.
 pub fn format(wanted: LogFormat) {
-    let json = wanted == LogFormat::Json && Reader::find() != Reader::Terminal;
+    let json = wanted == LogFormat::Json && Destination::find() != Destination::Terminal;
     JSON.store(json, Ordering::Relaxed);
 }
 
-fn object(level: Level, text: &str) -> String {
+fn json_line(level: Level, text: &str) -> String {
     let level = level.as_str().to_lowercase();
     serde_json::json!({ "ts": sys::clock::local_time(), "level": level, "msg": text }).to_string()
 }
 
-/// Whether a table at the end tells what was done.
+/// The presence of a table of all changes at the end of the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Table {
-    /// It does.
-    Comes,
-    /// It does not: the daemon's lines are all there is.
+pub enum FinalTable {
+    /// The command prints one.
+    Follows,
+    /// The log is the only output, as with the daemon.
     Never,
 }
 
-/// Begins to log.
-pub fn start(table: Table) {
-    let reader = match (Reader::find(), table) {
-        (Reader::Terminal | Reader::Both, Table::Never) => Reader::File,
-        (reader, _) => reader,
+/// Installs the logger.
+pub fn start(table: FinalTable) {
+    let destination = match (Destination::find(), table) {
+        (Destination::Terminal | Destination::Both, FinalTable::Never) => Destination::File,
+        (destination, _) => destination,
     };
     let mut builder = env_logger::Builder::new();
     match sys::env::text("RUST_LOG") {
         Some(filter) => builder.parse_filters(&filter),
-        None => builder.filter_level(reader.level()),
+        None => builder.filter_level(destination.level()),
     };
     builder.format(move |line, record| {
         let text = secrets::hide_in_log(&record.args().to_string());
         let level = record.level();
-        match reader {
-            Reader::Terminal => {
-                let progress = text.split(WHY).next().unwrap_or_default();
+        match destination {
+            Destination::Terminal => {
+                let progress = match text.split_once(" (") {
+                    Some((step, _reason)) if record.target() == STEP_LOG => step,
+                    _ => &text,
+                };
                 writeln!(line, "{}{}", prefix(level), one_line(progress))
             }
-            Reader::Journal => match JSON.load(Ordering::Relaxed) {
-                true => writeln!(line, "<{}>{}", priority(level), object(level, &whole(&text))),
-                false => writeln!(line, "<{}>{}", priority(level), whole(&text)),
+            Destination::Journal => match JSON.load(Ordering::Relaxed) {
+                true => {
+                    writeln!(line, "<{}>{}", priority(level), json_line(level, &one_line(&text)))
+                }
+                false => writeln!(line, "<{}>{}", priority(level), one_line(&text)),
             },
-            _ if JSON.load(Ordering::Relaxed) => writeln!(line, "{}", object(level, &whole(&text))),
-            Reader::Both | Reader::File => {
-                writeln!(line, "{} {level:5} {}", sys::clock::local_time(), whole(&text))
+            _ if JSON.load(Ordering::Relaxed) => {
+                writeln!(line, "{}", json_line(level, &one_line(&text)))
+            }
+            Destination::Both | Destination::File => {
+                writeln!(line, "{} {level:5} {}", sys::clock::local_time(), one_line(&text))
             }
         }
     });
     for library in LIBRARIES {
         builder.filter_module(library, LevelFilter::Warn);
     }
-    // A second logger in one process is a mistake of ours, not the user's: the first one stays.
+    // This fails only if a logger is installed already, and that one keeps working.
     let _ = builder.try_init();
 }
 
-/// What whoever reads standard output was told on standard error.
-pub fn told() -> Told {
+/// The detail that the reader of standard output has already seen in the log.
+pub fn logged() -> LoggedDetail {
     let journal_has_both = is_journal(&io::stderr()) && is_journal(&io::stdout());
     match journal_has_both && log::max_level() >= LevelFilter::Info {
-        true => Told::Steps,
-        false => Told::Progress,
+        true => LoggedDetail::Steps,
+        false => LoggedDetail::Progress,
     }
 }
 
-/// Whether a person typed the command: one of the three streams is a terminal, be it that the others lead to
-/// a pipe or a file.
-pub fn someone_watches() -> bool {
+/// Returns true if any standard stream is a terminal, which means that a person typed the command.
+pub fn has_terminal() -> bool {
     io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal()
 }
 
-/// Whether a stream leads to the journal: `JOURNAL_STREAM` names its device and inode
+/// Returns true if a stream leads to the journal: `JOURNAL_STREAM` names its device and inode
 /// (systemd.exec(5)).
 fn is_journal(stream: &impl AsFd) -> bool {
     let named = sys::env::text("JOURNAL_STREAM");
-    place_of(stream).is_some_and(|(dev, ino)| named == Some(format!("{dev}:{ino}")))
+    stream_id(stream).is_some_and(|(dev, ino)| named == Some(format!("{dev}:{ino}")))
 }
 
-/// Device and inode of what a stream leads to.
-fn place_of(stream: &impl AsFd) -> Option<(u64, u64)> {
+/// The device and inode of a stream.
+fn stream_id(stream: &impl AsFd) -> Option<(u64, u64)> {
     let own = stream.as_fd().try_clone_to_owned().ok()?;
     let meta = File::from(own).metadata().ok()?;
     Some((meta.dev(), meta.ino()))
-}
-
-fn whole(text: &str) -> String {
-    one_line(&text.replacen(WHY, " ", 1))
 }
 
 /// The priorities of syslog(3).
@@ -159,7 +160,7 @@ fn priority(level: Level) -> u8 {
     }
 }
 
-/// What a person sees before the words.
+/// The prefix of a message on a terminal.
 fn prefix(level: Level) -> &'static str {
     match level {
         Level::Error => "error: ",

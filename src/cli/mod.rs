@@ -1,16 +1,22 @@
-//! The command line: one file per command, the only place that prints or picks an exit code.
+//! The command line: one file per command, the only place that prints or picks an exit code. A new
+//! command needs its own file and an entry in `COMMANDS`.
 
 mod accept;
 mod args;
-mod docker_location;
+mod clients;
+mod command;
 mod help;
 mod history;
 mod last_output;
 mod load;
 mod logging;
+mod output;
 mod pause;
+mod plan;
 mod quiet;
 mod render;
+mod resume;
+mod retry;
 mod rollback;
 mod run;
 mod signals;
@@ -25,93 +31,66 @@ mod why;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use args::{Command, Line};
+use args::{CommandLine, Invocation};
+use command::{Command, Usage};
+use logging::FinalTable;
+use output::{EXIT_USAGE, exit_after};
 
 use crate::config::ConfigFile;
 use crate::sys;
-use crate::sys::clock::{Clock, SystemClock};
 
-/// Exit: the command line itself is wrong (`EX_USAGE` of sysexits.h).
-const EXIT_USAGE: u8 = 64;
-/// Exit: the helper could not start its program, as a shell says it (sh(1)).
+/// All commands, in the order of `renew --help`. The first one is the default.
+const COMMANDS: &[Command] = &[
+    run::COMMAND,
+    sync::COMMAND,
+    plan::COMMAND,
+    status::COMMAND,
+    why::COMMAND,
+    history::COMMAND,
+    pause::COMMAND,
+    resume::COMMAND,
+    rollback::COMMAND,
+    retry::COMMAND,
+    accept::COMMAND,
+    validate::COMMAND,
+];
+
+/// Exit code of the exec helper if it cannot start its program, as in a shell (sh(1)).
 const EXIT_CANNOT_RUN: u8 = 126;
-/// What to say, and what to do, when there is no configuration file.
-const NO_CONFIG: (&str, &str) = (
-    "no renew.json here, in any folder above, or in /etc/renew",
-    "name one with --config, or write one: see renew.example.json",
-);
 
 /// Runs the command that the process was started with.
 #[must_use]
 pub fn main() -> ExitCode {
     if let Err(cause) = sys::exec::helper::take_over(std::env::args_os().skip(1)) {
-        return ExitCode::from(ended(writeln!(io::stderr(), "renew: {cause}"), EXIT_CANNOT_RUN));
+        return ExitCode::from(exit_after(
+            writeln!(io::stderr(), "renew: {cause}"),
+            EXIT_CANNOT_RUN,
+        ));
     }
-    let parsed = args::parse(std::env::args_os().skip(1));
-    let is_daemon = matches!(&parsed, Ok(line) if line.command == Command::Run);
-    logging::start(if is_daemon { logging::Table::Never } else { logging::Table::Comes });
-    let code = match parsed {
-        Ok(line) => obey(&line),
-        Err(message) => {
-            let mut err = io::stderr().lock();
-            ended(writeln!(err, "renew: {message}\nTry `renew --help`."), EXIT_USAGE)
-        }
-    };
+    let parsed = args::parse(COMMANDS, std::env::args_os().skip(1));
+    let code = parsed.and_then(execute).unwrap_or_else(|message| {
+        exit_after(writeln!(io::stderr(), "renew: {message}\nTry `renew --help`."), EXIT_USAGE)
+    });
     ExitCode::from(code)
 }
 
-fn obey(line: &Line) -> u8 {
-    let config = match &line.config {
-        Some(path) => Some(ConfigFile::named(path)),
-        None => ConfigFile::find(&sys::env::current_dir()),
+fn execute(line: CommandLine) -> Usage<u8> {
+    let text = match line.invocation {
+        Invocation::Version => format!("renew {}\n", env!("CARGO_PKG_VERSION")),
+        Invocation::Help(None) => help::overview(COMMANDS),
+        Invocation::Help(Some(command)) => command.help.to_owned(),
+        Invocation::Run(command, args) => {
+            let is_daemon = command.name == run::COMMAND.name;
+            logging::start(if is_daemon { FinalTable::Never } else { FinalTable::Follows });
+            let config = match &line.config {
+                Some(path) => Some(ConfigFile::named(path)),
+                None => ConfigFile::find(&sys::env::current_dir()),
+            };
+            return (command.run)(config.as_ref(), &args);
+        }
     };
-    match &line.command {
-        Command::Help(topic) => ended(say(help::text(*topic)), 0),
-        Command::Version => ended(say(format!("renew {}\n", env!("CARGO_PKG_VERSION"))), 0),
-        Command::Validate { json, schema } => {
-            let options = validate::ValidateOptions { config, json: *json, schema: *schema };
-            let now = SystemClock::default().now();
-            let (mut out, mut err) = (io::stdout().lock(), io::stderr().lock());
-            validate::run(&options, now, &mut out, &mut err)
-        }
-        Command::Accept { service } => {
-            accept::run(config.as_ref(), service, &signals::Signals::listen())
-        }
-        Command::Status { json: true, .. } => status::json(config.as_ref()),
-        Command::Status { watch: true, .. } => {
-            status::watch(config.as_ref(), &signals::Signals::listen())
-        }
-        Command::Status { .. } => status::once(config.as_ref()),
-        Command::Why { service } => why::run(config.as_ref(), service, &signals::Signals::listen()),
-        Command::Retry { service } => {
-            rollback::retry(config.as_ref(), service, &signals::Signals::listen())
-        }
-        Command::Rollback { service, to } => {
-            rollback::rollback(config.as_ref(), service, *to, &signals::Signals::listen())
-        }
-        Command::History { services, json } => history::run(config.as_ref(), services, *json),
-        Command::Pause { whose, hold, reason } => {
-            pause::pause(config.as_ref(), whose, *hold, reason.as_deref())
-        }
-        Command::Resume { whose } => pause::resume(config.as_ref(), whose),
-        Command::Run => run::run(config.as_ref()),
-        Command::Sync(args) => sync::run(config.as_ref(), args, &signals::Signals::listen()),
-    }
+    Ok(output::print_text(&text, Vec::new()))
 }
 
-fn say(text: String) -> io::Result<()> {
-    io::stdout().lock().write_all(text.as_bytes())
-}
-
-/// The exit code of a command that is over, once its output was `written`. A reader that went away
-/// (`renew plan | head`) has all it wanted: the code stays that of the work.
-fn ended(written: io::Result<()>, code: u8) -> u8 {
-    match written {
-        Err(cause) if cause.kind() != io::ErrorKind::BrokenPipe => {
-            // Nothing is left to do if that cannot be said either.
-            let _ = writeln!(io::stderr(), "renew: cannot write the output: {cause}");
-            code.max(1)
-        }
-        Ok(()) | Err(_) => code,
-    }
-}
+#[cfg(test)]
+mod tests;

@@ -1,111 +1,135 @@
-//! `renew pause` and `renew resume`: a person takes services out of renew's hands, and gives them
-//! back. Neither touches a container.
+//! `renew pause`: makes runs leave services alone. Touches no container.
 
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::args::Whose;
-use super::load::{self, Stored};
+use super::command::{ALL, Args, Command, Flag, ServiceChoice, Usage};
+use super::load::{self, UsableConfig};
+use super::output;
 use super::untrusted_text::one_line;
 use crate::config::ConfigFile;
+use crate::config::value::duration;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pause_in_words;
 use crate::state::{Pause, StateDir};
 use crate::sys::clock::{Clock, SystemClock};
 
-/// Pauses services and returns the exit code. `file` is the configuration file, if there is one.
-pub fn pause(
-    file: Option<&ConfigFile>,
-    whose: &Whose,
-    hold: Option<Duration>,
-    reason: Option<&str>,
-) -> u8 {
+/// The `pause` command.
+pub(super) const COMMAND: Command = Command {
+    name: "pause",
+    summary: "leave a service alone for a while",
+    help: HELP,
+    options: &[FOR, REASON, ALL],
+    takes_service: true,
+    run,
+};
+
+const FOR: Flag = Flag { name: "--for", value: Some("a duration like 2h") };
+const REASON: Flag = Flag { name: "--reason", value: Some("some words") };
+
+const HELP: &str = "Usage: renew [--config PATH] pause NAME [--for 2h] [--reason TEXT]
+       renew [--config PATH] pause --all [--for 2h] [--reason TEXT]
+
+Leaves service NAME alone: until the pause ends no run pulls, moves a file,
+changes a container, or starts one that is down. A run that is in progress
+finishes. The pause survives restarts. Pausing again sets a new end.
+
+Options:
+  --for DURATION  end the pause after this time (90s, 1h30m, 2d); otherwise it
+                  lasts until `renew resume`
+  --reason TEXT   a note that `renew plan` shows with the pause
+  --all           every service of renew.json that is for this host
+
+Exit codes: 0; 1 if there is no such service or the pause cannot be saved.
+
+Example:
+  renew pause shop --for 2h --reason 'moving the database'
+";
+
+/// The arguments of `pause`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PauseArgs<'a> {
+    /// The services to pause.
+    pub choice: ServiceChoice<'a>,
+    /// The length of the pause; `None` until `renew resume`.
+    pub duration: Option<Duration>,
+    /// The operator's note.
+    pub reason: Option<String>,
+}
+
+impl PauseArgs<'_> {
+    /// Checks the arguments.
+    ///
+    /// # Errors
+    /// Fails without a choice of services, or with an invalid duration.
+    pub fn new(args: &Args) -> Usage<PauseArgs<'_>> {
+        Ok(PauseArgs {
+            choice: args.service_or_all()?,
+            duration: args.value(FOR).as_deref().map(positive_duration).transpose()?,
+            reason: args.value(REASON),
+        })
+    }
+}
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let PauseArgs { choice, duration, reason } = PauseArgs::new(args)?;
     let clock = SystemClock::default();
     let now = clock.now();
-    let pause = Pause::new(now, hold.and_then(|hold| end_of(now, hold)), reason.map(str::to_owned));
-    told(load(file).and_then(|stored| pause_all(&stored, whose, &pause, &clock)))
+    let pause = Pause::new(now, duration.and_then(|duration| end_of(now, duration)), reason);
+    Ok(change_pauses(file, |usable| pause_all(usable, choice, &pause, &clock)))
 }
 
-/// Ends pauses and returns the exit code. `file` is the configuration file, if there is one.
-pub fn resume(file: Option<&ConfigFile>, whose: &Whose) -> u8 {
-    let clock = SystemClock::default();
-    told(load(file).and_then(|stored| resume_all(&stored, whose, &clock)))
+/// Calls `change` with the configuration, prints its lines and returns the exit code. A broken
+/// file is only a warning as long as there is a last good copy.
+pub fn change_pauses(
+    file: Option<&ConfigFile>,
+    change: impl FnOnce(&UsableConfig) -> Result<Vec<String>, Problem>,
+) -> u8 {
+    output::print_result(load::load(file).and_then(|usable| {
+        for problem in &usable.file_errors {
+            log::warn!("{problem}");
+        }
+        let lines = change(&usable).map_err(|problem| vec![problem])?;
+        Ok(lines.iter().map(|line| one_line(line) + "\n").collect())
+    }))
 }
 
-/// The configuration; a file that does not load is told, and stands in nobody's way.
-fn load(file: Option<&ConfigFile>) -> Result<Stored, Vec<Problem>> {
-    let stored = load::load(file)?;
-    for problem in &stored.broken {
-        log::warn!("{problem}");
-    }
-    Ok(stored)
-}
-
-/// A pause that ends later than the calendar goes ends never.
-fn end_of(now: DateTime<Utc>, hold: Duration) -> Option<DateTime<Utc>> {
-    now.checked_add_signed(TimeDelta::from_std(hold).ok()?)
+/// The end of a pause; `None` (never) if it lies beyond the calendar.
+fn end_of(now: DateTime<Utc>, duration: Duration) -> Option<DateTime<Utc>> {
+    now.checked_add_signed(TimeDelta::from_std(duration).ok()?)
 }
 
 fn pause_all(
-    stored: &Stored,
-    whose: &Whose,
+    usable: &UsableConfig,
+    choice: ServiceChoice<'_>,
     pause: &Pause,
     clock: &dyn Clock,
-) -> Result<Vec<String>, Vec<Problem>> {
-    let names: Vec<&str> = match whose {
-        Whose::All => stored.config.here().map(|service| service.name.as_str()).collect(),
-        Whose::One(name) => {
-            vec![stored.config.service_here(name).map_err(|problem| vec![problem])?.name.as_str()]
-        }
+) -> Result<Vec<String>, Problem> {
+    let names: Vec<&str> = match choice {
+        ServiceChoice::All => usable.config.here().map(|service| service.name.as_str()).collect(),
+        ServiceChoice::Named(name) => vec![usable.config.service_here(name)?.name.as_str()],
     };
-    let state = state(stored).map_err(|problem| vec![problem])?;
-    let mut said = Vec::new();
+    let state = state(usable)?;
+    let mut lines = Vec::new();
     for name in names {
-        state.pause(name, pause, clock).map_err(|problem| vec![problem])?;
-        said.push(format!("{name}: paused {}", pause_in_words(pause)));
-        // Taken for an instant, only to see whether somebody else has it.
+        state.pause(name, pause, clock)?;
+        lines.push(format!("{name}: paused {}", pause_in_words(pause)));
+        // The lock is taken for an instant, only to detect a run in progress.
         match state.lock(name) {
             Err(problem) if problem.trouble == Trouble::Busy => {
-                said.push(format!("  -> {}: that run goes on to its end", problem.message));
+                lines.push(format!("  -> {}: that run goes on to its end", problem.message));
             }
             _ => {}
         }
     }
-    Ok(said)
+    Ok(lines)
 }
 
-fn resume_all(
-    stored: &Stored,
-    whose: &Whose,
-    clock: &dyn Clock,
-) -> Result<Vec<String>, Vec<Problem>> {
-    let one = |problem| vec![problem];
-    let state = stored.state().map_err(one)?;
-    let paused = state.pauses_of().map_err(one)?;
-    let names = match whose {
-        Whose::All => paused,
-        Whose::One(name) if paused.contains(name) => vec![name.clone()],
-        Whose::One(name) => vec![stored.config.service_here(name).map_err(one)?.name.to_string()],
-    };
-    let mut said = Vec::new();
-    for name in names {
-        let before = state.resume(&name, clock).map_err(one)?;
-        said.push(match before.filter(|pause| pause.holds(clock.now())) {
-            Some(_) => format!("{name}: resumed; the next `renew sync` looks after it"),
-            None => format!("{name}: was not paused"),
-        });
-    }
-    if said.is_empty() {
-        said.push("nothing was paused".to_owned());
-    }
-    Ok(said)
-}
-
-/// The state directory, ready to be written. None is made for a repository that is not there: a
-/// mistyped `repo.dir` must not come into being.
-fn state(stored: &Stored) -> Result<StateDir, Problem> {
-    let (config, state) = (&stored.config, StateDir::at(&stored.config.state_dir));
+/// Prepares the state directory for writing. It is not created for a missing repository, since that
+/// could create a mistyped `repo.dir`.
+fn state(usable: &UsableConfig) -> Result<StateDir, Problem> {
+    let (config, state) = (&usable.config, StateDir::at(&usable.config.state_dir));
     if !state.root().exists() && !config.repo.dir.exists() {
         return Err(Problem::setup(
             Cause::RepoMissing,
@@ -117,12 +141,13 @@ fn state(stored: &Stored) -> Result<StateDir, Problem> {
     Ok(state)
 }
 
-/// Says what was done, or why it was not.
-fn told(done: Result<Vec<String>, Vec<Problem>>) -> u8 {
-    let (lines, problems) = match done {
-        Ok(lines) => (lines, Vec::new()),
-        Err(problems) => (Vec::new(), problems),
-    };
-    let text: String = lines.iter().map(|line| one_line(line) + "\n").collect();
-    load::print_text(&text, problems)
+fn positive_duration(text: &str) -> Usage<Duration> {
+    match duration::parse(text) {
+        Ok(Duration::ZERO) => Err(format!("--for needs more than {text}")),
+        Ok(duration) => Ok(duration),
+        Err(problem) => {
+            let hint = problem.hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            Err(format!("--for: {}{hint}", problem.message))
+        }
+    }
 }

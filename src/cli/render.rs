@@ -1,20 +1,18 @@
-//! What a pass has to say, as one JSON document or as text that fits 80 columns.
+//! Renders the report of a pass as one JSON document, or as text that fits 80 columns.
 
 use std::io::{self, Write};
 
 use serde::Serialize;
 
 use super::last_output;
-use super::table::Table;
+use super::table::{Table, WIDTH};
 use super::untrusted_text::{self, one_line};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, Evidence};
 
-/// Columns of human output.
-pub const WIDTH: usize = 80;
-/// So many services are named that have the same problem; more are counted.
+/// Services with the same problem are named up to this number, and counted above it.
 const NAMES_MAX: usize = 4;
 
 #[derive(Serialize)]
@@ -62,7 +60,7 @@ struct ImagePart<'r> {
 /// The JSON document of `sync` and `plan`.
 ///
 /// # Errors
-/// When `out` cannot be written.
+/// Fails if `out` cannot be written.
 pub fn json(out: &mut impl Write, report: &Report, exit_code: u8) -> io::Result<()> {
     let document = Document {
         commit: CommitPart {
@@ -108,30 +106,30 @@ fn action_part(action: &Action) -> ActionPart<'_> {
     }
 }
 
-/// A plan for a person: a line per compose service, and the sum. Nothing of a service for which
-/// there is no plan: that is a problem, and problems are told elsewhere.
+/// Writes a plan as text: a line per compose service, and the totals. Services without a plan are
+/// left out; [`problems`] reports them.
 ///
 /// # Errors
-/// When `out` cannot be written.
+/// Fails if `out` cannot be written.
 pub fn plan(out: &mut impl Write, report: &Report) -> io::Result<()> {
-    let planned = |service: &ServiceReport| service.error.is_none() || !service.actions.is_empty();
-    if !report.services.iter().any(planned) {
+    if report.services.iter().all(|service| service.error.is_some() && service.actions.is_empty()) {
         return Ok(());
     }
     commit_line(out, report)?;
-    let step = |_: &ServiceReport, action: &Action| {
-        let first = if action.pull { "pull+" } else { "" };
-        format!("{first}{}", action.step.name())
-    };
-    write!(out, "{}", table(report, |_| true, step).render(WIDTH))?;
+    write!(out, "{}", table(report, |_| true, |_, action| planned_step(action)).render(WIDTH))?;
     let notes = report.services.iter().flat_map(|service| &service.notes);
     for note in notes.chain(&report.notes) {
         writeln!(out, "note: {}", one_line(note))?;
     }
-    writeln!(out, "{}", sum(report))
+    writeln!(out, "{}", totals(report))
 }
 
-/// The actions of all services, those that `shown` picks.
+fn planned_step(action: &Action) -> String {
+    let pull = if action.pull { "pull+" } else { "" };
+    format!("{pull}{}", action.step.name())
+}
+
+/// A table of the actions that `shown` selects. `step` fills the ACTION column.
 fn table(
     report: &Report,
     shown: impl Fn(&Action) -> bool,
@@ -162,9 +160,10 @@ fn commit_line(out: &mut impl Write, report: &Report) -> io::Result<()> {
     }
 }
 
-fn sum(report: &Report) -> String {
-    let actions = || report.services.iter().flat_map(|service| &service.actions);
-    let count = |step: Step| actions().filter(|action| action.step == step).count();
+fn totals(report: &Report) -> String {
+    let actions: Vec<&Action> =
+        report.services.iter().flat_map(|service| &service.actions).collect();
+    let count = |step: Step| actions.iter().filter(|action| action.step == step).count();
     let mut line = format!(
         "{} recreate, {} start, {} remove",
         count(Step::Recreate),
@@ -174,7 +173,7 @@ fn sum(report: &Report) -> String {
     if count(Step::Signal) > 0 {
         line.push_str(&format!(", {} signal", count(Step::Signal)));
     }
-    if actions().any(|action| action.pull) {
+    if actions.iter().any(|action| action.pull) {
         let size = report.pull_bytes.map_or_else(|| "?".to_owned(), bytes);
         line.push_str(&format!("; pull {size}"));
         if let Some(free) = report.free_bytes {
@@ -185,28 +184,22 @@ fn sum(report: &Report) -> String {
     line
 }
 
-/// What the reader of a report has seen already.
+/// The detail that the reader of a report has already seen in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
-    /// No more than progress.
+pub enum LoggedDetail {
+    /// Progress lines at most.
     Progress,
-    /// Every step in a line of its own, with its why.
+    /// Every step with its reason.
     Steps,
 }
 
-/// What a sync did, for a person.
+/// Writes the result of a sync as text.
 ///
 /// # Errors
-/// When `out` cannot be written.
-pub fn sync(out: &mut impl Write, report: &Report, told: Told) -> io::Result<()> {
-    let waits = |reason: Reason| matches!(reason, Reason::Observed | Reason::Deferred);
-    let said = |action: &Action| is_news(action) || waits(action.reason);
-    let shown = |action: &Action| match told {
-        Told::Progress => said(action),
-        Told::Steps => said(action) && action.step == Step::Nothing,
-    };
-    let table = table(report, shown, done);
-    if told == Told::Progress {
+/// Fails if `out` cannot be written.
+pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::Result<()> {
+    let table = table(report, |action| needs_row(action, logged), attempted_step);
+    if logged == LoggedDetail::Progress {
         commit_line(out, report)?;
     }
     if !table.is_empty() {
@@ -224,10 +217,19 @@ pub fn sync(out: &mut impl Write, report: &Report, told: Told) -> io::Result<()>
     Ok(())
 }
 
-/// What was done, or that it was not.
-fn done(service: &ServiceReport, action: &Action) -> String {
+/// Returns true if the table of a sync lists the action.
+fn needs_row(action: &Action, logged: LoggedDetail) -> bool {
+    let notable = is_news(action) || matches!(action.reason, Reason::Observed | Reason::Deferred);
+    match logged {
+        LoggedDetail::Progress => notable,
+        LoggedDetail::Steps => notable && action.step == Step::Nothing,
+    }
+}
+
+/// The name of the step, negated if the run never attempted it.
+fn attempted_step(service: &ServiceReport, action: &Action) -> String {
     let tried = service.story.tried.iter().any(|tried| tried.key() == action.key());
-    let what = match action.step {
+    let text = match action.step {
         _ if tried => action.step.name(),
         Step::Nothing => action.step.name(),
         Step::Recreate => "not recreated",
@@ -235,10 +237,10 @@ fn done(service: &ServiceReport, action: &Action) -> String {
         Step::Remove => "not removed",
         Step::Signal => "not signalled",
     };
-    what.to_owned()
+    text.to_owned()
 }
 
-/// Whether an action is told of a sync that did it, or could not.
+/// Returns true if the action changes or adopts something, or if it cannot be carried out.
 pub fn is_news(action: &Action) -> bool {
     action.step != Step::Nothing
         || matches!(
@@ -247,28 +249,28 @@ pub fn is_news(action: &Action) -> bool {
         )
 }
 
-/// What went wrong, each once and with the way out.
+/// Writes each distinct problem once, with its resolution.
 ///
 /// # Errors
-/// When `err` cannot be written.
+/// Fails if `err` cannot be written.
 pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
     for problem in &report.problems {
-        one_problem(err, "renew", problem)?;
+        write_problem(err, "renew", problem)?;
     }
-    let mut met: Vec<(&Problem, Vec<&str>)> = Vec::new();
+    let mut groups: Vec<(&Problem, Vec<&str>)> = Vec::new();
     for service in &report.services {
         let Some(problem) = &service.error else { continue };
-        match met.iter_mut().find(|(other, _)| *other == problem) {
+        match groups.iter_mut().find(|(other, _)| *other == problem) {
             Some((_, names)) => names.push(&service.name),
-            None => met.push((problem, vec![&service.name])),
+            None => groups.push((problem, vec![&service.name])),
         }
     }
-    for (problem, names) in met {
-        let who = match names.len() {
+    for (problem, names) in groups {
+        let subject = match names.len() {
             0..=NAMES_MAX => names.join(", "),
             count => format!("{count} services"),
         };
-        one_problem(err, &who, problem)?;
+        write_problem(err, &subject, problem)?;
     }
     for service in &report.services {
         for line in last_output::lines(&service.story.heard, "  ") {
@@ -278,9 +280,9 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
     Ok(())
 }
 
-fn one_problem(err: &mut impl Write, who: &str, problem: &Problem) -> io::Result<()> {
+fn write_problem(err: &mut impl Write, subject: &str, problem: &Problem) -> io::Result<()> {
     let mut lines = untrusted_text::lines(&problem.message);
-    writeln!(err, "{who}: {}", lines.next().unwrap_or_default())?;
+    writeln!(err, "{subject}: {}", lines.next().unwrap_or_default())?;
     for line in lines {
         writeln!(err, "    {line}")?;
     }
@@ -304,22 +306,22 @@ mod tests {
 
     #[test]
     fn what_stopped_every_service_is_said_once() {
-        for (names, who) in [
+        for (names, subject) in [
             (["a"].as_slice(), "a"),
             (&["a", "b"], "a, b"),
             (&["a", "b", "c", "d", "e"], "5 services"),
         ] {
-            let mut said = Vec::new();
-            problems(&mut said, &stopped(names)).unwrap();
-            let expected = format!("{who}: fatal: \\u{{1b}}[31ma\n     b\n  -> mend it\n");
-            assert_eq!(String::from_utf8(said).unwrap(), expected);
+            let mut output = Vec::new();
+            problems(&mut output, &stopped(names)).unwrap();
+            let expected = format!("{subject}: fatal: \\u{{1b}}[31ma\n     b\n  -> mend it\n");
+            assert_eq!(String::from_utf8(output).unwrap(), expected);
         }
     }
 
     #[test]
     fn no_plan_is_not_shown_as_an_empty_one() {
-        let mut said = Vec::new();
-        plan(&mut said, &stopped(&["a"])).unwrap();
-        assert!(said.is_empty());
+        let mut output = Vec::new();
+        plan(&mut output, &stopped(&["a"])).unwrap();
+        assert!(output.is_empty());
     }
 }

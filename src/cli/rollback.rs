@@ -1,69 +1,92 @@
-//! `renew retry` and `renew rollback`: a person decides which release a service is on. What they decide
-//! is written down first, and carried out by a sync of that service.
+//! `renew rollback`: puts a hold on an earlier release, then syncs the service to that release.
 
-use super::args::SyncArgs;
-use super::load::{self, Stored};
+use super::command::{Args, Command, Flag, Usage};
+use super::load::{self, UsableConfig};
+use super::output;
 use super::signals::Signals;
-use super::sync;
-use crate::config::ConfigFile;
+use super::sync::{self, SyncArgs};
+use super::untrusted_text::one_line;
+use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
 use crate::reconcile::{self, short};
 use crate::sys::clock::{Clock, SystemClock};
 
-/// Lifts quarantine and hold, and brings the service in step with git. Returns the exit code.
-pub fn retry(file: Option<&ConfigFile>, name: &str, signals: &Signals) -> u8 {
-    let decided = with(file, name, |stored| {
-        Ok(match reconcile::retry(&stored.config, name)? {
-            true => format!("{name}: follows git again\n"),
-            false => format!("{name}: nothing kept it from following git\n"),
-        })
-    });
-    carry_out(file, name, signals, decided)
-}
+/// The `rollback` command.
+pub(super) const COMMAND: Command = Command {
+    name: "rollback",
+    summary: "go back to an earlier release, and stay there",
+    help: HELP,
+    options: &[TO],
+    takes_service: true,
+    run,
+};
 
-/// Puts the service back on an earlier release and keeps it there. Returns the exit code.
-pub fn rollback(file: Option<&ConfigFile>, name: &str, to: Option<u64>, signals: &Signals) -> u8 {
+const TO: Flag = Flag { name: "--to", value: Some("the number of a release") };
+
+const HELP: &str = "Usage: renew [--config PATH] rollback NAME [--to ID]
+
+Rolls service NAME back to an earlier good release: same images, environment,
+mounts and mounted files. renew keeps that release running, whatever is pushed,
+until `renew retry NAME`. Data in volumes is not touched.
+
+Options:
+  --to ID  this release; by default the one before the running version
+
+`keep_releases` in renew.json sets how many releases are kept.
+
+Exit codes: as `renew sync`; 1 if no such release is kept.
+
+Example:
+  renew rollback shop
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let name = args.service()?;
+    let to = args.value(TO).as_deref().map(release_number).transpose()?;
     let now = SystemClock::default().now();
-    let decided = with(file, name, |stored| {
-        let release = reconcile::rollback(&stored.config, name, to, now)?;
+    Ok(record_and_sync(file, name, |config| {
+        let release = reconcile::rollback(config, name, to, now)?;
         let (id, commit) = (release.id, short(&release.commit));
         Ok(format!(
             "{name}: back to release {id} ({commit}), and held there until `renew retry {name}`\n"
         ))
-    });
-    carry_out(file, name, signals, decided)
+    }))
 }
 
-fn with(
+/// Stores an operator's decision by calling `record`, prints the confirmation that it returns, and
+/// syncs the service. Returns the exit code.
+pub fn record_and_sync(
     file: Option<&ConfigFile>,
     name: &str,
-    decide: impl FnOnce(&Stored) -> Result<String, Problem>,
-) -> Result<String, Vec<Problem>> {
-    let stored = load::load(file)?;
-    let told = |problem| vec![problem];
-    stored.config.service_here(name).map_err(told)?;
-    let state = stored.state().map_err(told)?;
-    let mut said = decide(&stored).map_err(told)?;
-    if state.paused(name, SystemClock::default().now()).map_err(told)?.is_some() {
-        let way = format!("  -> {name} is paused: nothing is done until `renew resume {name}`\n");
-        said.push_str(&way);
-    }
-    Ok(said)
-}
-
-fn carry_out(
-    file: Option<&ConfigFile>,
-    name: &str,
-    signals: &Signals,
-    decided: Result<String, Vec<Problem>>,
+    record: impl FnOnce(&Config) -> Result<String, Problem>,
 ) -> u8 {
-    match decided {
-        Err(problems) => load::print_text("", problems),
-        Ok(said) => {
-            let said = load::print_text(&said, Vec::new());
-            let args =
-                SyncArgs { services: vec![name.to_owned()], answers: true, ..SyncArgs::default() };
-            sync::run(file, &args, signals).max(said)
-        }
+    let signals = Signals::listen();
+    let confirmation = load::load(file).and_then(|usable| {
+        check_and_record(&usable, name, record).map_err(|problem| vec![problem])
+    });
+    let code = match confirmation {
+        Ok(text) => output::print_text(&text, Vec::new()),
+        Err(problems) => return output::print_text("", problems),
+    };
+    let args = SyncArgs { services: vec![name.to_owned()], attended: true, ..SyncArgs::default() };
+    sync::run(file, &args, &signals).max(code)
+}
+
+fn check_and_record(
+    usable: &UsableConfig,
+    name: &str,
+    record: impl FnOnce(&Config) -> Result<String, Problem>,
+) -> Result<String, Problem> {
+    usable.config.service_here(name)?;
+    let state = usable.state()?;
+    let mut text = record(&usable.config)?;
+    if state.paused(name, SystemClock::default().now())?.is_some() {
+        let note = format!("  -> {name} is paused: nothing is done until `renew resume {name}`\n");
+        text.push_str(&note);
     }
+    Ok(text)
+}
+
+fn release_number(text: &str) -> Usage<u64> {
+    text.parse().map_err(|_| format!("--to needs the number of a release, not {}", one_line(text)))
 }

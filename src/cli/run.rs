@@ -1,79 +1,106 @@
-//! `renew run`: the daemon, with what it needs from this process: signals, the configuration file and
-//! the way to the engine.
+//! `renew run`: starts the daemon and connects it to signals, the configuration file and the engine.
 
 use std::sync::Arc;
 
-use super::args::SyncArgs;
-use super::signals::{Asked, Signals};
-use super::sync::{self, EXIT_SETUP};
-use super::{NO_CONFIG, ended, logging, render};
+use super::clients::clients;
+use super::command::Command;
+use super::signals::{SignalRequest, Signals};
+use super::sync::{self, SyncArgs};
+use super::{load, logging, output};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, Job, Message, Outcome, Setup};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, Order, ProcessCache, Report, Synced};
+use crate::reconcile::{self, Order, ProcessCache, Synced};
 use crate::sys::clock::SystemClock;
 use crate::sys::temp::sweep_shared;
-use crate::sys::zone::{self, ZoneError};
+use crate::sys::zone;
 
-/// Runs until it is asked to stop, and returns the exit code.
-pub fn run(file: Option<&ConfigFile>) -> u8 {
-    match file.ok_or_else(no_config).and_then(begin) {
+/// The `run` command.
+pub(super) const COMMAND: Command = Command {
+    name: "run",
+    summary: "the daemon: sync each service by its schedule (the default)",
+    help: HELP,
+    options: &[],
+    takes_service: false,
+    run: |file, _| Ok(run(file)),
+};
+
+const HELP: &str = "Usage: renew [--config PATH] [run]
+
+The daemon: brings each service in step with the repository on its `schedule`,
+several at once (`workers`), until it is stopped. It logs to standard error; a
+run that finds nothing to do logs nothing.
+
+renew.json is reloaded when it changes, also when a fetch brings a new version.
+If the file does not load, the daemon logs the errors and keeps using the last
+version that did.
+
+Signals:
+  TERM, INT  start no more runs; a run that has begun a change gets 75 s to
+             finish, all others end at once. A second signal ends everything.
+  HUP        reload renew.json now
+
+Under systemd (Type=notify) it reports readiness and a status line, and with
+WatchdogSec= it pings the watchdog. `renew status` shows more, and `renew sync`
+may be used while the daemon runs.
+
+Control socket (`control.socket`): GET /health, GET /status,
+POST /services/NAME/sync, POST /reload; see docs/daemon.md.
+
+Exit codes: 0 after a stop; 1 when there is no usable configuration, or another
+daemon is running.
+";
+
+/// Runs until a signal stops the daemon, and returns the exit code.
+fn run(file: Option<&ConfigFile>) -> u8 {
+    match load::require(file).and_then(start_daemon) {
         Ok(()) => 0,
-        Err(problems) => {
-            let report = Report { problems, ..Report::default() };
-            ended(render::problems(&mut std::io::stderr().lock(), &report), EXIT_SETUP)
-        }
+        Err(problems) => output::print_text("", problems),
     }
 }
 
-fn no_config() -> Vec<Problem> {
-    let (message, resolution) = NO_CONFIG;
-    vec![Problem::setup(Cause::Config, message, resolution)]
-}
-
-fn begin(file: &ConfigFile) -> Result<(), Vec<Problem>> {
-    let bad_zone = |bad: ZoneError| {
+fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
+    zone::check().map_err(|bad| {
         vec![Problem::setup(Cause::TimeZone, bad.to_string(), "correct TZ or /etc/localtime")]
-    };
-    zone::check().map_err(bad_zone)?;
-    let ready = sync::load(file, &SyncArgs::default())?;
-    if !ready.broken.is_empty() {
+    })?;
+    let usable = sync::load_config(file, &SyncArgs::default())?;
+    if !usable.file_errors.is_empty() {
         let path = file.path.display();
         log::warn!("{path} does not load: working from a copy of the last one that did");
     }
-    for problem in &ready.broken {
+    for problem in &usable.file_errors {
         log::error!("{problem}");
     }
     sweep_shared();
-    // A fault in one run is a line, as everything else is.
+    // A panic in a run is logged like any other error.
     std::panic::set_hook(Box::new(|fault| log::error!("a fault in renew: {fault}")));
-    let (clock, shared) = (SystemClock::default(), Arc::new(ProcessCache::default()));
+    let (clock, cache) = (SystemClock::default(), Arc::new(ProcessCache::default()));
     let inbox = Setup::inbox();
-    let told = inbox.0.clone();
-    Signals::tell(move |asked| {
-        let message = match asked {
-            Asked::Reload => Message::Reload,
-            Asked::Stop => Message::Stop,
+    let sender = inbox.0.clone();
+    Signals::forward(move |request| {
+        let message = match request {
+            SignalRequest::Reload => Message::Reload,
+            SignalRequest::Stop => Message::Stop,
         };
-        // Whoever does not listen any more has stopped.
-        let _ = told.send(message);
+        // Sending fails only if the daemon has stopped already.
+        let _ = sender.send(message);
     });
     let setup = Setup {
         path: &file.path,
-        config: ready.config,
-        rejected: !ready.broken.is_empty(),
-        load: &|| load(file),
+        config: usable.config,
+        rejected: !usable.file_errors.is_empty(),
+        load: &|| reload(file),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
-        work: Arc::new(move |job: &Job| work(job, &clock, &shared)),
+        work: Arc::new(move |job: &Job| work(job, &clock, &cache)),
         clock: Arc::new(clock),
         inbox,
     };
     daemon::run(setup).map_err(|problem| vec![problem])
 }
 
-/// The file as it is now: a daemon has the last good one in its hands.
-fn load(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
-    let loaded = config::load(file).map_err(|wrong| sync::problems_of(&wrong.errors))?;
+/// Loads the file without falling back to the last good copy, which the daemon has in memory.
+fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
+    let loaded = config::load(file).map_err(|error| load::problems_of(&error.errors))?;
     for warning in &loaded.warnings {
         log::warn!("{}", warning.headline());
     }
@@ -82,13 +109,13 @@ fn load(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 }
 
 /// One run of one service.
-fn work(job: &Job, clock: &SystemClock, shared: &Arc<ProcessCache>) -> Outcome {
-    let host = sync::at(clock, &job.config, job.stop.clone());
-    let host = host.triggered_by(job.trigger.name()).sharing(shared);
+fn work(job: &Job, clock: &SystemClock, cache: &Arc<ProcessCache>) -> Outcome {
+    let clients = clients(clock, &job.config, job.stop.clone());
+    let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
     let services = job.config.service(&job.service).into_iter().collect();
     let moved = Arc::clone(&job.moved);
     let order = Order { config: &job.config, services, restart: job.restart, moved };
-    match reconcile::sync(&host, &order) {
+    match reconcile::sync(&clients, &order) {
         Synced::Done(report) => Outcome::Done(report),
         Synced::ConfigMoved(_) => Outcome::ConfigMoved,
     }

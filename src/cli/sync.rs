@@ -1,109 +1,148 @@
-//! `renew sync` and `renew plan`: one pass, then what it did, for a person or a program.
+//! `renew sync`: runs one pass, or plans it, and prints the report as text or JSON.
 
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::args::SyncArgs;
-use super::docker_location::place;
-use super::quiet::{Reader, Worth, weigh};
+use super::clients::clients;
+use super::command::{Args, Command, Flag, JSON, SERVICE};
+use super::load::{self, UsableConfig, problems_of};
+use super::output::{EXIT_SETUP, exit_after};
+use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
-use super::{NO_CONFIG, ended, logging, render};
-use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded, Service};
+use super::{logging, render};
+use crate::config::{self, Config, ConfigFile, Loaded, Service};
 use crate::decide::plan::Step;
-use crate::problem::{Cause, Problem, Trouble};
+use crate::problem::{Problem, Trouble};
 use crate::reconcile::{self, Clients, Commits, Order, Report, Restart, Synced};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::exec::SystemExec;
-use crate::sys::stop::Stop;
 
-/// Exit: a configuration, git or compose file trouble.
-pub const EXIT_SETUP: u8 = 1;
-/// Exit: a plan would change something, and was asked to tell.
+/// The `sync` command.
+pub(super) const COMMAND: Command = Command {
+    name: "sync",
+    summary: "bring the stacks in step with the repository, once",
+    help: HELP,
+    options: &[SERVICE, DRY_RUN, JSON],
+    takes_service: false,
+    run: |file, args| Ok(run(file, &SyncArgs::from(args), &Signals::listen())),
+};
+
+const DRY_RUN: Flag = Flag { name: "--dry-run", value: None };
+
+const HELP: &str = "Usage: renew [--config PATH] sync [--service NAME]... [--dry-run] [--json]
+
+Brings the stacks in step with the repository, once: fetches, compares what
+runs with what git declares, and changes only what differs. All other
+containers are left alone. Run it from cron or a systemd timer.
+
+Options:
+  --service NAME  only this service of renew.json; may be repeated
+  --dry-run       show what would be done, change nothing (as `renew plan`)
+  --json          print one JSON document
+
+Without a terminal it prints nothing when there was nothing to do.
+
+Exit codes:
+  0    every service is now as declared, or its changes are pending on
+       purpose: because of a window, a pause, a hold or another run
+  1    a problem with the configuration, git, an env file or a compose file
+  2    the engine or compose failed, or a change failed verification, also
+       when it was rolled back and while it is quarantined
+  3    refused: the change would not be safe now
+  130, 143   interrupted by INT or TERM; a change that has begun is finished
+             first (75 s at most), a second signal ends it too
+
+Examples:
+  renew sync
+  renew sync --service shop --json
+  */3 * * * * root renew --config /etc/renew/renew.json sync
+";
+
+/// Exit code of `plan --exit-code` if something would change.
 const EXIT_CHANGES: u8 = 2;
-/// Exit: the engine or compose failed.
+/// Exit code for a failure of the engine or compose.
 const EXIT_ENGINE: u8 = 2;
-/// Exit: refused.
+/// Exit code for a refused change.
 const EXIT_REFUSED: u8 = 3;
+
+/// The arguments of `sync` and `plan`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct SyncArgs {
+    /// The selected services; empty for all.
+    pub services: Vec<String>,
+    /// Print the plan and change nothing.
+    pub dry_run: bool,
+    /// Print one JSON document.
+    pub json: bool,
+    /// Report by the exit code whether something would change.
+    pub exit_code: bool,
+    /// Report known problems again even without a terminal, because an operator caused this sync.
+    pub attended: bool,
+}
+
+impl From<&Args> for SyncArgs {
+    fn from(args: &Args) -> SyncArgs {
+        SyncArgs {
+            services: args.values(SERVICE),
+            dry_run: args.has(DRY_RUN),
+            json: args.has(JSON),
+            ..SyncArgs::default()
+        }
+    }
+}
 
 /// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
 pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 {
-    let passed = match file {
-        Some(file) => pass(file, args, signals),
-        None => {
-            let (message, resolution) = NO_CONFIG;
-            Err(vec![Problem::setup(Cause::Config, message, resolution)])
-        }
-    };
-    let (answer, of_report) = match passed {
-        Ok(answer) => {
-            let report = &answer.report;
+    let passed = load::require(file).and_then(|file| pass(file, args, signals));
+    let (result, report_code) = match passed {
+        Ok(result) => {
+            let report = &result.report;
             let code = if args.dry_run { plan_code(report, args) } else { exit_code(report) };
-            (answer, code)
+            (result, code)
         }
         Err(problems) => {
             let report = Report { problems, ..Report::default() };
-            (Answer { report, state_dir: None }, EXIT_SETUP)
+            (PassReport { report, state_dir: None }, EXIT_SETUP)
         }
     };
-    let code = signals.exit_code().unwrap_or(of_report);
-    ended(print(&answer, code, args), code)
+    let code = signals.exit_code().unwrap_or(report_code);
+    exit_after(print(&result, code, args), code)
 }
 
-/// The report of a pass, and where it is written down what was told of the one before.
-struct Answer {
+/// The report of a pass, and the state directory that holds the problems reported before.
+struct PassReport {
     report: Report,
     state_dir: Option<PathBuf>,
 }
 
-/// The report of a pass, or why there could be none.
-type Passed = Result<Answer, Vec<Problem>>;
+/// The report of a pass, or the problems that prevented the pass.
+type PassResult = Result<PassReport, Vec<Problem>>;
 
-fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> Passed {
-    let first = load(file, args)?;
+fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
+    let first = load_config(file, args)?;
     sys::temp::sweep_shared();
     let clock = SystemClock::default();
-    let host = host(&clock, &first.config, signals);
+    let clients = clients(&clock, &first.config, signals.stop.clone());
     match args.dry_run {
-        true => foretell(&host, first, args),
-        false => carry_out(&host, first, file, args),
+        true => plan(&clients, first, args),
+        false => sync(&clients, first, file, args),
     }
 }
 
-/// The outside, as the configuration says.
-pub fn host<'c>(clock: &'c SystemClock, config: &Config, signals: &Signals) -> Clients<'c> {
-    at(clock, config, signals.stop.clone())
-}
-
-/// The same, with another way to be asked to stop.
-pub fn at<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {
-    let exec = SystemExec::until(stop.cancel().clone());
-    Clients::new(std::sync::Arc::new(exec), clock, stop, place(config))
-}
-
-/// A configuration to work from.
-pub struct Ready {
-    /// The configuration.
-    pub config: Config,
-    /// Why it is only the copy of the last one that loaded; empty when the file itself loads.
-    pub broken: Vec<Problem>,
-}
-
-impl Ready {
-    /// The report, with what is wrong with the configuration before everything else.
-    fn finish(self, mut report: Report, args: &SyncArgs) -> Answer {
-        if someone_looks(args) {
-            elsewhere(&self.config, args);
-        }
-        report.problems.splice(0..0, self.broken);
-        Answer { report, state_dir: Some(self.config.state_dir) }
+/// Completes a report by putting the errors of the configuration file first.
+fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassReport {
+    if shows_warnings(args) {
+        warn_of_other_hosts(&usable.config, args);
     }
+    report.problems.splice(0..0, usable.file_errors);
+    PassReport { report, state_dir: Some(usable.config.state_dir) }
 }
 
-/// Loads the configuration, or the last one that did.
-pub fn load(file: &ConfigFile, args: &SyncArgs) -> Result<Ready, Vec<Problem>> {
+/// Loads the configuration or its last good copy, and applies its log format. Except in a dry run,
+/// a file that loads becomes the last good copy.
+pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, Vec<Problem>> {
     match config::load_or_last_good(file) {
         config::Outcome::Good(loaded) => {
             if !args.dry_run {
@@ -111,23 +150,23 @@ pub fn load(file: &ConfigFile, args: &SyncArgs) -> Result<Ready, Vec<Problem>> {
             }
             logging::format(loaded.config.log_format);
             warn(&loaded, args);
-            Ok(Ready { config: loaded.config, broken: Vec::new() })
+            Ok(UsableConfig { config: loaded.config, file_errors: Vec::new() })
         }
         config::Outcome::LastGood { loaded, errors } => {
             logging::format(loaded.config.log_format);
-            if someone_looks(args) {
+            if shows_warnings(args) {
                 let path = file.path.display();
                 log::warn!("{path} does not load: working from a copy of the last one that did");
             }
-            Ok(Ready { config: loaded.config, broken: problems_of(&errors) })
+            Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
         }
         config::Outcome::Bad(errors) => Err(problems_of(&errors)),
     }
 }
 
-/// Keeps the text of the configuration for a day when the file is broken. Nothing is made where there
-/// is no repository: a mistyped `repo.dir` must not come into being. A state directory that cannot
-/// be written, or that others can write, is told by the pass itself.
+/// Stores the text of the configuration as the last good copy. Does nothing without a repository,
+/// since that could create a mistyped `repo.dir`. The pass itself reports a state directory that is
+/// unwritable or insecure.
 pub fn keep_last_good(config: &Config, path: &Path, text: &str) {
     if !config.repo.dir.ancestors().any(|dir| dir.join(".git").exists()) {
         return;
@@ -140,29 +179,21 @@ pub fn keep_last_good(config: &Config, path: &Path, text: &str) {
     }
 }
 
-/// What is wrong with a configuration file, as problems.
-pub fn problems_of(errors: &[Diagnostic]) -> Vec<Problem> {
-    let problem = |error: &Diagnostic| {
-        Problem::setup(Cause::Config, error.headline(), error.hint.clone().unwrap_or_default())
-    };
-    errors.iter().map(problem).collect()
-}
-
-/// Whether a remark reaches a person: a run from cron that mailed it each time would be muted.
-fn someone_looks(args: &SyncArgs) -> bool {
+/// Returns true if warnings are shown. Cron would mail the same warning after every run.
+fn shows_warnings(args: &SyncArgs) -> bool {
     args.dry_run || io::stderr().is_terminal()
 }
 
 fn warn(loaded: &Loaded, args: &SyncArgs) {
-    if someone_looks(args) {
+    if shows_warnings(args) {
         for warning in &loaded.warnings {
             log::warn!("{}", warning.headline());
         }
     }
 }
 
-/// Says why there is less than was asked for: services of other hosts are left out.
-fn elsewhere(config: &Config, args: &SyncArgs) {
+/// Warns if selected services are left out because they belong to other hosts.
+fn warn_of_other_hosts(config: &Config, args: &SyncArgs) {
     let host = sys::env::hostname();
     let here = |service: &Service| service.runs_on(std::slice::from_ref(&host));
     if args.services.is_empty() && !config.services.iter().any(here) {
@@ -175,88 +206,98 @@ fn elsewhere(config: &Config, args: &SyncArgs) {
     }
 }
 
-/// A sync; once more from the start when the fetch brought another configuration.
-fn carry_out(host: &Clients<'_>, first: Ready, file: &ConfigFile, args: &SyncArgs) -> Passed {
+/// Syncs, and starts over once if the fetch brings a new configuration.
+fn sync(
+    clients: &Clients<'_>,
+    first: UsableConfig,
+    file: &ConfigFile,
+    args: &SyncArgs,
+) -> PassResult {
     let unknown = unknown(&first.config, args);
     if let Some(problem) = &unknown
-        && !arrives(host, &first.config, args)
+        && !fetch_brings_services(clients, &first.config, args)
     {
-        return Err(first.broken.into_iter().chain([problem.clone()]).collect());
+        return Err(first.file_errors.into_iter().chain([problem.clone()]).collect());
     }
-    match reconcile::sync(host, &order(&first.config, args, Restart::Allowed)) {
+    match reconcile::sync(clients, &order(&first.config, args, Restart::Allowed)) {
         Synced::Done(mut report) => {
             report.problems.extend(unknown);
-            Ok(first.finish(report, args))
+            Ok(finish(first, report, args))
         }
         Synced::ConfigMoved(moved) => {
             log::info!("{} came with the fetch: starting again with it", file.path.display());
-            again(host, load(file, args)?, &moved, args)
+            sync_again(clients, load_config(file, args)?, &moved, args)
         }
     }
 }
 
-/// The second try, with a configuration that the first one brought. It began where the first did.
-fn again(host: &Clients<'_>, second: Ready, moved: &Commits, args: &SyncArgs) -> Passed {
+/// Syncs with the fetched configuration. The report starts at the commit before the first attempt.
+fn sync_again(
+    clients: &Clients<'_>,
+    second: UsableConfig,
+    moved: &Commits,
+    args: &SyncArgs,
+) -> PassResult {
     if let Some(problem) = unknown(&second.config, args) {
-        return Err(second.broken.into_iter().chain([problem]).collect());
+        return Err(second.file_errors.into_iter().chain([problem]).collect());
     }
-    match reconcile::sync(host, &order(&second.config, args, Restart::Done)) {
+    match reconcile::sync(clients, &order(&second.config, args, Restart::Done)) {
         Synced::Done(mut report) => {
             if let Some(commit) = &mut report.commit {
                 commit.current.clone_from(&moved.current);
             }
-            Ok(second.finish(report, args))
+            Ok(finish(second, report, args))
         }
-        Synced::ConfigMoved(_) => Ok(second.finish(Report::default(), args)),
+        Synced::ConfigMoved(_) => Ok(finish(second, Report::default(), args)),
     }
 }
 
 /// A plan, from the configuration that the sync would work from.
-fn foretell(host: &Clients<'_>, first: Ready, args: &SyncArgs) -> Passed {
-    let ready = incoming(host, first, args);
-    match unknown(&ready.config, args) {
-        Some(problem) => Err(ready.broken.into_iter().chain([problem]).collect()),
+fn plan(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> PassResult {
+    let usable = incoming(clients, first, args);
+    match unknown(&usable.config, args) {
+        Some(problem) => Err(usable.file_errors.into_iter().chain([problem]).collect()),
         None => {
-            let report = reconcile::plan(host, &order(&ready.config, args, Restart::Done));
-            Ok(ready.finish(report, args))
+            let report = reconcile::plan(clients, &order(&usable.config, args, Restart::Done));
+            Ok(finish(usable, report, args))
         }
     }
 }
 
 /// The configuration that the next sync would work from.
-pub fn incoming(host: &Clients<'_>, first: Ready, args: &SyncArgs) -> Ready {
-    let incoming = reconcile::incoming_config(host, &first.config).ok().flatten();
+pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
+    let incoming = reconcile::incoming_config(clients, &first.config).ok().flatten();
     match incoming.map(|text| config::parse(&text, &first.config.path)) {
         None => first,
         Some(Ok(loaded)) => {
             warn(&loaded, args);
-            Ready { config: loaded.config, broken: Vec::new() }
+            UsableConfig { config: loaded.config, file_errors: Vec::new() }
         }
         Some(Err(errors)) => {
             let branch = &first.config.repo.branch;
-            let told = |problem: Problem| {
+            let mut file_errors = Vec::new();
+            for problem in problems_of(&errors) {
                 let message = format!("as {branch} has it now: {}", problem.message);
-                problem.saying(message)
-            };
-            let broken = problems_of(&errors).into_iter().map(told).collect();
-            Ready { broken, ..first }
+                file_errors.push(problem.saying(message));
+            }
+            UsableConfig { file_errors, ..first }
         }
     }
 }
 
-/// Whether every named service is in the configuration that the fetch is about to bring.
-fn arrives(host: &Clients<'_>, config: &Config, args: &SyncArgs) -> bool {
-    let incoming = reconcile::incoming_config(host, config).ok().flatten();
+/// Returns true if the configuration that the fetch will bring has every named service.
+fn fetch_brings_services(clients: &Clients<'_>, config: &Config, args: &SyncArgs) -> bool {
+    let incoming = reconcile::incoming_config(clients, config).ok().flatten();
     let loaded = incoming.and_then(|text| config::parse(&text, &config.path).ok());
     loaded.is_some_and(|loaded| unknown(&loaded.config, args).is_none())
 }
 
-/// What is wrong with the named services: the first that the configuration does not have.
+/// The problem for the first named service that the configuration lacks.
 fn unknown(config: &Config, args: &SyncArgs) -> Option<Problem> {
     args.services.iter().find_map(|name| config.unknown(name))
 }
 
-/// The services that are meant: of this host, and named if any were.
+/// The order for the services of this host: the named ones, or all.
 pub fn order<'c>(config: &'c Config, args: &SyncArgs, restart: Restart) -> Order<'c> {
     let services = config.here().filter(|service| named(service, args)).collect();
     Order { config, services, restart, moved: Arc::default() }
@@ -266,54 +307,60 @@ fn named(service: &Service, args: &SyncArgs) -> bool {
     args.services.is_empty() || args.services.iter().any(|name| name == service.name.as_str())
 }
 
-/// A plan is 1 only when there is a service for which none could be made; 2 when something would change,
-/// for those who want to know.
+/// The exit code of a plan: 1 if a service could not be planned, else 2 if something would change
+/// and `--exit-code` was given.
 fn plan_code(report: &Report, args: &SyncArgs) -> u8 {
-    let unplanned = |s: &reconcile::ServiceReport| s.error.is_some() && s.actions.is_empty();
+    let unplanned =
+        report.services.iter().any(|service| service.error.is_some() && service.actions.is_empty());
     let stopped = report.commit.is_none() && !report.problems.is_empty();
-    let acts = |s: &reconcile::ServiceReport| s.actions.iter().any(|a| a.step != Step::Nothing);
-    match () {
-        () if stopped || report.services.iter().any(unplanned) => EXIT_SETUP,
-        () if args.exit_code && report.services.iter().any(acts) => EXIT_CHANGES,
-        () => 0,
+    if stopped || unplanned {
+        return EXIT_SETUP;
     }
+    let mut actions = report.services.iter().flat_map(|service| &service.actions);
+    let changes = actions.any(|action| action.step != Step::Nothing);
+    if args.exit_code && changes { EXIT_CHANGES } else { 0 }
 }
 
-/// 2 before 1 before 3.
+/// The exit code of a sync. Among several problems, 2 wins over 1, and 1 over 3.
 fn exit_code(report: &Report) -> u8 {
     let troubles = report.troubles();
-    let has = |trouble: Trouble| troubles.contains(&trouble);
-    match () {
-        () if has(Trouble::Engine) => EXIT_ENGINE,
-        () if has(Trouble::Setup) => EXIT_SETUP,
-        () if has(Trouble::Refused) => EXIT_REFUSED,
-        () => 0,
-    }
+    let ranked = [
+        (Trouble::Engine, EXIT_ENGINE),
+        (Trouble::Setup, EXIT_SETUP),
+        (Trouble::Refused, EXIT_REFUSED),
+    ];
+    ranked.into_iter().find(|(trouble, _)| troubles.contains(trouble)).map_or(0, |(_, code)| code)
 }
 
-/// Prints: one JSON document when asked, and nothing beside it; for a person at a terminal always, and
-/// elsewhere what is worth it, since cron mails whatever is printed.
-fn print(answer: &Answer, code: u8, args: &SyncArgs) -> io::Result<()> {
-    let (report, mut out) = (&answer.report, io::stdout().lock());
+/// Prints the report: with `--json` one document and nothing else, on a terminal always, and
+/// otherwise only if it has news, since cron mails all output.
+fn print(result: &PassReport, code: u8, args: &SyncArgs) -> io::Result<()> {
+    let (report, mut out) = (&result.report, io::stdout().lock());
     if args.dry_run && !args.json {
-        let said = render::plan(&mut out, report);
-        return render::problems(&mut io::stderr().lock(), report).and(said);
+        let written = render::plan(&mut out, report);
+        return render::problems(&mut io::stderr().lock(), report).and(written);
     }
-    let asks = args.json || args.answers || logging::someone_watches();
-    let reader = if asks { Reader::Asks } else { Reader::IsTold };
-    let worth = match args.dry_run {
-        true => Worth::All(Vec::new()),
-        false => weigh(report, answer.state_dir.as_deref(), reader, SystemClock::default().now()),
+    let attended = args.json || args.attended || logging::has_terminal();
+    let audience = if attended { Audience::Attended } else { Audience::Unattended };
+    let output = match args.dry_run {
+        true => SyncOutput::All(Vec::new()),
+        false => choose_output(
+            report,
+            result.state_dir.as_deref(),
+            audience,
+            SystemClock::default().now(),
+        ),
     };
-    let Worth::All(over) = worth else { return Ok(()) };
+    let SyncOutput::All(resolved) = output else { return Ok(()) };
     if args.json {
         return render::json(&mut out, report, code);
     }
-    let said = match out.is_terminal() || !over.is_empty() || report.has_news() {
-        true => render::sync(&mut out, report, logging::told()),
+    let written = match out.is_terminal() || !resolved.is_empty() || has_news(report) {
+        true => render::sync(&mut out, report, logging::logged()),
         false => Ok(()),
     };
-    let said = said.and_then(|()| over.iter().try_for_each(|line| writeln!(out, "{line}")));
-    // Whoever closed standard output may still read this.
-    render::problems(&mut io::stderr().lock(), report).and(said)
+    let written =
+        written.and_then(|()| resolved.iter().try_for_each(|line| writeln!(out, "{line}")));
+    // Standard error may be open even if standard output is closed.
+    render::problems(&mut io::stderr().lock(), report).and(written)
 }

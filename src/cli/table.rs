@@ -1,5 +1,7 @@
 //! A table of text columns that fits a given width. It knows neither colour nor terminal.
 
+/// Width of all text output, in characters.
+pub const WIDTH: usize = 80;
 /// Blanks between columns.
 const GAP: usize = 2;
 /// A column is not squeezed below this many characters.
@@ -28,7 +30,7 @@ impl Table {
         self
     }
 
-    /// Whether there is no row.
+    /// Returns true if the table has no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
@@ -61,11 +63,12 @@ impl Table {
 
     /// Natural widths; while their sum is too large the widest column gives one character.
     fn widths(&self, width: usize) -> Vec<usize> {
-        let rows = || std::iter::once(&self.head).chain(&self.rows);
-        let lines = |cell: &String| cell.lines().map(|line| line.chars().count()).max();
-        let widest = |column| rows().filter_map(|row| row.get(column).and_then(lines)).max();
-        let mut widths: Vec<usize> =
-            (0..self.head.len()).map(|column| widest(column).unwrap_or(0)).collect();
+        let mut widths = vec![0; self.head.len()];
+        for row in std::iter::once(&self.head).chain(&self.rows) {
+            for (widest, cell) in widths.iter_mut().zip(row) {
+                *widest = cell.lines().map(|line| line.chars().count()).fold(*widest, usize::max);
+            }
+        }
         let room = width.saturating_sub(GAP * widths.len().saturating_sub(1));
         while widths.iter().sum::<usize>() > room {
             let Some(most) = widths.iter_mut().max() else { break };

@@ -2,26 +2,26 @@
 
 use chrono::{DateTime, Local, TimeDelta, Utc};
 
-/// To the minute.
+/// Formats a local time to the minute.
 pub fn minute(at: DateTime<Utc>) -> String {
     at.with_timezone(&Local).format("%Y-%m-%d %H:%M").to_string()
 }
 
-/// How long ago something was.
+/// Formats a past time, as in `3 min ago`.
 pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
     match now - at {
-        // The clock went back: no span would be true.
+        // The clock was set back, so any span would be wrong.
         past if past < TimeDelta::zero() => minute(at),
         past => format!("{} ago", rounded(past)),
     }
 }
 
-/// In how long something will be.
+/// Formats a future time, as in `in 3 min`.
 pub fn ahead(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
     format!("in {}", rounded((at - now).max(TimeDelta::zero())))
 }
 
-/// A span of milliseconds that something took.
+/// Formats a duration, with tenths below ten seconds.
 pub fn took(ms: u64) -> String {
     match ms {
         0..=9_999 => format!("{}.{} s", ms / 1_000, ms % 1_000 / 100),
@@ -29,7 +29,7 @@ pub fn took(ms: u64) -> String {
     }
 }
 
-/// In the largest unit of which there are at least two.
+/// Formats a span in the largest unit of which it has at least two.
 fn rounded(span: TimeDelta) -> String {
     match span.num_seconds() {
         seconds @ ..=119 => format!("{seconds} s"),

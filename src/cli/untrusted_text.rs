@@ -1,32 +1,36 @@
-//! Text that others wrote (git, compose, registries, commit subjects), made fit to be printed. It
-//! changes how a text looks, never what it says.
+//! Makes text from git, compose and registries safe to print. Never changes its meaning.
 
-use super::render::WIDTH;
-use super::table::wrap;
+use super::table::{WIDTH, wrap};
 use crate::{harmless, secrets};
 
-/// One line of text without secrets, with escapes in the place of whatever would act on a terminal.
+/// Returns the text as one line, with secrets hidden and control characters escaped.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     harmless::one_line(&secrets::hide(text))
 }
 
-/// The lines of a text that say something, each fit to be printed.
+/// The non-blank lines of a text, each safe to print.
 pub fn lines(text: &str) -> impl Iterator<Item = String> {
-    text.lines().map(str::trim_end).filter(|line| !line.trim().is_empty()).map(|line| {
-        let unfolded = line.replace('\t', " ");
-        one_line(&unfolded)
-    })
+    let filled = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+    filled.map(|line| one_line(&line.replace('\t', " ")))
 }
 
-/// A line as several that fit, those after the first indented a little more.
+/// Joins lines into a text that is safe to print and fits the output width.
 #[must_use]
-pub fn folded(line: &str) -> Vec<String> {
-    let words = line.trim_start();
-    let indent = " ".repeat(line.len() - words.len());
-    let wrapped = wrap(&one_line(words), WIDTH - indent.len() - 2);
-    let lead = |index: usize| if index == 0 { "" } else { "  " };
-    wrapped.iter().enumerate().map(|(i, part)| format!("{indent}{}{part}", lead(i))).collect()
+pub fn fold_lines(lines: &[String]) -> String {
+    lines.iter().flat_map(|line| folded(line)).map(|line| line + "\n").collect()
+}
+
+/// Wraps a line. It keeps its indent, and continuation lines get two more blanks.
+fn folded(line: &str) -> Vec<String> {
+    let text = line.trim_start();
+    let indent = " ".repeat(line.len() - text.len());
+    let mut parts = Vec::new();
+    for part in wrap(&one_line(text), WIDTH - indent.len() - 2) {
+        let lead = if parts.is_empty() { "" } else { "  " };
+        parts.push(format!("{indent}{lead}{part}"));
+    }
+    parts
 }
 
 #[cfg(test)]

@@ -1,31 +1,58 @@
-//! `renew validate`: resolves the configuration offline and says what renew would make of it. It
-//! asks neither git nor the engine nor the network, and writes nothing but its report.
+//! `renew validate`: checks the configuration offline and shows how renew reads it. Uses neither git
+//! nor the engine nor the network, and writes nothing but its report.
 
 mod privileges;
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
+use super::command::{Args, Command, Flag, JSON};
+use super::load::NO_CONFIG;
+use super::output::exit_after;
+use super::table::{Table, WIDTH, wrap};
 use super::untrusted_text::one_line;
-use crate::cli::table::{Table, wrap};
-use crate::cli::{NO_CONFIG, ended};
 use crate::config::value::Problem;
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::{env, zone};
 
-/// How many fire times are shown.
+/// The `validate` command.
+pub(super) const COMMAND: Command = Command {
+    name: "validate",
+    summary: "check renew.json, offline",
+    help: HELP,
+    options: &[JSON, SCHEMA],
+    takes_service: false,
+    run: |file, args| Ok(run_on_stdio(file, args)),
+};
+
+const SCHEMA: Flag = Flag { name: "--schema", value: None };
+
+const HELP: &str = "Usage: renew [--config PATH] validate [--json] [--schema]
+
+Checks renew.json offline: no git, no docker, no network. Shows how compose
+files group into stacks, each service's schedule and its next five times,
+and every warning and error with file, line and column.
+
+Options:
+  --json    print one JSON document
+  --schema  print the JSON Schema of renew.json
+
+Exit codes: 0, or 1 if there is an error.
+";
+
+/// Number of upcoming ticks that are shown.
 const FIRES: usize = 5;
-const WIDTH_CHARS: usize = 80;
 const EXIT_GOOD: u8 = 0;
 const EXIT_BAD: u8 = 1;
 
-/// What the command line said.
+/// The arguments of `validate`.
 #[derive(Debug, Clone, Default)]
 pub struct ValidateOptions {
-    /// The file, named or found; nothing when there is none.
+    /// The configuration file, if one was named or found.
     pub config: Option<ConfigFile>,
     /// `--json`
     pub json: bool,
@@ -33,20 +60,20 @@ pub struct ValidateOptions {
     pub schema: bool,
 }
 
-/// What `--json` prints; the keys are public.
+/// The document that `--json` prints. Its keys are a public format.
 #[derive(Debug, Clone, Serialize)]
-pub struct Report {
-    /// One entry a service, in the order of the file; none if there are errors in the file itself.
-    pub services: Vec<ServiceReport>,
-    /// What works but should be looked at.
+pub struct ValidationReport {
+    /// One entry per service, in the order of the file; empty if the file does not load.
+    pub services: Vec<ValidatedService>,
+    /// Findings that do not keep renew from working.
     pub warnings: Vec<Diagnostic>,
-    /// What is wrong.
+    /// Findings that must be fixed.
     pub errors: Vec<Diagnostic>,
 }
 
 /// One service in the report.
 #[derive(Debug, Clone, Serialize)]
-pub struct ServiceReport {
+pub struct ValidatedService {
     /// Its name.
     pub name: String,
     /// Its stacks: compose files relative to `repo.dir`.
@@ -55,18 +82,24 @@ pub struct ServiceReport {
     pub schedule: String,
     /// Its next fire times, RFC 3339 with the local UTC offset.
     pub next: Vec<String>,
-    /// What its stacks ask of the host, as `contained.allow` takes it; only known of a service with `contained`.
+    /// The privileges its stacks ask for, spelled as in `contained.allow`; `None` without `contained`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<Vec<String>>,
-    /// The compose project of each stack, as far as files tell; for people only.
+    /// The compose project of each stack, as far as the files show it. Text output only.
     #[serde(skip)]
     pub projects: Vec<String>,
-    /// Whether it exists on this host; for people only.
+    /// True if the service runs on this host. Text output only.
     #[serde(skip)]
     pub here: bool,
 }
 
-/// Runs the command and answers its exit code: 0, or 1 if there is an error or the report cannot be
+fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
+    let options =
+        ValidateOptions { config: file.cloned(), json: args.has(JSON), schema: args.has(SCHEMA) };
+    run(&options, SystemClock::default().now(), &mut io::stdout().lock(), &mut io::stderr().lock())
+}
+
+/// Runs the command and returns its exit code: 0, or 1 if there is an error or the report cannot be
 /// written.
 pub fn run(
     options: &ValidateOptions,
@@ -75,22 +108,22 @@ pub fn run(
     err: &mut dyn io::Write,
 ) -> u8 {
     if options.schema {
-        return ended(out.write_all(config::schema::text().as_bytes()), EXIT_GOOD);
+        return exit_after(out.write_all(config::schema::text().as_bytes()), EXIT_GOOD);
     }
     let Some(file) = &options.config else {
-        return ended(not_found(options, out, err), EXIT_BAD);
+        return exit_after(not_found(options, out, err), EXIT_BAD);
     };
     let path = &file.path;
     let mut report = report(file, now, &Local, &[env::hostname()]);
     if let Err(bad) = zone::check() {
-        // The times below it would be those of UTC without a word.
+        // Otherwise the report would silently show times in UTC.
         report.errors.push(Diagnostic::of_file(path, Problem::from(bad.to_string())));
     }
     let written = match options.json {
         true => write_json(&report, out),
-        false => out.write_all(human(&report, path).as_bytes()),
+        false => out.write_all(as_text(&report, path).as_bytes()),
     };
-    ended(written, if report.errors.is_empty() { EXIT_GOOD } else { EXIT_BAD })
+    exit_after(written, if report.errors.is_empty() { EXIT_GOOD } else { EXIT_BAD })
 }
 
 /// Resolves one configuration file into a report. `hostnames` are those of this host.
@@ -99,7 +132,7 @@ pub fn report<Z: TimeZone>(
     now: DateTime<Utc>,
     zone: &Z,
     hostnames: &[String],
-) -> Report
+) -> ValidationReport
 where
     Z::Offset: std::fmt::Display,
 {
@@ -107,7 +140,7 @@ where
     let loaded = match config::load(file) {
         Ok(loaded) => loaded,
         Err(LoadError { errors }) => {
-            return Report { services: Vec::new(), warnings: Vec::new(), errors };
+            return ValidationReport { services: Vec::new(), warnings: Vec::new(), errors };
         }
     };
     let checked = disk::check(&loaded, path);
@@ -115,14 +148,16 @@ where
     warnings.extend(loaded.warnings.iter().cloned());
     warnings.extend(config::unreachable_peers(&loaded, path, hostnames));
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
-    let asked = privileges::look(&loaded, path);
+    let asked = privileges::check(&loaded, path);
     warnings.extend(asked.warnings);
     warnings.sort_by_key(|warning| (warning.line, warning.column));
-    let describe = |service: &Service| service_report(service, now, zone, hostnames);
-    let described = loaded.config.services.iter().map(describe).zip(checked.projects);
-    let services = described.zip(asked.of);
-    let services = services.map(|((one, projects), asks)| ServiceReport { projects, asks, ..one });
-    Report { services: services.collect(), warnings, errors: checked.errors }
+    let mut services = Vec::new();
+    let details = checked.projects.into_iter().zip(asked.by_service);
+    for (service, (projects, asks)) in loaded.config.services.iter().zip(details) {
+        let basics = service_report(service, now, zone, hostnames);
+        services.push(ValidatedService { projects, asks, ..basics });
+    }
+    ValidationReport { services, warnings, errors: checked.errors }
 }
 
 fn service_report<Z: TimeZone>(
@@ -130,7 +165,7 @@ fn service_report<Z: TimeZone>(
     now: DateTime<Utc>,
     zone: &Z,
     hostnames: &[String],
-) -> ServiceReport
+) -> ValidatedService
 where
     Z::Offset: std::fmt::Display,
 {
@@ -141,10 +176,13 @@ where
         next.push(fire.with_timezone(zone).to_rfc3339_opts(SecondsFormat::Secs, false));
         after = fire;
     }
-    let files = |stack: &Vec<PathBuf>| stack.iter().map(|f| f.display().to_string()).collect();
-    ServiceReport {
+    let mut stacks = Vec::new();
+    for files in &service.stacks {
+        stacks.push(files.iter().map(|file| file.display().to_string()).collect());
+    }
+    ValidatedService {
         name: service.name.to_string(),
-        stacks: service.stacks.iter().map(files).collect(),
+        stacks,
         schedule: service.schedule_text.clone(),
         next,
         asks: None,
@@ -163,17 +201,18 @@ fn not_found(
         return writeln!(err, "renew: {message}\n  -> {hint}");
     }
     let error = Diagnostic::of_file(Path::new("renew.json"), Problem::new(message, hint));
-    let report = Report { services: Vec::new(), warnings: Vec::new(), errors: vec![error] };
+    let report =
+        ValidationReport { services: Vec::new(), warnings: Vec::new(), errors: vec![error] };
     write_json(&report, out)
 }
 
-fn write_json(report: &Report, out: &mut dyn io::Write) -> io::Result<()> {
+fn write_json(report: &ValidationReport, out: &mut dyn io::Write) -> io::Result<()> {
     serde_json::to_writer(&mut *out, report)?;
     out.write_all(b"\n")
 }
 
-/// The report for people: stacks, schedules, then what is wrong.
-fn human(report: &Report, path: &Path) -> String {
+/// The report as text: stacks, schedules, then warnings and errors.
+fn as_text(report: &ValidationReport, path: &Path) -> String {
     let mut text = String::new();
     if !report.services.is_empty() {
         text.push_str(&stacks(report));
@@ -188,11 +227,10 @@ fn human(report: &Report, path: &Path) -> String {
         }
         text.push_str(&format!("{title}:\n"));
         for finding in findings {
-            text.push_str(&shown(finding));
+            text.push_str(&format_finding(finding));
         }
         text.push('\n');
     }
-    let count = |n: usize, what: &str| format!("{n} {what}{}", if n == 1 { "" } else { "s" });
     text.push_str(&format!(
         "{}: {}, {}, {}\n",
         path.display(),
@@ -203,7 +241,11 @@ fn human(report: &Report, path: &Path) -> String {
     text
 }
 
-fn stacks(report: &Report) -> String {
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+fn stacks(report: &ValidationReport) -> String {
     let mut table = Table::new(&["SERVICE", "STACK", "PROJECT", "FILES"]);
     for service in &report.services {
         let note = if service.here { "" } else { "\n(other hosts)" };
@@ -213,10 +255,10 @@ fn stacks(report: &Report) -> String {
             table.row(&[name, (index + 1).to_string(), project, files.join("\n")]);
         }
     }
-    table.render(WIDTH_CHARS)
+    table.render(WIDTH)
 }
 
-fn schedules(report: &Report) -> String {
+fn schedules(report: &ValidationReport) -> String {
     let mut table = Table::new(&["SERVICE", "SCHEDULE", "NEXT"]);
     for service in &report.services {
         let next = match service.next.is_empty() {
@@ -225,11 +267,11 @@ fn schedules(report: &Report) -> String {
         };
         table.row(&[service.name.as_str(), service.schedule.as_str(), next.as_str()]);
     }
-    table.render(WIDTH_CHARS)
+    table.render(WIDTH)
 }
 
-/// What a service asks of the host, to be copied into the configuration.
-fn asks(service: &ServiceReport) -> String {
+/// The privileges that a service asks for, ready to be copied into the configuration.
+fn asks(service: &ValidatedService) -> String {
     let Some(asks) = &service.asks else { return String::new() };
     let name = &service.name;
     if asks.is_empty() {
@@ -240,10 +282,10 @@ fn asks(service: &ServiceReport) -> String {
 }
 
 /// `file:line:col: path: message` unbroken for tools, the hint wrapped for people.
-fn shown(finding: &Diagnostic) -> String {
+fn format_finding(finding: &Diagnostic) -> String {
     let mut text = format!("{}\n", one_line(&finding.headline()));
     for (index, line) in
-        wrap(finding.hint.as_deref().unwrap_or_default(), WIDTH_CHARS - 8).iter().enumerate()
+        wrap(finding.hint.as_deref().unwrap_or_default(), WIDTH - 8).iter().enumerate()
     {
         let lead = if index == 0 { "  hint: " } else { "        " };
         text.push_str(&format!("{lead}{line}\n"));

@@ -1,17 +1,19 @@
-//! `renew why`: the story of the last change of a service, and what happened since that was not
-//! renew. Reads stored state, and asks docker if it answers.
+//! `renew why`: explains the last change of a service, and later incidents that renew did not cause.
+//! Reads stored state, and asks docker if it is reachable.
 
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
+use super::clients::clients;
+use super::command::{Args, Command, Usage};
 use super::history::images;
 use super::last_output;
-use super::load;
+use super::load::{self, UsableConfig};
+use super::output;
 use super::signals::Signals;
-use super::sync::host;
 use super::time::{ago, minute, took};
-use super::untrusted_text::{self, folded};
+use super::untrusted_text::{self, fold_lines};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::reconcile::{Finding, Happened, inquire, pause_in_words, short};
@@ -19,75 +21,98 @@ use crate::state::history::{Done, Entry, Told};
 use crate::state::{History, Hold, Pause};
 use crate::sys::clock::{Clock, SystemClock};
 
+/// The `why` command.
+pub(super) const COMMAND: Command = Command {
+    name: "why",
+    summary: "explain the last change of a service",
+    help: HELP,
+    options: &[],
+    takes_service: true,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] why NAME
+
+Explains the last change of service NAME: its time, commit and author, the
+action on each compose service and its reason, the old and the new image, the
+keys that changed (never their values), the downtime, the decision of the
+health gate, and the result. Above that it shows the last error and pending
+changes. If docker is reachable, it also reports containers that have exited or
+disappeared since then, and whether renew had a part in that.
+
+Exit codes: 0; 1 if the configuration or the state cannot be read.
+
+Example:
+  renew why shop
+";
+
 /// Digits of an image id that are shown.
 const ID_CHARS: usize = 12;
 
-/// Everything that the story is made of.
-struct Facts {
+/// The stored and observed state of the service.
+struct ServiceState {
     name: String,
     history: History,
     paused: Option<Pause>,
     hold: Option<Hold>,
-    /// What is not tried at the moment, in words.
+    /// Notes on the back-offs that are in effect.
     delays: Vec<String>,
-    /// Compose services whose change was begun, and is not known to be good.
+    /// Compose services whose change has begun and is not verified.
     begun: BTreeSet<String>,
-    /// What was not made as git declares, and how it was made.
+    /// Notes on compose services that were not created as git declares them.
     unlike: Vec<String>,
-    /// What docker says of the containers, or why it says nothing.
+    /// The incidents that docker reports, or the problem with asking it.
     found: Result<Vec<Finding>, Problem>,
     now: DateTime<Utc>,
 }
 
-/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
-pub fn run(file: Option<&ConfigFile>, name: &str, signals: &Signals) -> u8 {
-    let (text, problems) = match look(file, name, signals) {
-        Ok((facts, broken)) => (story(&facts), broken),
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let name = args.service()?;
+    let signals = Signals::listen();
+    let (text, problems) = match load::load(file) {
+        Ok(usable) => match collect(&usable, name, &signals) {
+            Ok(service) => (explain(&service), usable.file_errors),
+            Err(problem) => (String::new(), vec![problem]),
+        },
         Err(problems) => (String::new(), problems),
     };
-    signals.exit_code().unwrap_or_else(|| load::print_text(&text, problems))
+    Ok(signals.exit_code().unwrap_or_else(|| output::print_text(&text, problems)))
 }
 
-fn look(
-    file: Option<&ConfigFile>,
-    name: &str,
-    signals: &Signals,
-) -> Result<(Facts, Vec<Problem>), Vec<Problem>> {
-    let stored = load::load(file)?;
+fn collect(usable: &UsableConfig, name: &str, signals: &Signals) -> Result<ServiceState, Problem> {
     let clock = SystemClock::default();
     let now = clock.now();
-    let host = host(&clock, &stored.config, signals);
-    let facts = (|| {
-        let name = stored.config.service_here(name)?.name.to_string();
-        let state = stored.state()?;
-        let record = state.record(&name)?;
-        let found = inquire(&host, &record);
-        let (history, paused) = (state.history(&name)?, state.paused(&name, now)?);
-        let begun = record.attempts.values().flatten().filter(|(_, attempt)| !attempt.ended);
-        let begun = begun.map(|(name, _)| name.clone()).collect();
-        let told =
-            |(name, how): (&str, &str)| format!("{name} was made {how}: not as git declares");
-        let unlike = record.unlike().map(told).collect();
-        let delays = record.delays.notes(&name, now).iter().map(|note| record.say(note)).collect();
-        let hold = record.hold;
-        Ok(Facts { name, history, paused, hold, delays, begun, unlike, found, now })
-    })();
-    facts.map(|facts| (facts, stored.broken)).map_err(|problem| vec![problem])
+    let clients = clients(&clock, &usable.config, signals.stop.clone());
+    let name = usable.config.service_here(name)?.name.to_string();
+    let state = usable.state()?;
+    let record = state.record(&name)?;
+    let found = inquire(&clients, &record);
+    let (history, paused) = (state.history(&name)?, state.paused(&name, now)?);
+    let begun = record.attempts.values().flatten().filter(|(_, attempt)| !attempt.ended);
+    let begun = begun.map(|(name, _)| name.clone()).collect();
+    let unlike = record
+        .unlike()
+        .map(|(name, how)| format!("{name} was made {how}: not as git declares"))
+        .collect();
+    let delays = record.delays.notes(&name, now).iter().map(|note| record.say(note)).collect();
+    let hold = record.hold;
+    Ok(ServiceState { name, history, paused, hold, delays, begun, unlike, found, now })
 }
 
-fn story(facts: &Facts) -> String {
+fn explain(service: &ServiceState) -> String {
     let mut lines = Vec::new();
-    let newest = facts.history.entries.back();
-    stands(facts, &mut lines);
-    lines.extend(facts.unlike.iter().map(|one| format!("  {one}")));
-    match &facts.found {
+    let newest = service.history.entries.back();
+    push_state(service, &mut lines);
+    lines.extend(service.unlike.iter().map(|item| format!("  {item}")));
+    match &service.found {
         Ok(findings) => {
-            // What ended before the last change was over is part of it.
-            let since = newest.map(|entry| entry.last_at);
-            let own = |finding: &&Finding| finding.at.is_none_or(|at| since.is_none_or(|s| at > s));
-            for finding in findings.iter().filter(own) {
-                let what = happened(finding, facts.now);
-                lines.push(match by_renew(finding, facts) {
+            for finding in findings {
+                // An incident before the end of the last change is part of that change.
+                if finding.at.zip(newest).is_some_and(|(at, entry)| at <= entry.last_at) {
+                    continue;
+                }
+                let what = describe_incident(finding, service.now);
+                lines.push(match by_renew(finding, service) {
                     Some(why) => format!("Since then: {what}; {why}"),
                     None => format!("Not renew: {what}"),
                 });
@@ -99,59 +124,59 @@ fn story(facts: &Facts) -> String {
     }
     match newest {
         Some(entry) => {
-            change(entry, &mut lines);
-            let said = facts.history.last.as_ref().filter(|_| facts.paused.is_none());
-            let said = said.and_then(|last| last.error.as_ref());
-            wrong(entry.error.as_ref().filter(|error| said != Some(*error)), &mut lines);
-            remembered(entry, &facts.name, &mut lines);
+            push_change(entry, &mut lines);
+            let shown = service.history.last.as_ref().filter(|_| service.paused.is_none());
+            let shown = shown.and_then(|last| last.error.as_ref());
+            push_error(entry.error.as_ref().filter(|error| shown != Some(*error)), &mut lines);
+            push_quarantine(entry, &service.name, &mut lines);
             lines.extend(last_output::lines(&entry.evidence, "  "));
         }
         None => lines.push("No run has changed anything yet.".to_owned()),
     }
-    lines.iter().flat_map(|line| folded(line)).map(|line| line + "\n").collect()
+    fold_lines(&lines)
 }
 
-/// How the service stands.
-fn stands(facts: &Facts, lines: &mut Vec<String>) {
-    let name = &facts.name;
-    if let Some(pause) = &facts.paused {
+/// Appends the current state of the service.
+fn push_state(service: &ServiceState, lines: &mut Vec<String>) {
+    let name = &service.name;
+    if let Some(pause) = &service.paused {
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         return;
     }
-    if let Some(hold) = &facts.hold {
+    if let Some(hold) = &service.hold {
         let since = minute(hold.since);
         lines.push(format!("{name}: held on release {} since {since}", hold.release));
         lines.push(format!("  -> `renew retry {name}` lets it follow git again"));
     }
-    match &facts.history.last {
-        Some(last) if last.result == "held" && facts.hold.is_some() => {}
+    match &service.history.last {
+        Some(last) if last.result == "held" && service.hold.is_some() => {}
         None => lines.push(format!("{name}: never run")),
         Some(last) => {
             lines.push(format!("{name}: {} since {}", last.result, minute(last.since)));
-            wrong(last.error.as_ref(), lines);
-            lines.extend(facts.delays.iter().map(|note| format!("  {note}")));
-            for one in &last.waits {
-                let what = format!("  {} ({}): {}", one.compose_service, one.reason, one.detail);
+            push_error(last.error.as_ref(), lines);
+            lines.extend(service.delays.iter().map(|note| format!("  {note}")));
+            for item in &last.waits {
+                let what = format!("  {} ({}): {}", item.compose_service, item.reason, item.detail);
                 lines.push(what.trim_end_matches([' ', ':']).to_owned());
             }
         }
     }
 }
 
-/// Whether renew has a part in what happened: a change that was cut off, or one that did not get good.
-fn by_renew(finding: &Finding, facts: &Facts) -> Option<&'static str> {
+/// Describes renew's part in an incident, if any: an interrupted change or a failed one.
+fn by_renew(finding: &Finding, service: &ServiceState) -> Option<&'static str> {
     let name = &finding.compose_service;
-    if facts.begun.contains(name) {
+    if service.begun.contains(name) {
         return Some("a change of it is not through, and the next run takes it up");
     }
-    let newest = facts.history.entries.back()?;
+    let newest = service.history.entries.back()?;
     let failed = !matches!(newest.result.as_str(), "ok" | "changed");
     let tried = newest.actions.iter().any(|done| done.compose_service == *name);
     (failed && tried).then_some("it did not get good after the last change")
 }
 
-/// What happened to a container, as in `web: exit 137, OOM`.
-fn happened(finding: &Finding, now: DateTime<Utc>) -> String {
+/// Describes an incident, as in `web: exit 137, OOM`.
+fn describe_incident(finding: &Finding, now: DateTime<Utc>) -> String {
     let what = match finding.what {
         Happened::Exited { code, oom, restarts, runs } => {
             let mut what = format!("exit {code}");
@@ -173,8 +198,8 @@ fn happened(finding: &Finding, now: DateTime<Utc>) -> String {
     format!("{}: {what}{}", finding.compose_service, at.unwrap_or_default())
 }
 
-/// What was done, for whom, and what came of it.
-fn change(entry: &Entry, lines: &mut Vec<String>) {
+/// Appends a change: its trigger, result, commit and actions.
+fn push_change(entry: &Entry, lines: &mut Vec<String>) {
     let when = minute(entry.at);
     lines.push(format!("Last change: {when}, by {}: {}", entry.trigger, entry.result));
     if entry.times > 1 {
@@ -186,7 +211,7 @@ fn change(entry: &Entry, lines: &mut Vec<String>) {
         lines.push(format!("  {cause}"));
     }
     lines.push(match (&entry.author, &entry.subject) {
-        // It was there, and asked for nothing.
+        // The commit did not cause this change, so its author is not named.
         _ if entry.beside_git => format!("  at commit {commit}"),
         (Some(author), Some(subject)) => format!("  commit {commit} by {author}: {subject}"),
         _ => format!("  commit {commit}"),
@@ -199,49 +224,44 @@ fn change(entry: &Entry, lines: &mut Vec<String>) {
         lines.push(format!("  gate {}", entry.gate));
     }
     for done in &entry.actions {
-        action(done, lines);
+        push_action(done, lines);
     }
 }
 
-/// What failed and is not tried again by itself.
-fn remembered(entry: &Entry, name: &str, lines: &mut Vec<String>) {
+/// Appends the compose services that the change left in quarantine.
+fn push_quarantine(entry: &Entry, name: &str, lines: &mut Vec<String>) {
     for failed in &entry.quarantined {
-        let who = &failed.compose_service;
+        let compose_service = &failed.compose_service;
         lines.push(match (&failed.with, failed.until) {
-            (Some(with), _) => format!("  {who} was undone with {with} and comes back with it"),
-            (None, Some(until)) => format!("  {who} is tried again from {} on", minute(until)),
+            (Some(with), _) => format!("  {compose_service} was undone with {with} and comes back with it"),
+            (None, Some(until)) => format!("  {compose_service} is tried again from {} on", minute(until)),
             (None, None) => format!(
-                "  {who} is quarantined: not tried again before its target changes, or `renew retry {name}`"
+                "  {compose_service} is quarantined: not tried again before its target changes, or `renew retry {name}`"
             ),
         });
     }
 }
 
-/// What went wrong, and the way out.
-fn wrong(error: Option<&Told>, lines: &mut Vec<String>) {
+/// Appends an error and its resolution.
+fn push_error(error: Option<&Told>, lines: &mut Vec<String>) {
     let Some(error) = error else { return };
     lines.extend(untrusted_text::lines(&error.message).map(|line| format!("  {line}")));
     lines.push(format!("  -> {}", error.resolution));
 }
 
-fn action(done: &Done, lines: &mut Vec<String>) {
+fn push_action(done: &Done, lines: &mut Vec<String>) {
     let down = done.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default();
-    let (action, who) = (&done.action, &done.compose_service);
-    lines.push(format!("  {action} {who} ({}){down}", done.reason));
+    let (action, compose_service) = (&done.action, &done.compose_service);
+    lines.push(format!("  {action} {compose_service} ({}){down}", done.reason));
     match images(done) {
         Some(images) => {
-            let id = |id: &Option<String>| {
-                let hex = id.as_deref().unwrap_or("none");
-                let hex = hex.strip_prefix("sha256:").unwrap_or(hex);
-                hex.get(..ID_CHARS).unwrap_or(hex).to_owned()
-            };
             let image = &done.image;
-            let ran = id(&image.running);
+            let ran = short_id(image.running.as_deref());
             lines.push(match &image.tried {
-                Some(_) => format!("    {images} ({ran} -> {}, undone)", id(&image.tried)),
-                None => format!("    {images} ({ran} -> {})", id(&image.now)),
+                Some(tried) => format!("    {images} ({ran} -> {}, undone)", short_id(Some(tried))),
+                None => format!("    {images} ({ran} -> {})", short_id(image.now.as_deref())),
             });
-            // Of an image the detail says no more than that, but for what changed beside it.
+            // The detail of an image change repeats that line, except for the changed keys.
             match done.detail.split_once("; changed: ") {
                 Some((_, keys)) if done.reason == "image" => {
                     lines.push(format!("    changed: {keys}"));
@@ -253,4 +273,10 @@ fn action(done: &Done, lines: &mut Vec<String>) {
         None if done.detail.is_empty() => {}
         None => lines.push(format!("    {}", done.detail)),
     }
+}
+
+fn short_id(image_id: Option<&str>) -> &str {
+    let hex = image_id.unwrap_or("none");
+    let hex = hex.strip_prefix("sha256:").unwrap_or(hex);
+    hex.get(..ID_CHARS).unwrap_or(hex)
 }

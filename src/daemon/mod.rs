@@ -41,7 +41,7 @@ use snapshot::{Board, Snapshot, Underway};
 use supervisor::Supervisor;
 
 pub use pool::{Ended, Job, Outcome, Work};
-pub use shutdown::DRAIN;
+pub use shutdown::{CANCELLED, DRAIN};
 
 /// Messages on their way to the main thread, which never sends any itself. Whoever sends more waits: a
 /// worker has one at a time, and a caller at the control socket is turned away.

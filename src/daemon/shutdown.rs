@@ -8,7 +8,7 @@ use crate::decide::scheduler::Event;
 /// How long a change that has begun may take to its end once we are asked to stop.
 pub const DRAIN: Duration = Duration::from_secs(75);
 /// How long runs may take to end once they are cancelled: their children get TERM, 10 s and KILL.
-const CANCELLED: Duration = Duration::from_secs(25);
+pub const CANCELLED: Duration = Duration::from_secs(25);
 
 /// How far a stop has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

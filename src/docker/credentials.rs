@@ -313,12 +313,12 @@ fn host_of(key: &str) -> &str {
 }
 
 /// docker's configuration directory when none is configured: `DOCKER_CONFIG`, or `.docker` below
-/// the home directory, or root's when there is no home, as under systemd.
+/// the home directory.
 #[must_use]
-pub fn default_config_dir(docker_config: Option<&Path>, home: Option<&Path>) -> PathBuf {
+pub fn default_config_dir(docker_config: Option<&Path>, home: &Path) -> PathBuf {
     match docker_config {
         Some(dir) => dir.to_owned(),
-        None => home.unwrap_or_else(|| Path::new("/root")).join(".docker"),
+        None => home.join(".docker"),
     }
 }
 

@@ -27,7 +27,7 @@ use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::preflight::turns::{Turn, in_turn};
-use crate::reconcile::report::WHY;
+use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::{Subject, Verdict, Verdicts, verify};
 use crate::state::StateDir;
@@ -292,7 +292,7 @@ impl Apply<'_> {
     fn announce(&self, action: &Action) {
         let (step, reason) = (action.step.name(), action.reason.name());
         let (service, name) = (self.service.name.as_str(), &action.compose_service);
-        log::info!("{service}: {step} {name}{WHY}({reason}: {})", action.detail);
+        log::info!(target: STEP_LOG, "{service}: {step} {name} ({reason}: {})", action.detail);
     }
 
     fn start(&self, work: &Work<'_>, action: &Action) -> Result<(), Problem> {

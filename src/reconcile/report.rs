@@ -9,9 +9,9 @@ use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
 use crate::state::history::Evidence;
 
-/// Stands in a log line between what is done and why: whoever is shown the why elsewhere is told the
-/// first half only. A control character, which no text of others has after it was made fit to print.
-pub const WHY: char = '\u{1f}';
+/// Log target of the lines that announce a step, as `service: step name (reason)`. The log on a
+/// terminal leaves the reason out, because the final table shows it.
+pub const STEP_LOG: &str = "renew::reconcile::apply::step";
 
 /// The outcome of one pass over services.
 #[derive(Debug, Default)]

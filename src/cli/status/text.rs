@@ -2,44 +2,43 @@
 
 use chrono::{DateTime, Utc};
 
-use crate::cli::render::WIDTH;
-use crate::cli::table::Table;
+use crate::cli::table::{Table, WIDTH};
 use crate::cli::time::{ago, ahead, minute};
-use crate::cli::untrusted_text::{self, folded, one_line};
+use crate::cli::untrusted_text::{self, fold_lines, one_line};
 use crate::reconcile::short;
 use crate::state::PutAside;
 use crate::state::history::Waits;
 use crate::status::{HumanPart, Live, Seen, Stand};
 
-/// All of it.
+/// Renders the whole status.
 #[must_use]
-pub fn text(seen: &Seen, now: DateTime<Utc>) -> String {
-    let mut text = seen.live.as_ref().map(|live| daemon(live, now)).unwrap_or_default();
-    if !seen.services.is_empty() {
-        text.push_str(&table(seen, now));
+pub fn text(status: &Seen, now: DateTime<Utc>) -> String {
+    let mut text = status.live.as_ref().map(|live| daemon(live, now)).unwrap_or_default();
+    if !status.services.is_empty() {
+        text.push_str(&table(status, now));
         text.push('\n');
-        let images = images(&seen.services);
+        let images = images(&status.services);
         if !images.is_empty() {
             text.push_str(&images);
             text.push('\n');
         }
     }
-    for service in &seen.services {
+    for service in &status.services {
         for key in &service.history.inactive {
             let name = &key.service;
-            let said =
+            let line =
                 format!("{}: {name} runs and is not active: no profile of it is on", service.name);
-            folded(&said).into_iter().for_each(|line| text.push_str(&(line + "\n")));
+            text.push_str(&fold_lines(&[line]));
         }
     }
-    text.push_str(&put_aside(&seen.put_aside));
-    if !seen.warnings.is_empty() {
-        text.push_str(&list("Warnings:", &seen.warnings));
+    text.push_str(&put_aside(&status.put_aside));
+    if !status.warnings.is_empty() {
+        text.push_str(&list("Warnings:", &status.warnings));
     }
-    if !seen.human.is_empty() {
-        text.push_str(&list("Needs a human:", &seen.human));
-    } else if seen.problems.is_empty() {
-        // Where not all could be read, nobody knows that.
+    if !status.human.is_empty() {
+        text.push_str(&list("Needs a human:", &status.human));
+    } else if status.problems.is_empty() {
+        // This is only certain if all state could be read.
         text.push_str("Nothing needs a human.\n");
     }
     text
@@ -63,23 +62,23 @@ fn daemon(live: &Live, now: DateTime<Utc>) -> String {
     )
 }
 
-/// When a service runs next, or that it does.
-fn next(seen: &Seen, service: &Stand, now: DateTime<Utc>) -> String {
-    let live = seen.live_of(&service.name);
+/// The NEXT column: the time of the next run, or the run in progress.
+fn next(status: &Seen, service: &Stand, now: DateTime<Utc>) -> String {
+    let live = status.live_of(&service.name);
     if let Some(run) = live.and_then(|live| live.running.as_ref()) {
-        return format!("runs, begun {}", ago(run.since, now));
+        return format!("running, started {}", ago(run.since, now));
     }
     if live.is_some_and(|live| live.wanted.is_some()) {
         return "waits for a worker".to_owned();
     }
-    seen.next_of(service).map(|next| ahead(next, now)).unwrap_or_else(|| "never".to_owned())
+    status.next_of(service).map(|next| ahead(next, now)).unwrap_or_else(|| "never".to_owned())
 }
 
 /// A line for each service.
-fn table(seen: &Seen, now: DateTime<Utc>) -> String {
+fn table(status: &Seen, now: DateTime<Utc>) -> String {
     let head = ["SERVICE", "STATE", "SINCE", "COMMIT", "CHANGED", "FAILED", "NEXT"];
     let mut table = Table::new(&head);
-    for service in &seen.services {
+    for service in &status.services {
         let state = service.state().replace('_', " ");
         let state = match service.error() {
             Some(error) if error.reason != state => format!("{state}:\n{}", error.reason),
@@ -94,22 +93,24 @@ fn table(seen: &Seen, now: DateTime<Utc>) -> String {
             short(&service.record.commit).to_owned(),
             past(service.last_change().map(|entry| entry.last_at)),
             past(failure.map(|failure| failure.since)),
-            next(seen, service, now),
+            next(status, service, now),
         ]);
     }
     table.render(WIDTH)
 }
 
-/// The images that are in force.
+/// A table of the images of the current releases.
 fn images(services: &[Stand]) -> String {
-    let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "IMAGE IN FORCE", "WAITS"]);
+    let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "RUNNING IMAGE", "PENDING"]);
     for service in services {
         let last = service.history.last.iter().flat_map(|last| &last.waits);
         let waits: Vec<&Waits> = last.collect();
         for (project, past) in &service.record.projects {
             for (name, known) in &past.services {
-                let mine = |one: &&&Waits| one.project == *project && one.compose_service == *name;
-                let why = waits.iter().find(mine).map_or("", |one| one.reason.as_str());
+                let pending = waits
+                    .iter()
+                    .find(|wait| wait.project == *project && wait.compose_service == *name);
+                let why = pending.map_or("", |wait| wait.reason.as_str());
                 table.row(&[
                     service.name.as_str(),
                     name,
@@ -122,37 +123,37 @@ fn images(services: &[Stand]) -> String {
     if table.is_empty() { String::new() } else { table.render(WIDTH) }
 }
 
-/// So many are told one by one.
+/// Number of entries of saved local work that are listed; the rest is counted.
 const ASIDE_SHOWN: usize = 3;
 
-/// Local work that gave way to git, the newest first, and how to see it.
+/// Lists the local work that was saved before a checkout, newest first, with the command to view it.
 fn put_aside(all: &[PutAside]) -> String {
     let mut lines = Vec::new();
-    for one in all.iter().rev().take(ASIDE_SHOWN) {
-        let parts = [one.edited.join(", "), one.commits.join("; ")];
-        let what: Vec<&str> = parts.iter().map(String::as_str).filter(|s| !s.is_empty()).collect();
-        lines.push(format!("Put aside at {}: {}", minute(one.at), one_line(&what.join("; "))));
-        lines.push(format!("  -> `{}`", one.seen_with()));
+    for saved in all.iter().rev().take(ASIDE_SHOWN) {
+        let parts = [saved.edited.join(", "), saved.commits.join("; ")];
+        let parts: Vec<&str> = parts.iter().map(String::as_str).filter(|s| !s.is_empty()).collect();
+        lines.push(format!("Put aside at {}: {}", minute(saved.at), one_line(&parts.join("; "))));
+        lines.push(format!("  -> `{}`", saved.seen_with()));
     }
-    if let (Some(rest @ 1..), Some(one)) = (all.len().checked_sub(ASIDE_SHOWN), all.first()) {
-        let tree = one.tree.display();
+    if let (Some(rest @ 1..), Some(saved)) = (all.len().checked_sub(ASIDE_SHOWN), all.first()) {
+        let tree = saved.tree.display();
         lines.push(format!("{rest} more: `git -C {tree} for-each-ref refs/renew/saved`"));
     }
-    lines.iter().flat_map(|line| folded(line)).map(|line| line + "\n").collect()
+    fold_lines(&lines)
 }
 
-/// The list for a person.
+/// Lists problems and their resolutions under a heading.
 fn list(heading: &str, parts: &[HumanPart]) -> String {
     let mut lines = vec![heading.to_owned()];
     for part in parts {
-        let who = part.service.as_deref().unwrap_or("renew");
+        let name = part.service.as_deref().unwrap_or("renew");
         let since = part.since.map(|at| format!(" (since {})", minute(at))).unwrap_or_default();
         let message: Vec<String> = untrusted_text::lines(&part.message).collect();
-        let said = format!("  {who}: {}{since}", message.join("\n    "));
-        lines.extend(said.lines().map(str::to_owned));
+        let line = format!("  {name}: {}{since}", message.join("\n    "));
+        lines.extend(line.lines().map(str::to_owned));
         if !part.resolution.is_empty() {
             lines.push(format!("    -> {}", one_line(&part.resolution)));
         }
     }
-    lines.iter().flat_map(|line| folded(line)).map(|line| line + "\n").collect()
+    fold_lines(&lines)
 }

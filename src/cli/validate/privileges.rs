@@ -1,44 +1,40 @@
-//! What services with `contained` ask of the host, for `renew validate`: the list to copy, what would be refused, and
-//! what is allowed for nothing. It asks compose about the files in the working tree, and nobody about any other
-//! service.
+//! Compares the privileges that `contained` services ask for with those they are allowed. Runs
+//! compose on the files in the working tree, and only for such services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
 
-use crate::cli::docker_location::place;
+use crate::cli::clients::clients;
 use crate::config::value::Problem;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Diagnostic, Loaded, Place, Service, Subject, tree_top};
-use crate::reconcile::{Clients, asked_for, covers};
+use crate::reconcile::{asked_for, covers};
 use crate::sys::clock::SystemClock;
-use crate::sys::exec::SystemExec;
 use crate::sys::stop::Stop;
 
-/// What was found.
+/// The result of the comparison.
 #[derive(Debug, Default)]
-pub struct Asked {
-    /// Of each service what it asks for, as `contained.allow` takes it, if anybody asked.
-    pub of: Vec<Option<Vec<String>>>,
-    /// What works but should be looked at.
+pub struct PrivilegeCheck {
+    /// The privileges of each service, spelled as in `contained.allow`; `None` if not determined.
+    pub by_service: Vec<Option<Vec<String>>>,
+    /// Warnings about missing, needless and ineffective entries.
     pub warnings: Vec<Diagnostic>,
 }
 
-/// Looks at the services of a configuration that are contained. `file` is the configuration as the caller named it.
-pub fn look(loaded: &Loaded, file: &Path) -> Asked {
+/// Checks the contained services. `file` is the path of the configuration as the user gave it.
+pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
     let config = &loaded.config;
-    let mut asked = Asked { of: vec![None; config.services.len()], warnings: Vec::new() };
-    let contained = |service: &Service| service.contained.is_some();
+    let mut asked =
+        PrivilegeCheck { by_service: vec![None; config.services.len()], warnings: Vec::new() };
     if !config.services.iter().any(contained) || !config.repo.dir.is_dir() {
         return asked;
     }
-    let (clock, stop) = (SystemClock::default(), Stop::default());
-    let exec = SystemExec::until(stop.cancel().clone());
-    let host = Clients::new(Arc::new(exec), &clock, stop, place(config));
+    let clock = SystemClock::default();
+    let clients = clients(&clock, config, Stop::default());
     let mut needed: Vec<BTreeSet<Ask>> = Vec::new();
     for (index, service) in config.services.iter().enumerate() {
         let found = match contained(service) {
-            true => asked_for(&host, config, service),
+            true => asked_for(&clients, config, service),
             false => Ok(BTreeMap::new()),
         };
         let place = place_of(loaded, index);
@@ -57,12 +53,12 @@ pub fn look(loaded: &Loaded, file: &Path) -> Asked {
                 let message =
                     format!("it is not known what the stacks ask for: {}", problem.message);
                 warn(Problem::new(message, problem.resolution.clone()));
-                // Nobody knows what is needless.
+                // The needs are unknown, so no entry is reported as needless.
                 needed.push(service.contained.iter().flatten().cloned().collect());
                 continue;
             }
         }
-        asked.of[index] =
+        asked.by_service[index] =
             contained(service).then(|| needed[index].iter().map(Ask::to_string).collect());
         if contained(service) && lies_in_the_tree(config) {
             warn(Problem::new(
@@ -75,7 +71,11 @@ pub fn look(loaded: &Loaded, file: &Path) -> Asked {
     asked
 }
 
-/// Where a service says that it is contained.
+fn contained(service: &Service) -> bool {
+    service.contained.is_some()
+}
+
+/// The position of a service's `contained` key in the file.
 fn place_of(loaded: &Loaded, service: usize) -> Option<&Place> {
     let mut places = loaded.places.iter();
     places.find(|place| place.service == service && place.subject == Subject::Contained)
@@ -85,29 +85,31 @@ fn lies_in_the_tree(config: &Config) -> bool {
     config.path.canonicalize().is_ok_and(|path| path.starts_with(tree_top(&config.repo.dir)))
 }
 
-/// What a compose service would be refused for.
+/// A warning if a compose service asks for privileges that are not allowed.
 fn refused(service: &Service, name: &str, asks: &BTreeSet<Ask>) -> Option<Problem> {
     let allow = service.contained.as_deref().unwrap_or_default();
-    let is_allowed = |ask: &&Ask| allow.iter().any(|allowed| covers(allowed, ask));
-    let refused: Vec<String> =
-        asks.iter().filter(|ask| !is_allowed(ask)).map(|ask| format!("\"{ask}\"")).collect();
+    let mut refused = Vec::new();
+    for ask in asks {
+        if !allow.iter().any(|allowed| covers(allowed, ask)) {
+            refused.push(format!("\"{ask}\""));
+        }
+    }
     let message = format!("{name} will be refused: it asks for {}", refused.join(", "));
     let hint = "add that to \"allow\" if it is meant, or take it out of the compose file";
     (!refused.is_empty()).then(|| Problem::new(message, hint))
 }
 
-/// Entries that no stack needs. One out of `defaults` stands for all services.
+/// Warnings for entries that no stack needs. An entry in `defaults` is shared by all services.
 fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagnostic> {
-    let needs = |place: &Place| match &place.subject {
-        Subject::Allowed(allowed) => needed[place.service].iter().any(|ask| covers(allowed, ask)),
-        _ => true,
-    };
-    let places =
-        || loaded.places.iter().filter(|place| matches!(place.subject, Subject::Allowed(_)));
+    let mut entries = Vec::new();
+    for place in &loaded.places {
+        if let Subject::Allowed(allowed) = &place.subject {
+            entries.push((place, needed[place.service].iter().any(|ask| covers(allowed, ask))));
+        }
+    }
     let mut warnings: Vec<Diagnostic> = Vec::new();
-    for place in places() {
-        let mut same = places().filter(|other| other.path == place.path);
-        if !same.any(needs) {
+    for (place, _) in &entries {
+        if !entries.iter().any(|(other, is_needed)| *is_needed && other.path == place.path) {
             let hint = "take it out: what is not needed can only be abused";
             let problem = Problem::new("no stack asks for this", hint);
             warnings.push(Diagnostic::of_place(file, place, problem));

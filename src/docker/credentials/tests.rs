@@ -161,9 +161,8 @@ fn headers_and_debug() {
 #[test]
 fn where_the_configuration_lives() {
     let (config, home) = (Path::new("/c"), Path::new("/h"));
-    assert_eq!(default_config_dir(Some(config), Some(home)), config);
-    assert_eq!(default_config_dir(None, Some(home)), Path::new("/h/.docker"));
-    assert_eq!(default_config_dir(None, None), Path::new("/root/.docker"));
+    assert_eq!(default_config_dir(Some(config), home), config);
+    assert_eq!(default_config_dir(None, home), Path::new("/h/.docker"));
 }
 
 #[test]

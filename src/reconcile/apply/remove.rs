@@ -9,7 +9,7 @@ use crate::docker::engine::{Container, ContainerId, EngineError};
 use crate::problem::Problem;
 use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::preflight::claimed;
-use crate::reconcile::report::WHY;
+use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::stack::{Stack, declared};
 use crate::reconcile::verify::{Verdict, Verdicts};
 
@@ -63,7 +63,8 @@ impl Apply<'_> {
         let grace = self.grace(&action.key());
         for id in &action.containers {
             log::info!(
-                "{}: remove a container of {name}{WHY}({})",
+                target: STEP_LOG,
+                "{}: remove a container of {name} ({})",
                 self.service.name.as_str(),
                 action.detail
             );

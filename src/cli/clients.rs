@@ -1,0 +1,51 @@
+//! Creates the clients of a command. The configuration, the environment and docker's own files
+//! determine which engine they talk to.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::config::Config;
+use crate::docker::context;
+use crate::docker::credentials::default_config_dir;
+use crate::reconcile::{Clients, DockerPlace, EngineAddress};
+use crate::sys;
+use crate::sys::clock::SystemClock;
+use crate::sys::exec::SystemExec;
+use crate::sys::stop::Stop;
+
+/// The engine, registry and compose clients for `config`. `stop` cancels their work.
+pub fn clients<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {
+    let exec = SystemExec::until(stop.cancel().clone());
+    Clients::new(Arc::new(exec), clock, stop, locate_docker(config))
+}
+
+/// The engine that the docker command would talk to, unless the configuration names one.
+fn locate_docker(config: &Config) -> DockerPlace {
+    let home = sys::trust::home();
+    let config_dir = config.docker.config_dir.clone().unwrap_or_else(|| {
+        default_config_dir(sys::env::var("DOCKER_CONFIG").as_deref().map(Path::new), &home)
+    });
+    DockerPlace {
+        host: match (config.docker.host.clone(), non_empty_var("DOCKER_HOST")) {
+            (Some(host), _) => EngineAddress::Config(host),
+            (None, Some(host)) => EngineAddress::Environment(host),
+            (None, None) => match context::current(&config_dir, non_empty_var("DOCKER_CONTEXT")) {
+                Ok(None) => EngineAddress::Default,
+                Ok(Some(context)) => EngineAddress::Context(context),
+                Err(problem) => EngineAddress::Lost(problem),
+            },
+        },
+        config_dir,
+        auth_config: sys::env::text("DOCKER_AUTH_CONFIG"),
+        helper_env: ["DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"]
+            .into_iter()
+            .filter_map(|name| Some((name.into(), sys::env::var(name)?)))
+            .chain([("HOME".into(), home.into())])
+            .collect(),
+    }
+}
+
+/// Reads an environment variable. An empty one counts as unset, as it does for docker.
+fn non_empty_var(name: &str) -> Option<String> {
+    sys::env::text(name).filter(|text| !text.is_empty())
+}

@@ -1,0 +1,41 @@
+//! `renew plan`: a dry run of `renew sync`. Changes nothing.
+
+use super::command::{Args, Command, Flag, JSON, SERVICE};
+use super::signals::Signals;
+use super::sync::{self, SyncArgs};
+
+/// The `plan` command.
+pub(super) const COMMAND: Command = Command {
+    name: "plan",
+    summary: "show what sync would do, and change nothing",
+    help: HELP,
+    options: &[SERVICE, JSON, EXIT_CODE],
+    takes_service: false,
+    run: |file, args| Ok(sync::run(file, &sync_args(args), &Signals::listen())),
+};
+
+const EXIT_CODE: Flag = Flag { name: "--exit-code", value: None };
+
+const HELP: &str = "Usage: renew [--config PATH] plan [--service NAME]... [--json]
+                                 [--exit-code]
+
+Shows what `renew sync` would do now, and why. It changes nothing: not the
+working tree, not the repository, not docker, not renew's own state.
+
+Options:
+  --service NAME  only this service of renew.json; may be repeated
+  --json          print one JSON document
+  --exit-code     exit with 2 when something would change
+
+Actions: recreate, start, signal, remove, none; `pull+` means the image is
+pulled first, and a pull that brings nothing new turns the action into none.
+A change that cannot be made now is shown as `none blocked`, with the reason.
+
+Exit codes: 0, or 1 if no plan could be made; with --exit-code 2 when something
+would change.
+";
+
+/// The arguments of the equivalent sync.
+pub fn sync_args(args: &Args) -> SyncArgs {
+    SyncArgs { dry_run: true, exit_code: args.has(EXIT_CODE), ..SyncArgs::from(args) }
+}

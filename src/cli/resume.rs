@@ -1,0 +1,66 @@
+//! `renew resume`: ends the pause of services. Touches no container.
+
+use super::command::{ALL, Args, Command, ServiceChoice, Usage};
+use super::load::UsableConfig;
+use super::pause::change_pauses;
+use crate::config::ConfigFile;
+use crate::problem::Problem;
+use crate::sys::clock::{Clock, SystemClock};
+
+/// The `resume` command.
+pub(super) const COMMAND: Command = Command {
+    name: "resume",
+    summary: "end a pause",
+    help: HELP,
+    options: &[ALL],
+    takes_service: true,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] resume NAME
+       renew [--config PATH] resume --all
+
+Ends the pause of service NAME. Changes nothing itself: the next `renew sync`
+looks after the service again.
+
+Options:
+  --all  every paused service, even one that is no longer in renew.json
+
+Exit codes: 0, also if it was not paused; 1 if there is no such service.
+
+Example:
+  renew resume shop && renew sync --service shop
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let choice = args.service_or_all()?;
+    Ok(change_pauses(file, |usable| resume(usable, choice, &SystemClock::default())))
+}
+
+fn resume(
+    usable: &UsableConfig,
+    choice: ServiceChoice<'_>,
+    clock: &dyn Clock,
+) -> Result<Vec<String>, Problem> {
+    let state = usable.state()?;
+    let paused = state.pauses_of()?;
+    let names = match choice {
+        ServiceChoice::All => paused,
+        ServiceChoice::Named(name) if paused.iter().any(|other| other == name) => {
+            vec![name.to_owned()]
+        }
+        ServiceChoice::Named(name) => vec![usable.config.service_here(name)?.name.to_string()],
+    };
+    let mut lines = Vec::new();
+    for name in names {
+        let before = state.resume(&name, clock)?;
+        lines.push(match before.filter(|pause| pause.holds(clock.now())) {
+            Some(_) => format!("{name}: resumed; the next `renew sync` looks after it"),
+            None => format!("{name}: was not paused"),
+        });
+    }
+    if lines.is_empty() {
+        lines.push("nothing was paused".to_owned());
+    }
+    Ok(lines)
+}
