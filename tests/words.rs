@@ -105,6 +105,7 @@ fn every_key_of_what_commands_tell_is_explained() {
         "src/status/needs_human.rs",
         "src/status/live.rs",
         "src/status/mod.rs",
+        "src/status/service.rs",
         "src/state/history.rs",
     ] {
         let keys = written_keys(source);
@@ -112,7 +113,7 @@ fn every_key_of_what_commands_tell_is_explained() {
         found.extend(keys);
     }
     // Those of the file around what is printed, and one whose own fields stand in its place.
-    for stored in ["exposures", "format", "last", "told", "unasked_once"] {
+    for stored in ["exposures", "format", "last", "problem", "unasked_once"] {
         assert!(found.remove(stored), "{stored}");
     }
     assert!(found.len() >= 40, "only {found:?} were found");

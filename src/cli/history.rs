@@ -13,7 +13,8 @@ use crate::config::ConfigFile;
 use crate::decide::plan::BACK;
 use crate::problem::Problem;
 use crate::reconcile::short;
-use crate::state::history::{Done, Entry, Told};
+use crate::state::History;
+use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 
 /// The `history` command.
 pub(super) const COMMAND: Command = Command {
@@ -47,19 +48,19 @@ const MESSAGE_CHARS_MAX: usize = 90;
 #[derive(Serialize)]
 struct Document {
     services: Vec<ServicePart>,
-    errors: Vec<Told>,
+    errors: Vec<StoredProblem>,
 }
 
 #[derive(Serialize)]
 struct ServicePart {
     name: String,
-    entries: Vec<Entry>,
+    entries: Vec<HistoryEntry>,
 }
 
 fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
     let (services, problems) = read(file, names);
     if json {
-        let errors: Vec<Told> = problems.iter().map(Told::from).collect();
+        let errors: Vec<StoredProblem> = problems.iter().map(StoredProblem::from).collect();
         let code = if errors.is_empty() { 0 } else { EXIT_SETUP };
         return output::print_json(&Document { services, errors }, code);
     }
@@ -89,7 +90,7 @@ fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<P
     let mut parts = Vec::new();
     for service in services {
         let name = service.name.to_string();
-        match state.history(&name) {
+        match History::read(&state, &name) {
             Ok(history) => parts.push(ServicePart { name, entries: history.entries.into() }),
             Err(problem) => problems.push(problem),
         }
@@ -99,7 +100,7 @@ fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<P
 
 /// One table for all services, the newest entry last.
 fn table(services: &[ServicePart]) -> String {
-    let mut rows: Vec<(&str, &Entry)> = Vec::new();
+    let mut rows: Vec<(&str, &HistoryEntry)> = Vec::new();
     for service in services {
         rows.extend(service.entries.iter().map(|entry| (service.name.as_str(), entry)));
     }
@@ -145,7 +146,7 @@ fn truncate(message: &str) -> String {
 }
 
 /// Summarizes the action on one compose service.
-fn action(done: &Done) -> String {
+fn action(done: &PastAction) -> String {
     let (action, name, reason) = (&done.action, &done.compose_service, &done.reason);
     one_line(&match images(done) {
         Some(images) => format!("{action} {name}: {images}"),
@@ -154,7 +155,7 @@ fn action(done: &Done) -> String {
 }
 
 /// Describes the change of image, if there was one.
-pub fn images(done: &Done) -> Option<String> {
+pub fn images(done: &PastAction) -> Option<String> {
     let image = &done.image;
     let declared = image.declared.as_deref()?;
     // After a rollback, `now` is the old image again.
@@ -173,7 +174,7 @@ pub fn images(done: &Done) -> Option<String> {
 mod tests {
     use super::images;
     use crate::decide::plan::BACK;
-    use crate::state::history::{Done, Images};
+    use crate::state::history::{ImageChange, PastAction};
 
     #[test]
     fn an_image_is_another_one_or_moved_or_came_back() {
@@ -181,12 +182,12 @@ mod tests {
         let told = |before: &str, now: &str, detail: &str| {
             let (before, declared) = (some(before), some("web:2"));
             let image =
-                Images { before, declared, running: some("a"), now: some(now), tried: None };
+                ImageChange { before, declared, running: some("a"), now: some(now), tried: None };
             let (project, compose_service) = ("shop".to_owned(), "web".to_owned());
             let (action, reason) = ("recreate".to_owned(), "image".to_owned());
             let detail = detail.to_owned();
             let down_ms = None;
-            images(&Done { project, compose_service, action, reason, detail, image, down_ms })
+            images(&PastAction { project, compose_service, action, reason, detail, image, down_ms })
         };
         assert_eq!(told("web:1", "b", ""), some("web:1 -> web:2"));
         assert_eq!(told("web:2", "b", "another"), some("web:2 moved"));

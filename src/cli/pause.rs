@@ -12,7 +12,7 @@ use crate::config::ConfigFile;
 use crate::config::value::duration;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pause_in_words;
-use crate::state::{Pause, StateDir};
+use crate::state::{Pause, StateDir, pause};
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `pause` command.
@@ -113,7 +113,7 @@ fn pause_all(
     let state = state(usable)?;
     let mut lines = Vec::new();
     for name in names {
-        state.pause(name, pause, clock)?;
+        pause::begin(&state, name, pause, clock)?;
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         // The lock is taken for an instant, only to detect a run in progress.
         match state.lock(name) {

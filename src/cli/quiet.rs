@@ -15,8 +15,8 @@ use crate::decide::repeat::{gist, goes_on, is_due};
 use crate::problem::Trouble;
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::secrets::hide;
-use crate::state::StateDir;
-use crate::state::reported::{AllSaid, Said};
+use crate::state::reported::{ReportedProblem, ReportedProblems};
+use crate::state::{StateDir, reported};
 
 /// The reader of a sync's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,10 +45,10 @@ pub fn choose_output(
 ) -> SyncOutput {
     let state =
         state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
-    let before = state.as_ref().map(StateDir::said).unwrap_or_default();
+    let before = state.as_ref().map(reported::load).unwrap_or_default();
     let (output, after) = compare(report, &before, audience, now);
     if let Some(state) = state.filter(|_| after != before)
-        && let Err(problem) = state.store_said(after)
+        && let Err(problem) = reported::save(&state, after)
     {
         log::debug!("{problem}");
     }
@@ -57,10 +57,10 @@ pub fn choose_output(
 
 fn compare(
     report: &Report,
-    before: &AllSaid,
+    before: &ReportedProblems,
     audience: Audience,
     now: DateTime<Utc>,
-) -> (SyncOutput, AllSaid) {
+) -> (SyncOutput, ReportedProblems) {
     let found = current_problems(report, before, now);
     let mut after = before.clone();
     let mut resolved = Vec::new();
@@ -88,7 +88,9 @@ fn compare(
     if !prints {
         return (SyncOutput::Nothing, after);
     }
-    after.extend(found.into_iter().map(|(key, entry)| (key, Said { told: now, ..entry })));
+    after.extend(
+        found.into_iter().map(|(key, entry)| (key, ReportedProblem { told: now, ..entry })),
+    );
     (SyncOutput::All(resolved), after)
 }
 
@@ -97,8 +99,12 @@ const BUSY: &str = "busy";
 
 /// All current problems, keyed by service or, for problems of the pass, by `~` and the reason.
 /// A continuing problem keeps its start time and its first message.
-fn current_problems(report: &Report, before: &AllSaid, now: DateTime<Utc>) -> AllSaid {
-    let mut found: BTreeMap<String, Said> = BTreeMap::new();
+fn current_problems(
+    report: &Report,
+    before: &ReportedProblems,
+    now: DateTime<Utc>,
+) -> ReportedProblems {
+    let mut found: BTreeMap<String, ReportedProblem> = BTreeMap::new();
     for problem in report.problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted)
     {
         let entry = new_entry(problem.cause.key(), &problem.message, None, now);
@@ -118,7 +124,7 @@ fn current_problems(report: &Report, before: &AllSaid, now: DateTime<Utc>) -> Al
     found
 }
 
-fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<Said> {
+fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<ReportedProblem> {
     let undone =
         (service.result == Some(Outcome::RolledBack)).then(|| service.story.commit.clone());
     if let Some(problem) = &service.error {
@@ -141,9 +147,14 @@ fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<Said> 
     }
 }
 
-fn new_entry(reason: &str, message: &str, undone: Option<String>, now: DateTime<Utc>) -> Said {
+fn new_entry(
+    reason: &str,
+    message: &str,
+    undone: Option<String>,
+    now: DateTime<Utc>,
+) -> ReportedProblem {
     let (reason, message) = (reason.to_owned(), hide(message));
-    Said { reason, gist: gist(&message), message, undone, since: now, told: now }
+    ReportedProblem { reason, gist: gist(&message), message, undone, since: now, told: now }
 }
 
 /// Returns true if a run changed or adopted something successfully.
@@ -153,7 +164,7 @@ fn made_progress(service: &ServiceReport) -> bool {
     changed || done || service.actions.iter().any(|action| action.reason == Reason::Adopted)
 }
 
-fn resolved_line(key: &str, entry: &Said, now: DateTime<Utc>) -> String {
+fn resolved_line(key: &str, entry: &ReportedProblem, now: DateTime<Utc>) -> String {
     let name = if key.starts_with('~') { "renew" } else { key };
     let message = one_line(entry.message.lines().next().unwrap_or_default());
     format!("{name}: over, it began {}: {message}", ago(entry.since, now))
@@ -178,7 +189,7 @@ mod tests {
     use super::{SyncOutput, compare};
     use crate::problem::{Cause, Problem};
     use crate::reconcile::{Outcome, Report, ServiceReport};
-    use crate::state::reported::AllSaid;
+    use crate::state::reported::ReportedProblems;
 
     fn at(minutes: i64) -> DateTime<Utc> {
         DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes)
@@ -200,7 +211,7 @@ mod tests {
         };
         let busy =
             || Some(Problem::new(crate::problem::Trouble::Busy, Cause::Busy, "busy", "wait"));
-        let mut reported = AllSaid::new();
+        let mut reported = ReportedProblems::new();
         for (minute, report, audience, prints) in [
             (0, report(Outcome::Ok, None, "a"), Unattended, false),
             (3, report(Outcome::RolledBack, bad("web exited"), "b"), Unattended, true),
@@ -228,7 +239,7 @@ mod tests {
     #[test]
     fn what_a_person_saw_the_end_of_is_over_without_a_word() {
         let bad = report(Outcome::Failed, Some(Problem::engine(Cause::Exited, "web", "look")), "a");
-        let (_, reported) = compare(&bad, &AllSaid::new(), Unattended, at(0));
+        let (_, reported) = compare(&bad, &ReportedProblems::new(), Unattended, at(0));
         let well = report(Outcome::Ok, None, "a");
         let (output, _) = compare(&well, &reported, Unattended, at(3));
         assert_eq!(output, SyncOutput::All(vec!["app: over, it began 3 min ago: web".to_owned()]));

@@ -19,7 +19,7 @@ const NAMES_MAX: usize = 4;
 struct Document<'r> {
     commit: CommitPart<'r>,
     services: Vec<ServicePart<'r>>,
-    errors: Vec<history::Told>,
+    errors: Vec<history::StoredProblem>,
     exit_code: u8,
 }
 
@@ -34,7 +34,7 @@ struct ServicePart<'r> {
     name: &'r str,
     result: Option<&'static str>,
     gate: &'static str,
-    error: Option<history::Told>,
+    error: Option<history::StoredProblem>,
     actions: Vec<ActionPart<'r>>,
     #[serde(skip_serializing_if = "is_empty")]
     evidence: &'r [Evidence],
@@ -68,7 +68,7 @@ pub fn json(out: &mut impl Write, report: &Report, exit_code: u8) -> io::Result<
             target: report.commit.as_ref().map(|c| c.target.as_str()),
         },
         services: report.services.iter().map(service_part).collect(),
-        errors: report.problems.iter().map(history::Told::from).collect(),
+        errors: report.problems.iter().map(history::StoredProblem::from).collect(),
         exit_code,
     };
     serde_json::to_writer_pretty(&mut *out, &document)?;
@@ -85,7 +85,7 @@ fn service_part(service: &ServiceReport) -> ServicePart<'_> {
         name: &service.name,
         result: service.result.map(Outcome::name),
         gate: service.gate.name(),
-        error: service.error.as_ref().map(history::Told::from),
+        error: service.error.as_ref().map(history::StoredProblem::from),
         actions: service.actions.iter().map(action_part).collect(),
         evidence: &service.story.heard,
     }

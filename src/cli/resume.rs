@@ -5,6 +5,7 @@ use super::load::UsableConfig;
 use super::pause::change_pauses;
 use crate::config::ConfigFile;
 use crate::problem::Problem;
+use crate::state::pause;
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `resume` command.
@@ -43,7 +44,7 @@ fn resume(
     clock: &dyn Clock,
 ) -> Result<Vec<String>, Problem> {
     let state = usable.state()?;
-    let paused = state.pauses_of()?;
+    let paused = pause::services(&state)?;
     let names = match choice {
         ServiceChoice::All => paused,
         ServiceChoice::Named(name) if paused.iter().any(|other| other == name) => {
@@ -53,7 +54,7 @@ fn resume(
     };
     let mut lines = Vec::new();
     for name in names {
-        let before = state.resume(&name, clock)?;
+        let before = pause::end(&state, &name, clock)?;
         lines.push(match before.filter(|pause| pause.holds(clock.now())) {
             Some(_) => format!("{name}: resumed; the next `renew sync` looks after it"),
             None => format!("{name}: was not paused"),

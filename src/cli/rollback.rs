@@ -9,6 +9,7 @@ use super::untrusted_text::one_line;
 use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
 use crate::reconcile::{self, short};
+use crate::state::pause;
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `rollback` command.
@@ -80,7 +81,7 @@ fn check_and_record(
     usable.config.service_here(name)?;
     let state = usable.state()?;
     let mut text = record(&usable.config)?;
-    if state.paused(name, SystemClock::default().now())?.is_some() {
+    if pause::active(&state, name, SystemClock::default().now())?.is_some() {
         let note = format!("  -> {name} is paused: nothing is done until `renew resume {name}`\n");
         text.push_str(&note);
     }

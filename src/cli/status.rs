@@ -12,7 +12,7 @@ use super::output::{self, EXIT_SETUP, EXIT_USAGE, exit_after};
 use super::signals::Signals;
 use crate::config::ConfigFile;
 use crate::control;
-use crate::status::{HumanPart, Seen};
+use crate::status::{Attention, HostStatus};
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `status` command.
@@ -101,17 +101,17 @@ fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
     }
 }
 
-fn read_status(file: Option<&ConfigFile>) -> Seen {
+fn read_status(file: Option<&ConfigFile>) -> HostStatus {
     let now = SystemClock::default().now();
     let usable = match load::load(file) {
         Ok(usable) => usable,
-        Err(problems) => return Seen { problems, at: now, ..Seen::default() },
+        Err(problems) => return HostStatus { problems, at: now, ..HostStatus::default() },
     };
     let (live, silent) = match control::live(&usable.config.control_socket) {
         Ok(live) => (live, None),
-        Err(silent) => (None, Some(HumanPart::from(silent))),
+        Err(silent) => (None, Some(Attention::from(silent))),
     };
-    let mut status = Seen::look(&usable.config, now, live);
+    let mut status = HostStatus::look(&usable.config, now, live);
     status.problems.splice(0..0, usable.file_errors);
     status.human.extend(silent);
     status

@@ -17,8 +17,8 @@ use super::untrusted_text::{self, fold_lines};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::reconcile::{Finding, Happened, inquire, pause_in_words, short};
-use crate::state::history::{Done, Entry, Told};
-use crate::state::{History, Hold, Pause};
+use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
+use crate::state::{History, Hold, Pause, pause};
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `why` command.
@@ -87,7 +87,7 @@ fn collect(usable: &UsableConfig, name: &str, signals: &Signals) -> Result<Servi
     let state = usable.state()?;
     let record = state.record(&name)?;
     let found = inquire(&clients, &record);
-    let (history, paused) = (state.history(&name)?, state.paused(&name, now)?);
+    let (history, paused) = (History::read(&state, &name)?, pause::active(&state, &name, now)?);
     let begun = record.attempts.values().flatten().filter(|(_, attempt)| !attempt.ended);
     let begun = begun.map(|(name, _)| name.clone()).collect();
     let unlike = record
@@ -199,7 +199,7 @@ fn describe_incident(finding: &Finding, now: DateTime<Utc>) -> String {
 }
 
 /// Appends a change: its trigger, result, commit and actions.
-fn push_change(entry: &Entry, lines: &mut Vec<String>) {
+fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
     let when = minute(entry.at);
     lines.push(format!("Last change: {when}, by {}: {}", entry.trigger, entry.result));
     if entry.times > 1 {
@@ -229,7 +229,7 @@ fn push_change(entry: &Entry, lines: &mut Vec<String>) {
 }
 
 /// Appends the compose services that the change left in quarantine.
-fn push_quarantine(entry: &Entry, name: &str, lines: &mut Vec<String>) {
+fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
     for failed in &entry.quarantined {
         let compose_service = &failed.compose_service;
         lines.push(match (&failed.with, failed.until) {
@@ -243,13 +243,13 @@ fn push_quarantine(entry: &Entry, name: &str, lines: &mut Vec<String>) {
 }
 
 /// Appends an error and its resolution.
-fn push_error(error: Option<&Told>, lines: &mut Vec<String>) {
+fn push_error(error: Option<&StoredProblem>, lines: &mut Vec<String>) {
     let Some(error) = error else { return };
     lines.extend(untrusted_text::lines(&error.message).map(|line| format!("  {line}")));
     lines.push(format!("  -> {}", error.resolution));
 }
 
-fn push_action(done: &Done, lines: &mut Vec<String>) {
+fn push_action(done: &PastAction, lines: &mut Vec<String>) {
     let down = done.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default();
     let (action, compose_service) = (&done.action, &done.compose_service);
     lines.push(format!("  {action} {compose_service} ({}){down}", done.reason));

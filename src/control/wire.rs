@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::http::Request;
 use super::{Command, Refused, Reply};
 use crate::problem::{Cause, Problem};
-use crate::state::history::Complaint;
+use crate::state::history::ProblemSince;
 
 /// An answer as it is sent.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ struct Loaded {
 
 #[derive(Serialize)]
 struct Errors {
-    errors: Vec<Complaint>,
+    errors: Vec<ProblemSince>,
 }
 
 const ROUTES: &str = "GET /health, GET /status, POST /services/NAME/sync, POST /reload";
@@ -100,7 +100,10 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> Answer {
 }
 
 fn errors(status: u16, problems: &[Problem], now: DateTime<Utc>) -> Answer {
-    document(status, &Errors { errors: problems.iter().map(|p| Complaint::new(p, now)).collect() })
+    document(
+        status,
+        &Errors { errors: problems.iter().map(|p| ProblemSince::new(p, now)).collect() },
+    )
 }
 
 fn document(status: u16, document: &impl Serialize) -> Answer {

@@ -11,7 +11,7 @@ use super::config_watch::{Seen, Watch};
 use crate::config::{Config, Loaded, Service};
 use crate::decide::scheduler::{Event, First, Task};
 use crate::problem::Problem;
-use crate::state::StateDir;
+use crate::state::{StateDir, anchors};
 
 /// How often the configuration file is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -71,7 +71,7 @@ impl Daemon<'_> {
             let (name, schedule) = (service.name.as_str(), service.schedule.clone());
             // Only `@every` is another task with another anchor.
             let anchor = match schedule.needs_anchor() {
-                true => state.anchor(name, schedule.as_str(), now),
+                true => anchors::load_or_set(&state, name, schedule.as_str(), now),
                 false => DateTime::UNIX_EPOCH,
             };
             Task { service: name.to_owned(), schedule, anchor }

@@ -13,9 +13,9 @@ use crate::config::Config;
 use crate::control::{Caller, Command, Desk, Refused, Reply};
 use crate::decide::scheduler::Event;
 use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
-use crate::state::history::Complaint;
-use crate::status::Seen;
+use crate::state::history::ProblemSince;
+use crate::state::{StateDir, skipped};
+use crate::status::HostStatus;
 use crate::sys::clock::Clock;
 
 /// How long the main thread may take to answer.
@@ -46,7 +46,7 @@ pub fn open(board: Arc<Board>, clock: Arc<dyn Clock>, inbox: SyncSender<Message>
         }
         Command::Status => {
             let config = board.read().config;
-            let seen = Seen::look(&config, clock.now(), Some(board.live()));
+            let seen = HostStatus::look(&config, clock.now(), Some(board.live()));
             let mut text = serde_json::to_string(&seen.document()).unwrap_or_default();
             text.push('\n');
             Reply::Document(text)
@@ -66,11 +66,11 @@ pub fn open(board: Arc<Board>, clock: Arc<dyn Clock>, inbox: SyncSender<Message>
 
 /// Of the services that have been skipped for too long, the first. It is kept off the board, which the
 /// watchdog goes by: a restart would not end the process that is in the way.
-fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<Complaint> {
+fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<ProblemSince> {
     let state = StateDir::at(&config.state_dir);
-    let overdue = config
-        .here()
-        .filter_map(|service| state.overdue(service.name.as_str(), service.longest_wait(), now));
+    let overdue = config.here().filter_map(|service| {
+        skipped::overdue(&state, service.name.as_str(), service.longest_wait(), now)
+    });
     overdue.min_by_key(|complaint| complaint.since)
 }
 
@@ -128,7 +128,7 @@ mod tests {
     use crate::daemon::snapshot::{Board, Snapshot};
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::supervisor::Pauses;
-    use crate::state::StateDir;
+    use crate::state::{StateDir, skipped};
     use crate::sys::clock::{Clock, SystemClock};
 
     #[test]
@@ -152,14 +152,15 @@ mod tests {
         };
         let lock = state.lock("a").unwrap();
         let skip = |at| {
-            let _ = state.skipped("a", state.lock("a").err().unwrap(), Duration::ZERO, at);
+            let _ =
+                skipped::record(&state, "a", state.lock("a").err().unwrap(), Duration::ZERO, at);
         };
         skip(long_ago);
         let (since, why) = health();
         assert_eq!(since, long_ago);
         assert!(why.unwrap().contains("runs of a have been skipped"));
         assert!(!board.all_stuck(), "the watchdog is told that we live");
-        state.not_skipped(&lock);
+        skipped::clear(&state, &lock);
         assert_eq!(health(), (start, None));
         skip(start);
         assert_eq!(health(), (start, None), "for a while it is as it should be");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use crate::problem::Problem;
-use crate::state::history::Complaint;
+use crate::state::history::ProblemSince;
 use crate::status::{LiveEnd, LiveRun, LiveService};
 
 /// The books of one daemon.
@@ -72,10 +72,7 @@ impl Books {
         let Some(book) = self.services.get_mut(service) else { return };
         if let Some(run) = book.running.take() {
             let known = book.last.take().and_then(|last| last.error);
-            let error = bad.map(|problem| {
-                let new = Complaint::new(problem, at);
-                known.filter(|known| known.told == new.told).unwrap_or(new)
-            });
+            let error = bad.map(|problem| ProblemSince::continuing(known.as_slice(), problem, at));
             book.last = Some(LiveEnd { run: run.run, result: result.to_owned(), at, error });
         }
     }

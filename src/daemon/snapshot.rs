@@ -12,7 +12,7 @@ use super::supervisor::Components;
 use crate::config::Config;
 use crate::decide::scheduler::Trigger;
 use crate::problem::{Cause, Problem};
-use crate::state::history::Complaint;
+use crate::state::history::ProblemSince;
 use crate::status::{Live, LiveComponent};
 use crate::sys::clock::Clock;
 use crate::sys::stop::Stop;
@@ -155,7 +155,7 @@ impl Board {
             name: "workers".to_owned(),
             state: if bad { "degraded" } else { "running" }.to_owned(),
             since,
-            error: bad.then(|| Complaint::new(&problem(), since)),
+            error: bad.then(|| ProblemSince::new(&problem(), since)),
         }
     }
 

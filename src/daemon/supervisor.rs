@@ -12,7 +12,7 @@ use chrono::{DateTime, Utc};
 use super::pool::words;
 use crate::decide::supervisor::{Pauses, Supervision};
 use crate::problem::{Cause, Problem};
-use crate::state::history::Complaint;
+use crate::state::history::ProblemSince;
 use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
 use crate::sys::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
@@ -46,7 +46,7 @@ struct Known {
     name: &'static str,
     supervision: Supervision,
     since: DateTime<Utc>,
-    error: Option<Complaint>,
+    error: Option<ProblemSince>,
 }
 
 impl Supervisor {
@@ -125,7 +125,7 @@ impl Components {
         let mut known = lock(&self.known);
         let one = known.get_mut(at)?;
         one.since = self.clock.now();
-        let error = problem.map(|problem| Complaint::new(problem, one.since));
+        let error = problem.map(|problem| ProblemSince::new(problem, one.since));
         one.error = error.or(one.error.take());
         Some(turn(&mut one.supervision))
     }

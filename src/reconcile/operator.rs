@@ -16,6 +16,7 @@ use crate::reconcile::pass::removed_services::carry_over;
 use crate::reconcile::stack::upgrade::{Known, complete};
 use crate::state::{
     Attempt, Delays, Hold, Projects, Record, Release, ServiceLock, ServiceRecord, StateDir,
+    releases,
 };
 
 /// Lifts what keeps a service from following git: what failed is tried again, and it is no longer held on
@@ -88,7 +89,7 @@ pub fn rollback(
 ) -> Result<Release, Problem> {
     let (state, lock) = take(config, service)?;
     let record = state.record(service)?;
-    let releases = state.releases(service);
+    let releases = releases::load(&state, service);
     if to.is_none() && record.went_back {
         return Err(back_already(service, &record, &releases));
     }
@@ -96,10 +97,11 @@ pub fn rollback(
     // change began, and is not where the rest of the change has become a release.
     let is_kept = releases.iter().any(|release| release.id == record.release);
     let to = to.or_else(|| (is_kept && left_bad(&record)).then_some(record.release));
-    let kept = || state.releases(service).into_iter().find(|release| release.id == record.release);
+    let kept =
+        || releases::load(&state, service).into_iter().find(|release| release.id == record.release);
     let in_force = match to == Some(record.release) && !record.projects.is_empty() {
         true => {
-            state.keep_release(&lock, &record, releases.len() + 1)?;
+            releases::add(&state, &lock, &record, releases.len() + 1)?;
             kept()
         }
         false => None,
@@ -125,7 +127,7 @@ pub fn rollback(
     };
     let n_kept = releases.len().max(1);
     if !releases.iter().any(|known| known.id == record.release) {
-        state.keep_release(&lock, &record, n_kept + 1)?;
+        releases::add(&state, &lock, &record, n_kept + 1)?;
     }
     let signals = |name: &str| {
         let known = config.services.iter().find(|one| one.name.as_str() == service);

@@ -20,7 +20,7 @@ use crate::reconcile::run;
 use crate::reconcile::source::repository::{Keeper, foretold};
 use crate::reconcile::source::target;
 use crate::reconcile::source::worktree::Worktree;
-use crate::state::StateDir;
+use crate::state::{StateDir, silent_registries};
 
 /// What a pass is about.
 pub struct Order<'a> {
@@ -110,7 +110,7 @@ fn try_sync(host: &Clients<'_>, order: &Order<'_>) -> Result<Synced, Problem> {
         return Ok(Synced::ConfigMoved(cx.commits()));
     }
     let mut report = cx.report(unreached);
-    let silent = cx.state.silences();
+    let silent = silent_registries::load(&cx.state);
     host.remember_silence(silent.clone());
     let others: Vec<&Service> = config.here().filter(|one| !asked_for(order, one)).collect();
     report.services = cx.lineup.take(&order.services, &others, |service| {
@@ -127,7 +127,7 @@ fn try_sync(host: &Clients<'_>, order: &Order<'_>) -> Result<Synced, Problem> {
         removed_services::let_go(&cx);
     }
     if let Some(news) = host.silence().filter(|now| *now != silent)
-        && let Err(problem) = cx.state.store_silences(&news)
+        && let Err(problem) = silent_registries::save(&cx.state, &news)
     {
         log::debug!("{problem}");
     }
@@ -140,7 +140,7 @@ fn asked_for(order: &Order<'_>, service: &Service) -> bool {
 
 fn try_plan(host: &Clients<'_>, order: &Order<'_>) -> Result<Report, Problem> {
     foreseeing(host, order, |cx, unreached| {
-        host.remember_silence(cx.state.silences());
+        host.remember_silence(silent_registries::load(&cx.state));
         let mut report = cx.report(unreached);
         cx.lineup.expect(&order.services);
         let mut pulled = BTreeSet::new();

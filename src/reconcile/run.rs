@@ -49,7 +49,7 @@ use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::reconcile::verify::Verdict;
 use crate::secrets;
-use crate::state::{Record, ServiceLock};
+use crate::state::{Record, ServiceLock, skipped};
 use crate::sys::child_record::ChildRecord;
 use pause::{paused, sweep};
 use progress::Deeds;
@@ -84,11 +84,14 @@ fn run_alone(cx: &Context<'_>, service: &Service) -> ServiceReport {
         Ok(lock) => lock,
         Err(busy) if busy.trouble == Trouble::Busy => {
             let (limit, now) = (service.longest_wait(), cx.clients.clock.now());
-            return ServiceReport::stopped(name, cx.state.skipped(name, busy, limit, now));
+            return ServiceReport::stopped(
+                name,
+                skipped::record(&cx.state, name, busy, limit, now),
+            );
         }
         Err(problem) => return ServiceReport::stopped(name, problem),
     };
-    cx.state.not_skipped(&lock);
+    skipped::clear(&cx.state, &lock);
     let running = cx.state.running(name);
     if ChildRecord::end_leftover(&running, LEFTOVER_PATIENCE, cx.clients.clock) {
         log::warn!("{name}: ended a child of a run that was killed");

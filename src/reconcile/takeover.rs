@@ -25,7 +25,7 @@ use crate::reconcile::record::made_from;
 use crate::reconcile::source::target::may_deploy;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::state::{Record, ServiceRecord, Unlike};
+use crate::state::{Record, ServiceRecord, Unlike, commits};
 use crate::sys::sha256::sha256;
 use origin::{Origin, Stranger, by_label};
 
@@ -168,7 +168,7 @@ impl FirstSight<'_> {
             return Ok(());
         }
         let standing = cx.worktree.position();
-        let first = cx.state.first_head().filter(|id| id != target);
+        let first = commits::first_head(&cx.state).filter(|id| id != target);
         let first = first.map_or(Ok(None), |id| cx.git.commit(&id))?;
         let heads = [standing.before, Some(standing.head), first];
         let mut tried = BTreeSet::from([target.clone()]);

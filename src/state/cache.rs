@@ -1,5 +1,5 @@
-//! What compose made of a stack, kept so that an unchanged stack costs no compose process. Losing
-//! it costs one resolve.
+//! The cached model of a stack, so that an unchanged stack costs no compose process. Losing the
+//! cache costs one resolve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::sys::fs::Stamp;
 
-/// How long an answer is trusted at the most.
+/// Age at which a cached model expires.
 const AGE_HOURS_MAX: i64 = 24;
 
 /// One resolved stack. Holds secrets: its file is private.
@@ -18,10 +18,10 @@ const AGE_HOURS_MAX: i64 = 24;
 pub struct Resolved {
     /// SHA-256 of everything known beforehand: tree, files, flags, environment, compose itself.
     pub key: String,
-    /// Which stack it is, as the configuration describes it.
+    /// The identity of the stack in the configuration.
     #[serde(default)]
     pub spec: String,
-    /// When it was made.
+    /// Time of the resolve.
     pub made_at: DateTime<Utc>,
     /// The model as compose printed it, with the paths of the real tree.
     pub model: Value,
@@ -29,49 +29,49 @@ pub struct Resolved {
     pub services: BTreeSet<String>,
     /// The version of compose that made it.
     pub compose_version: String,
-    /// The compose that has this version, by its executable.
+    /// The identity of the compose executable that has this version.
     #[serde(default)]
     pub compose: String,
-    /// What compose read of the repository: path and object id.
+    /// Files of the repository that compose read: path and object id.
     pub tracked: BTreeMap<String, String>,
-    /// What it read beside: path and stamp; an absent one could have been read.
+    /// Other files that compose read, or would have read if they existed: path and stamp.
     pub untracked: Vec<(PathBuf, Stamp)>,
     /// SHA-256 of the secret env file that it was made with.
     #[serde(default)]
     pub env_sha256: Option<String>,
     /// Mounted, config and secret sources inside the repository: path and object id.
     pub sources: BTreeMap<String, String>,
-    /// The submodules in which anything of that lies.
+    /// The submodules that contain any of these files or sources.
     #[serde(default)]
     pub submodules: BTreeSet<String>,
-    /// Mounted paths with something in large file storage.
+    /// Mounted paths that contain files in git's large file storage.
     #[serde(default)]
     pub large: BTreeSet<String>,
-    /// Of those that are reached through links of the repository: the links, and where they lead. Nothing
-    /// in an answer of former versions, which did not look.
+    /// For sources behind symlinks of the repository: the links and their targets. `None` in the
+    /// cache of an older renew.
     #[serde(default)]
     pub behind: Option<BTreeMap<String, BTreeSet<String>>>,
-    /// What its compose files name of the repository, and the links that lead there: path and object id.
-    /// Nothing in an answer of former versions.
+    /// Repository paths that the compose files name, and the links on the way: path and object id.
+    /// `None` in the cache of an older renew.
     #[serde(default)]
     pub named: Option<BTreeMap<String, String>>,
-    /// Where its files and links lead to beside the commit, by compose service; an empty name stands for all.
-    /// Only known of a service with `contained`.
+    /// Paths outside the commit that files and links lead to, by compose service; the empty name
+    /// stands for all. Collected only for a service with `contained`.
     #[serde(default)]
     pub reached: Option<BTreeMap<String, BTreeSet<String>>>,
-    /// The paths of this host in the model that lead over a link of the commit, and where they end.
+    /// Host paths in the model that pass through a link of the commit, with their real paths.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub linked: BTreeMap<String, String>,
-    /// What compose warned about.
+    /// The warnings that compose printed.
     pub warnings: Vec<String>,
-    /// Values in the model that must not be said.
+    /// Values in the model that must not appear in output.
     #[serde(default)]
     pub secrets: BTreeSet<String>,
 }
 
 impl Resolved {
-    /// Whether the answer still holds: same key, nothing it read has changed, not too old. A clock
-    /// that stepped back makes it too new, which is as good as too old.
+    /// Returns true if the key and all files read are unchanged, and the model has not expired. A
+    /// model from the future, after the clock stepped back, counts as expired.
     #[must_use]
     pub fn holds(&self, key: &str, now: DateTime<Utc>) -> bool {
         let age = now - self.made_at;

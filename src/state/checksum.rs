@@ -1,14 +1,14 @@
-//! A seal on a JSON object: the SHA-256 of all the rest, as its first key. It tells a file that lost
-//! or changed a byte, as cards and power cuts do, from what was written. It keeps nobody out.
+//! A checksum in a JSON object: its first key, `seal`, is the SHA-256 of the remaining bytes. It
+//! detects damage by bad storage or a power cut, not tampering.
 
 use crate::sys::sha256::sha256;
 
-/// What stands before the hash, and after it.
+/// The bytes before and after the hash.
 const BEFORE: &[u8] = b"{\"seal\":\"";
 const AFTER: &[u8] = b"\",";
 const HASH_BYTES: usize = 64;
 
-/// The same object with a seal. What is no object, or an empty one, stays as it is.
+/// Adds the checksum to an object. An empty object, or any other text, is returned unchanged.
 #[must_use]
 pub fn seal(text: Vec<u8>) -> Vec<u8> {
     match text.strip_prefix(b"{") {
@@ -19,10 +19,9 @@ pub fn seal(text: Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// Whether what is sealed is as it was written. Without a seal nothing is known against it: an older
-/// renew wrote it, or a person.
+/// Returns true if the checksum matches, or is absent as in files of an older renew or a person.
 #[must_use]
-pub fn holds(text: &[u8]) -> bool {
+pub fn is_intact(text: &[u8]) -> bool {
     let Some(sealed) = text.strip_prefix(BEFORE) else { return true };
     let Some((hex, rest)) = sealed.split_at_checked(HASH_BYTES) else { return false };
     rest.strip_prefix(AFTER).is_some_and(|rest| sha256(rest).as_bytes() == hex)
@@ -32,7 +31,7 @@ pub fn holds(text: &[u8]) -> bool {
 mod tests {
     use serde_json::Value;
 
-    use super::{holds, seal};
+    use super::{is_intact, seal};
 
     const TEXT: &str = "{\n  \"format\": 1,\n  \"commit\": \"9c\"\n}\n";
 
@@ -50,7 +49,7 @@ mod tests {
     #[test]
     fn every_byte_that_changes_or_is_lost_is_noticed() {
         let whole = seal(TEXT.into());
-        assert!(holds(&whole) && holds(TEXT.as_bytes()), "as written, and without a seal");
+        assert!(is_intact(&whole) && is_intact(TEXT.as_bytes()), "as written, and without a seal");
         let plain: Value = serde_json::from_str(TEXT).unwrap();
         // In the words before the hash a change takes the seal off, and what is left is right or no JSON.
         let harmless = |text: &[u8]| match serde_json::from_slice::<Value>(text) {
@@ -62,9 +61,9 @@ mod tests {
                 let mut changed = whole.clone();
                 changed[at] = other;
                 let same = other == whole[at];
-                assert!(same || !holds(&changed) || at < 9 && harmless(&changed), "byte {at}");
+                assert!(same || !is_intact(&changed) || at < 9 && harmless(&changed), "byte {at}");
             }
-            assert!(!holds(&whole[..at]) || at < 9, "cut off at {at}");
+            assert!(!is_intact(&whole[..at]) || at < 9, "cut off at {at}");
         }
     }
 }

@@ -1,88 +1,74 @@
-//! Commits that a repository was met at. Which tree object the last one has: git tells both only
-//! together, and one of them every time; a fact about that commit, so it may be lost, and never be
-//! wrong. And which one passed the rules of the configuration last. Not for services.
+//! Commits of the repository that renew remembers: the first head, the last head with its tree id,
+//! and the last commit that passed the configured rules. Holds nothing about services.
 
-use std::path::PathBuf;
+use std::path::Path;
 
-use super::{StateDir, not_written};
+use super::dir::StateDir;
+use super::file;
 use crate::problem::Problem;
-use crate::sys;
-use crate::sys::fs::read_own;
 use crate::sys::lock::Lock;
 
-impl StateDir {
-    /// The names of cached stacks have dots in them.
-    fn head_path(&self) -> PathBuf {
-        self.root.join("cache").join("head")
-    }
+/// Cannot collide with a cached stack, whose name has dots.
+const HEAD: &str = "cache/head";
+const FIRST_HEAD: &str = "first-head";
+const ACCEPTED: &str = "accepted";
 
-    /// The commit that was checked out when the repository was last looked at, and its tree.
-    #[must_use]
-    pub fn head(&self) -> Option<(String, String)> {
-        let text = String::from_utf8(read_own(&self.head_path()).ok()?).ok()?;
-        let (commit, tree) = text.strip_suffix('\n')?.split_once(' ')?;
-        let whole = commit.len() == tree.len() && commit.len() >= 40;
-        whole.then(|| (commit.to_owned(), tree.to_owned()))
-    }
+/// Returns the commit that was last checked out, and its tree id. The pair may be lost, but is
+/// never wrong.
+#[must_use]
+pub fn head(state: &StateDir) -> Option<(String, String)> {
+    let line = read_line(&state.root().join(HEAD))?;
+    let (commit, tree) = line.split_once(' ')?;
+    let is_complete = commit.len() == tree.len() && commit.len() >= 40;
+    is_complete.then(|| (commit.to_owned(), tree.to_owned()))
+}
 
-    fn accepted_path(&self) -> PathBuf {
-        self.root.join("accepted")
-    }
+/// Returns the commit that was checked out when renew first ran. Containers without a record may
+/// have been created from it.
+#[must_use]
+pub fn first_head(state: &StateDir) -> Option<String> {
+    read_line(&state.root().join(FIRST_HEAD)).filter(|id| id.len() >= 40)
+}
 
-    /// The last commit that passed `repo.allowed_signers` and `repo.fast_forward_only`. What is checked
-    /// out says nothing of that: a person or a new clone put it there.
-    #[must_use]
-    pub fn accepted(&self) -> Option<String> {
-        let text = String::from_utf8(read_own(&self.accepted_path()).ok()?).ok()?;
-        text.strip_suffix('\n').filter(|id| id.len() >= 40).map(str::to_owned)
+/// Stores the new head if it changed, and `first` as the first head if there is none yet.
+///
+/// # Errors
+/// Fails if a file cannot be replaced.
+pub fn save_head(
+    state: &StateDir,
+    _repository: &Lock,
+    first: &str,
+    (commit, tree): (&str, &str),
+) -> Result<(), Problem> {
+    let path = state.root().join(FIRST_HEAD);
+    if !path.exists() {
+        file::write(&path, format!("{first}\n").as_bytes())?;
     }
+    if head(state).is_some_and(|(id, tree_id)| id == commit && tree_id == tree) {
+        return Ok(());
+    }
+    file::write(&state.root().join(HEAD), format!("{commit} {tree}\n").as_bytes())
+}
 
-    /// Keeps it, if it is another one.
-    ///
-    /// # Errors
-    /// When the file cannot be replaced.
-    pub fn keep_accepted(&self, _held: &Lock, commit: &str) -> Result<(), Problem> {
-        if self.accepted().as_deref() == Some(commit) {
-            return Ok(());
-        }
-        let path = self.accepted_path();
-        let text = format!("{commit}\n");
-        sys::fs::replace(&path, text.as_bytes()).map_err(|cause| not_written(&path, &cause))
-    }
+/// Returns the last commit that passed `repo.allowed_signers` and `repo.fast_forward_only`. The
+/// checkout proves nothing: a person or a new clone may have made it.
+#[must_use]
+pub fn accepted(state: &StateDir) -> Option<String> {
+    read_line(&state.root().join(ACCEPTED)).filter(|id| id.len() >= 40)
+}
 
-    fn first_head_path(&self) -> PathBuf {
-        self.root.join("first-head")
+/// Stores the accepted commit if it changed.
+///
+/// # Errors
+/// Fails if the file cannot be replaced.
+pub fn save_accepted(state: &StateDir, _repository: &Lock, commit: &str) -> Result<(), Problem> {
+    if accepted(state).as_deref() == Some(commit) {
+        return Ok(());
     }
+    file::write(&state.root().join(ACCEPTED), format!("{commit}\n").as_bytes())
+}
 
-    /// The commit that was checked out when renew first came: what runs without a record was perhaps made
-    /// from it.
-    #[must_use]
-    pub fn first_head(&self) -> Option<String> {
-        let text = String::from_utf8(read_own(&self.first_head_path()).ok()?).ok()?;
-        text.strip_suffix('\n').filter(|id| id.len() >= 40).map(str::to_owned)
-    }
-
-    /// Keeps the commit that the tree goes to, if it is another one, and `first`, where it stood, if no
-    /// commit was ever kept. Whoever holds the lock of the repository writes it.
-    ///
-    /// # Errors
-    /// When a file cannot be replaced.
-    pub fn keep_head(
-        &self,
-        _held: &Lock,
-        first: &str,
-        (commit, tree): (&str, &str),
-    ) -> Result<(), Problem> {
-        let path = self.first_head_path();
-        if !path.exists() {
-            sys::fs::replace(&path, format!("{first}\n").as_bytes())
-                .map_err(|cause| not_written(&path, &cause))?;
-        }
-        if self.head().is_some_and(|(known, its)| known == commit && its == tree) {
-            return Ok(());
-        }
-        let path = self.head_path();
-        let text = format!("{commit} {tree}\n");
-        sys::fs::replace(&path, text.as_bytes()).map_err(|cause| not_written(&path, &cause))
-    }
+fn read_line(path: &Path) -> Option<String> {
+    let text = String::from_utf8(file::read(path).ok()??).ok()?;
+    text.strip_suffix('\n').map(str::to_owned)
 }

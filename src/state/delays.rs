@@ -1,61 +1,61 @@
-//! What failed and is not tried again for a while, with how it failed.
+//! Back-off for failed starts and pulls, with the problem to report in the meantime.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::history::Told;
+use super::history::StoredProblem;
 use crate::decide::backoff::HEAL;
 use crate::problem::{Cause, Parts, Problem, Trouble};
 
-/// Something that failed.
+/// The back-off of one compose service or image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delay {
-    /// The compose project of what did not get good when it was started or made; empty for an image that
-    /// could not be had.
+    /// The project of the compose service that failed to start; empty for an unavailable image.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub project: String,
     /// The compose service, or the reference of the image.
     pub name: String,
-    /// What was tried, in one word: something else is tried at once. Empty where nobody can tell, which
-    /// counts as the same.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    /// Hash of the target that failed. Another target is tried at once; an empty (unknown) hash
+    /// matches every target.
+    #[serde(default, skip_serializing_if = "String::is_empty", rename = "of")]
     pub of: String,
-    /// How often in a row.
+    /// Number of consecutive failures.
     pub failures: u32,
-    /// It is not tried again before that.
+    /// Earliest time of the next try.
     pub until: DateTime<Utc>,
-    /// How it failed.
-    pub told: Told,
-    /// Whether that was [`Trouble::Setup`].
+    /// The last failure.
+    #[serde(rename = "told")]
+    pub told: StoredProblem,
+    /// True if that failure was [`Trouble::Setup`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub setup: bool,
 }
 
-/// All that failed.
+/// All back-offs of a service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delays(pub Vec<Delay>);
 
 impl Delays {
-    /// Whether nothing failed.
+    /// Returns true if there is no back-off.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// What is known of a compose service, or of an image with no project.
+    /// Finds the back-off of a compose service, or of an image if `project` is empty.
     #[must_use]
     pub fn of(&self, project: &str, name: &str) -> Option<&Delay> {
         self.0.iter().find(|known| known.project == project && known.name == name)
     }
 
-    /// What is not tried at `now`, in words: which, until when, and the way past that.
+    /// Returns a note for each back-off that lasts at `now`.
     pub fn notes(&self, service: &str, now: DateTime<Utc>) -> Vec<String> {
         self.0.iter().filter(|known| known.lasts(now)).map(|known| known.note(service)).collect()
     }
 }
 
 impl Delay {
-    /// A failure of `name` at `now`, after those that are known of the same.
+    /// Builds the back-off after a failure at `now`. It continues `known` if the target is equal.
     #[must_use]
     pub fn after(
         known: Option<&Delay>,
@@ -64,7 +64,7 @@ impl Delay {
         problem: &Problem,
         now: DateTime<Utc>,
     ) -> Delay {
-        let (told, setup) = (Told::from(problem), problem.trouble == Trouble::Setup);
+        let (told, setup) = (StoredProblem::from(problem), problem.trouble == Trouble::Setup);
         let (project, name) = (project.to_owned(), name.to_owned());
         let known = known.filter(|known| known.is_of(of));
         let failures = known.map_or(0, |known| known.failures).saturating_add(1);
@@ -72,30 +72,29 @@ impl Delay {
         Delay { project, name, of: of.to_owned(), failures, until, told, setup }
     }
 
-    /// Whether the same was tried, as far as anybody can tell.
+    /// Returns true if the targets are equal, or either is unknown.
     #[must_use]
     pub fn is_of(&self, of: &str) -> bool {
         self.of == of || self.of.is_empty() || of.is_empty()
     }
 
-    /// Whether it is not tried at `now`. A clock that stepped back does not make that longer than it was
-    /// meant to be.
+    /// Returns true if the back-off lasts at `now`. A clock that stepped back does not extend it.
     fn lasts(&self, now: DateTime<Utc>) -> bool {
         (self.until - HEAL.after(self.failures)..self.until).contains(&now)
     }
 
-    /// The failure, word for word, as long as the same is not tried again.
+    /// Returns the stored failure while the back-off for this target lasts.
     #[must_use]
     pub fn problem(&self, of: &str, now: DateTime<Utc>) -> Option<Problem> {
         if !self.is_of(of) || !self.lasts(now) {
             return None;
         }
-        let Told { reason, message, resolution } = self.told.clone();
+        let StoredProblem { reason, message, resolution } = self.told.clone();
         let trouble = if self.setup { Trouble::Setup } else { Trouble::Engine };
         Some(Problem::of(Parts { cause: Cause::from_key(&reason), message, resolution, trouble }))
     }
 
-    /// Until when it is not tried, and the way past that.
+    /// Describes the time of the next try, and the command that tries now.
     #[must_use]
     pub fn note(&self, service: &str) -> String {
         let (what, until) = (&self.name, self.until.format("%H:%M:%S UTC"));

@@ -1,5 +1,4 @@
-//! The files of the state, for `tests/fuzz`: a bad card or a power cut may have written anything into them,
-//! and no run may end for that.
+//! Fuzz target for the state files: no content that bad storage leaves in them may end a run.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,8 +7,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use super::{Entries, Record, StateDir};
+use super::{ComposeFilesByService, Record, StateDir};
 use crate::fuzz::{Parser, folder, seen};
+use crate::state::{
+    History, anchors, commits, known_services, local_work, pass_problems, pause, releases,
+    reported, silent_registries, skipped,
+};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "state-file",
@@ -18,7 +21,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
         "state/known_services.rs",
         "state/commits.rs",
         "state/history.rs",
-        "state/mod.rs",
+        "state/file.rs",
         "state/pause.rs",
         "state/local_work.rs",
         "state/record.rs",
@@ -57,7 +60,7 @@ const FILES: [&str; 15] = [
     "troubles.json",
 ];
 
-/// One text in the place of every file that there is. What is read of a record is what was written.
+/// Reads `input` as every state file, and checks that a record survives a round trip.
 fn state_file(input: &[u8]) -> Option<u64> {
     let (root, file) = (folder().join("state"), folder().join("file"));
     if !root.exists() {
@@ -73,24 +76,24 @@ fn state_file(input: &[u8]) -> Option<u64> {
         let again = Record::parse(&record.render(), Path::new("again")).expect("the same format");
         assert_eq!(&again, record, "a record is read as it was written");
     }
-    let silences = state.silences();
+    let silences = silent_registries::load(&state);
     let resting: Vec<_> = silences.resting(now).collect();
-    let put_aside = state.put_aside();
+    let put_aside = local_work::load(&state);
     let shown: Vec<String> = put_aside.iter().map(|one| one.seen_with()).collect();
     let cached = state.cached("shop", 0).map(|cached| (cached.holds(&cached.key, now), cached));
     let of_service = (
-        state.history("shop").ok(),
-        state.paused("shop", now).ok(),
-        state.releases("shop"),
-        state.stored_anchor("shop", "@every 1m"),
-        state.overdue("shop", Duration::ZERO, now),
+        History::read(&state, "shop").ok(),
+        pause::active(&state, "shop", now).ok(),
+        releases::load(&state, "shop"),
+        anchors::load(&state, "shop", "@every 1m"),
+        skipped::overdue(&state, "shop", Duration::ZERO, now),
         cached,
     );
     let others = (
-        state.troubles().ok(),
-        state.said(),
-        state.former(Path::new("/srv/renew.json"), &Entries::new()),
-        (state.head(), state.accepted(), state.first_head()),
+        pass_problems::load(&state).ok(),
+        reported::load(&state),
+        known_services::former(&state, Path::new("/srv/renew.json"), &ComposeFilesByService::new()),
+        (commits::head(&state), commits::accepted(&state), commits::first_head(&state)),
     );
     let is_json = serde_json::from_slice::<serde_json::Value>(input).is_ok();
     let hash = seen(&(record, resting, shown, of_service, others));

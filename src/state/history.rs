@@ -1,45 +1,43 @@
-//! What became of the runs of a service: how it stands since when, what failed last, and the last
-//! changes. For people; no run decides by it. A versioned format that is printed as it is stored.
+//! The history of a service: its current result, its last failure and its latest changes. It is
+//! for people; no run decides by it. A versioned format that is printed as it is stored.
 
 mod evidence;
-mod file;
 
 pub use evidence::{Evidence, LINES_MAX, bound, last_lines};
 
 use std::collections::{BTreeSet, VecDeque};
-use std::path::Path;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::newer_format;
-pub use super::unchecked_images::Unasked;
+use super::dir::StateDir;
+use super::file::StateFile;
+use super::locks::ServiceLock;
+pub use super::unchecked_images::UncheckedImage;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::secrets::hide;
 
-/// The format this renew writes. It reads this one and all before.
-const FORMAT: u32 = 1;
-/// So many changes are kept.
+/// Number of changes that are kept.
 const ENTRIES_MAX: usize = 20;
 
-/// What is told of the runs of one service.
+/// The history of one service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct History {
     format: u32,
-    /// How the service stands since the run that first ended so.
+    /// The result of the latest runs.
     #[serde(default)]
-    pub last: Option<Standing>,
-    /// The same of the last time that it stood badly.
+    pub last: Option<RunStatus>,
+    /// The result of the latest failed runs.
     #[serde(default)]
-    pub last_failure: Option<Standing>,
-    /// Images whose registries could not be asked what their tags mean now, in several passes.
+    pub last_failure: Option<RunStatus>,
+    /// Images whose tags could not be checked in several consecutive passes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unasked: Vec<Unasked>,
-    /// Likewise, in the last pass for the first time: that passes more often than not.
+    pub unasked: Vec<UncheckedImage>,
+    /// Images whose tags could not be checked in the last pass only, which is usually transient.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unasked_once: Vec<Unasked>,
-    /// Who runs and is not active, since its profile is off: compose project and service.
+    pub unasked_once: Vec<UncheckedImage>,
+    /// Compose services that run although their profile is off.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
@@ -47,13 +45,13 @@ pub struct History {
     pub exposures: Vec<String>,
     /// Runs that changed something or tried to, the newest last.
     #[serde(default)]
-    pub entries: VecDeque<Entry>,
+    pub entries: VecDeque<HistoryEntry>,
 }
 
 impl Default for History {
     fn default() -> Self {
         History {
-            format: FORMAT,
+            format: History::FORMAT,
             last: None,
             last_failure: None,
             unasked: Vec::new(),
@@ -65,53 +63,53 @@ impl Default for History {
     }
 }
 
-/// How runs ended.
+/// The result that consecutive runs had in common.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct RunStatus {
     /// The result of the run.
     pub result: String,
-    /// What went wrong.
-    pub error: Option<Told>,
-    /// What the gate said.
+    /// The problem, if the runs failed.
+    pub error: Option<StoredProblem>,
+    /// The answer of the quorum gate.
     pub gate: String,
-    /// What waits, and why.
+    /// Compose services with a pending change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub waits: Vec<Waits>,
-    /// When a run first ended so.
+    pub waits: Vec<PendingService>,
+    /// End of the first run with this result.
     pub since: DateTime<Utc>,
-    /// When one first ended well again; only of a failure.
+    /// For a failure: end of the first successful run after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<DateTime<Utc>>,
 }
 
-/// A compose service of which something is wanted and not done.
+/// A compose service with a change that is not applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waits {
+pub struct PendingService {
     /// Its compose project.
     pub project: String,
     /// Its name.
     pub compose_service: String,
-    /// Why nothing is done.
+    /// The reason key of the planned action.
     pub reason: String,
-    /// The same in words.
+    /// The reason as a sentence.
     pub detail: String,
 }
 
-/// A problem as it was told.
+/// A problem as it is stored and printed as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct StoredProblem {
     /// The stable key.
     pub reason: String,
-    /// What failed.
+    /// Description of the failure.
     pub message: String,
-    /// What to do.
+    /// Advice for the operator.
     pub resolution: String,
 }
 
-/// What is written down or printed as JSON of a problem has no secrets.
-impl From<&Problem> for Told {
-    fn from(problem: &Problem) -> Told {
-        Told {
+/// Hides the secrets in the texts.
+impl From<&Problem> for StoredProblem {
+    fn from(problem: &Problem) -> StoredProblem {
+        StoredProblem {
             reason: problem.cause.to_string(),
             message: hide(&problem.message),
             resolution: hide(&problem.resolution),
@@ -119,107 +117,118 @@ impl From<&Problem> for Told {
     }
 }
 
-/// A problem as it was told, and since when it is so: an error as others read it.
+/// A stored problem with the time of its first occurrence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Complaint {
-    /// What.
+pub struct ProblemSince {
+    /// The problem.
     #[serde(flatten)]
-    pub told: Told,
-    /// Since it was met first.
+    pub told: StoredProblem,
+    /// Time of its first occurrence.
     pub since: DateTime<Utc>,
 }
 
-impl Complaint {
-    /// One that was met first at `since`.
+impl ProblemSince {
+    /// Stores a problem that first occurred at `since`.
     #[must_use]
-    pub fn new(problem: &Problem, since: DateTime<Utc>) -> Complaint {
-        Complaint { told: Told::from(problem), since }
+    pub fn new(problem: &Problem, since: DateTime<Utc>) -> ProblemSince {
+        ProblemSince { told: StoredProblem::from(problem), since }
+    }
+
+    /// Stores a problem that occurs at `now`. If it is among `earlier`, it keeps its first time.
+    #[must_use]
+    pub fn continuing(
+        earlier: &[ProblemSince],
+        problem: &Problem,
+        now: DateTime<Utc>,
+    ) -> ProblemSince {
+        let new = ProblemSince::new(problem, now);
+        earlier.iter().find(|known| known.told == new.told).cloned().unwrap_or(new)
     }
 }
 
 /// One run that changed something or tried to.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Entry {
-    /// The release that was in force once the run had ended; 0 while there is none.
+pub struct HistoryEntry {
+    /// The current release after the run; 0 if there was none.
     pub id: u64,
-    /// When the run ended.
+    /// End of the run.
     pub at: DateTime<Utc>,
-    /// When the last of `times` runs ended.
+    /// End of the last of `times` runs.
     pub last_at: DateTime<Utc>,
-    /// How many runs in a row did the same and were good.
+    /// Number of consecutive successful runs that did the same.
     pub times: u32,
-    /// The commit that was worked towards.
+    /// The target commit.
     pub commit: String,
-    /// The commit of the release before; nothing before the first.
+    /// The commit of the previous release, if there was one.
     pub from: Option<String>,
-    /// Who wrote the commit.
+    /// The author of the commit.
     pub author: Option<String>,
     /// The first line of its message.
     pub subject: Option<String>,
-    /// What made the run happen.
+    /// The event that started the run.
     pub trigger: String,
     /// The result of the run.
     pub result: String,
-    /// What the gate said.
+    /// The answer of the quorum gate.
     pub gate: String,
-    /// What went wrong.
-    pub error: Option<Told>,
-    /// What was done or tried.
-    pub actions: Vec<Done>,
-    /// What failed and is remembered, so that it is not tried again by itself.
+    /// The problem, if the run failed.
+    pub error: Option<StoredProblem>,
+    /// The actions that were applied or tried.
+    pub actions: Vec<PastAction>,
+    /// The targets that this run quarantined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub quarantined: Vec<Failed>,
-    /// What asked for it, if it was not, or not only, the commit.
+    pub quarantined: Vec<QuarantinedTarget>,
+    /// Causes of the change other than the commit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<String>,
-    /// Whether the commit asked for none of it.
+    /// True if the commit caused none of the actions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub beside_git: bool,
-    /// What was last heard of the containers that went bad.
+    /// The last output of the containers that failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<Evidence>,
 }
 
 /// A target that failed in a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failed {
+pub struct QuarantinedTarget {
     /// The compose project.
     pub project: String,
     /// The compose service.
     pub compose_service: String,
-    /// The key of what went wrong.
+    /// The key of the cause.
     pub reason: String,
-    /// What went wrong.
+    /// Description of the failure.
     pub message: String,
-    /// The compose service that failed, if this one was only undone with it.
+    /// The compose service that failed, if this one was only rolled back with it.
     pub with: Option<String>,
-    /// When it is tried again, if the cause may pass by itself.
+    /// Time of the next try, if the cause may be transient.
     pub until: Option<DateTime<Utc>>,
 }
 
-/// What was done to one compose service, or tried.
+/// An action that a run applied to one compose service, or tried.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Done {
+pub struct PastAction {
     /// Its compose project.
     pub project: String,
     /// Its name.
     pub compose_service: String,
-    /// What was done.
+    /// The name of the step.
     pub action: String,
-    /// Why.
+    /// The reason key.
     pub reason: String,
-    /// Why, in words.
+    /// The reason as a sentence.
     pub detail: String,
     /// Its image.
-    pub image: Images,
-    /// From the end of its old container to the start of the new one; nothing if it is not known, as
+    pub image: ImageChange,
+    /// Time from the end of the old container to the start of the new one; `None` if unknown, as
     /// with several containers.
     pub down_ms: Option<u64>,
 }
 
 /// The image of a compose service before and after.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Images {
+pub struct ImageChange {
     /// The reference that was declared before.
     pub before: Option<String>,
     /// Id of the image that ran.
@@ -228,76 +237,98 @@ pub struct Images {
     pub declared: Option<String>,
     /// Id of the image that its container is made from now.
     pub now: Option<String>,
-    /// Id of the image that was tried, went bad and was undone.
+    /// Id of the image that failed and was rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<String>,
 }
 
-impl Entry {
-    /// Whether two runs did the same for the same reason, and ended in the same way.
-    fn same(&self, other: &Entry) -> bool {
-        let bare = |entry: &Entry| {
-            let mut bare =
-                Entry { id: 0, times: 0, at: self.at, last_at: self.at, ..entry.clone() };
-            bare.actions.iter_mut().for_each(|action| action.down_ms = None);
-            bare.evidence.clear();
-            // What a first run left behind is what the second one found.
-            bare.from = None;
-            bare
-        };
-        bare(self) == bare(other)
+impl HistoryEntry {
+    /// Returns true if two runs did the same for the same reason, and had the same result.
+    fn same(&self, other: &HistoryEntry) -> bool {
+        self.comparable() == other.comparable()
+    }
+
+    /// Returns a copy without the fields that differ between repetitions of a run.
+    fn comparable(&self) -> HistoryEntry {
+        let at = DateTime::UNIX_EPOCH;
+        // A repetition starts from the commit that the first run left, so `from` differs too.
+        let mut entry =
+            HistoryEntry { id: 0, times: 0, at, last_at: at, from: None, ..self.clone() };
+        entry.actions.iter_mut().for_each(|action| action.down_ms = None);
+        entry.evidence.clear();
+        entry
     }
 }
 
-impl Standing {
-    fn same(&self, other: &Standing) -> bool {
-        *self == Standing { since: self.since, until: self.until, ..other.clone() }
+impl RunStatus {
+    fn same(&self, other: &RunStatus) -> bool {
+        *self == RunStatus { since: self.since, until: self.until, ..other.clone() }
     }
 }
 
-/// How a run that ended now is to be judged.
+/// The ending of a run, as the history counts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Judged {
-    /// It failed.
+pub enum RunEnding {
+    /// The run failed.
     Badly,
-    /// It did not.
+    /// The run did not fail.
     Well,
 }
 
+impl StateFile for History {}
+
 impl History {
-    /// Reads a history. One that does not parse is lost: nothing but telling depends on it.
-    fn parse(text: &[u8], path: &Path) -> Result<History, Problem> {
-        if let Some(newer) = newer_format(text, FORMAT, path) {
-            return Err(newer);
-        }
-        Ok(serde_json::from_slice(text).unwrap_or_else(|cause| {
-            log::debug!("{} is broken: {cause}", path.display());
-            History::default()
-        }))
+    /// Loads the history of a service. A missing or broken file gives an empty history.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable or too new.
+    pub fn read(state: &StateDir, service: &str) -> Result<History, Problem> {
+        Ok(History::load(&state.file_of("history", service))?.unwrap_or_default())
     }
 
-    /// Takes down how a run ended. The same as before changes nothing: `since` stays.
-    pub fn end(&mut self, standing: Standing, judged: Judged) {
+    /// Stores the history of the locked service.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be replaced.
+    pub fn write(&self, state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
+        self.save(&state.file_of("history", lock.service()))
+    }
+
+    /// Records the images that a pass could not check. An image is reported from its second
+    /// consecutive pass on, with the time of the first.
+    pub fn unasked(&mut self, images: Vec<UncheckedImage>) {
+        let known = [std::mem::take(&mut self.unasked), std::mem::take(&mut self.unasked_once)];
+        let known = known.concat();
+        for new in images {
+            match known.iter().find(|before| before.image == new.image) {
+                Some(before) if before.same(&new) => self.unasked.push(before.clone()),
+                Some(before) => self.unasked.push(UncheckedImage { since: before.since, ..new }),
+                None => self.unasked_once.push(new),
+            }
+        }
+    }
+
+    /// Records the result of a run. An unchanged result keeps its `since`.
+    pub fn end(&mut self, standing: RunStatus, judged: RunEnding) {
         if self.last.as_ref().is_some_and(|last| last.same(&standing)) {
             return;
         }
         match (judged, &mut self.last_failure) {
-            (Judged::Badly, _) => self.last_failure = Some(standing.clone()),
-            (Judged::Well, Some(failure)) if failure.until.is_none() => {
+            (RunEnding::Badly, _) => self.last_failure = Some(standing.clone()),
+            (RunEnding::Well, Some(failure)) if failure.until.is_none() => {
                 failure.until = Some(standing.since);
             }
-            (Judged::Well, _) => {}
+            (RunEnding::Well, _) => {}
         }
         self.last = Some(standing);
     }
 
-    /// Takes down what a run did. A failure that repeats itself changes nothing, also when several take
-    /// turns, and what is done over and over with success is counted, so that it does not push everything
-    /// else out.
-    pub fn add(&mut self, entry: Entry, judged: Judged) {
-        let failed = |known: &&Entry| known.error.is_some() || known.same(&entry);
-        let mut failures = self.entries.iter().rev().take_while(failed);
-        let known = judged == Judged::Badly && failures.any(|known| known.same(&entry));
+    /// Records the actions of a run. Repetitions do not push older entries out: a repeated success
+    /// is counted, and a repeated failure is dropped, also if several failures alternate.
+    pub fn add(&mut self, entry: HistoryEntry, judged: RunEnding) {
+        let newest_first = self.entries.iter().rev();
+        let mut failures = newest_first.take_while(|old| old.error.is_some() || old.same(&entry));
+        let known = judged == RunEnding::Badly && failures.any(|known| known.same(&entry));
         match self.entries.back_mut() {
             _ if known => {}
             Some(newest) if newest.same(&entry) => {

@@ -1,5 +1,5 @@
-//! Which images renew brought to this host, and what ran before what is in force: of these two it is
-//! worked out what may be removed. Removes nothing itself.
+//! The images that renew pulled, and those of earlier releases. Pruning decides by these two lists;
+//! this module removes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,14 +7,15 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::record::{Projects, is_zero};
+use super::file::is_zero;
+use super::projects::Projects;
 use crate::decide::backoff::STALE;
 
-/// What is remembered of images of one service of the configuration.
+/// The image bookkeeping of one service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Images {
-    /// Those that renew pulled and that were not here before, by id, with the names it pulled them
-    /// under: nothing else is ever removed.
+    /// Images that renew brought to this host, by id, with the references it pulled. No other
+    /// image is ever removed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pulled: BTreeMap<String, BTreeSet<String>>,
     /// The ids of the images that ran before, by compose project and service, the newest first.
@@ -22,46 +23,46 @@ pub struct Images {
     pub previous: BTreeMap<String, BTreeMap<String, Vec<String>>>,
     /// Containers, never started, that keep images from being pruned: their names by image id.
     /// Written before they are made.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", rename = "held")]
     pub held: BTreeMap<String, String>,
-    /// By reference, of images that are not to be fetched again so soon: the last time.
+    /// The last pull of each reference whose next pull has to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub fetched: BTreeMap<String, Fetched>,
+    pub fetched: BTreeMap<String, LastPull>,
 }
 
-/// A pull that is remembered: git wants the next one so much later, or it did not bring what the registry
-/// had said.
+/// A pull that delays the next one: `pull_policy` sets a period, or the pull did not bring the
+/// digest that the registry announced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fetched {
-    /// When.
+pub struct LastPull {
+    /// Time of the pull.
     pub at: DateTime<Utc>,
-    /// The id of the image that was here after it.
+    /// The id of the local image after the pull.
     pub id: String,
-    /// What the registry had said that the reference means, and did not give.
+    /// The digest that the registry announced and did not deliver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withheld: Option<String>,
-    /// How often in a row it did not.
+    /// Number of consecutive pulls that did not deliver it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub times: u32,
 }
 
-impl Fetched {
-    /// Whether so much time has passed since. A clock that stepped back makes it enough.
+impl LastPull {
+    /// Returns true if `period` has passed since the pull, or the clock stepped back before it.
     fn is_past(&self, period: TimeDelta, now: DateTime<Utc>) -> bool {
         !(TimeDelta::zero()..period).contains(&(now - self.at))
     }
 }
 
 impl Images {
-    /// Whether an image that is fetched once every `period` may be fetched again.
+    /// Returns true if an image that is pulled once every `period` may be pulled again.
     #[must_use]
     pub fn is_due(&self, image: &str, period: Duration, now: DateTime<Utc>) -> bool {
         let period = TimeDelta::from_std(period).unwrap_or(TimeDelta::MAX);
         self.fetched.get(image).is_none_or(|last| last.is_past(period, now))
     }
 
-    /// Whether the registry said before that a reference means `meant`, and gave the image `here` for it: a
-    /// cache that lags behind. It is given some time before it is asked for that once more.
+    /// Returns true during the back-off after the registry announced the digest `meant` and
+    /// delivered the image `here`, as a lagging cache does.
     #[must_use]
     pub fn is_withheld(&self, image: &str, meant: &str, here: &str, now: DateTime<Utc>) -> bool {
         self.fetched.get(image).is_some_and(|last| {
@@ -70,8 +71,7 @@ impl Images {
         })
     }
 
-    /// A pull of an image has ended and left `id` here; `withheld` is what it should have brought and did
-    /// not.
+    /// Records a pull that left the image `id`. `withheld` is the digest it failed to bring.
     pub fn has_fetched(
         &mut self,
         image: &str,
@@ -79,14 +79,15 @@ impl Images {
         withheld: Option<String>,
         now: DateTime<Utc>,
     ) {
-        let again = |last: &&Fetched| last.id == id && last.withheld == withheld;
-        let before = self.fetched.get(image).filter(again).map_or(0, |last| last.times);
+        let last =
+            self.fetched.get(image).filter(|last| last.id == id && last.withheld == withheld);
+        let before = last.map_or(0, |last| last.times);
         let times = withheld.as_ref().map_or(0, |_| before.saturating_add(1));
-        let fetched = Fetched { at: now, id: id.to_owned(), withheld, times };
+        let fetched = LastPull { at: now, id: id.to_owned(), withheld, times };
         self.fetched.insert(image.to_owned(), fetched);
     }
 
-    /// Whether nothing is remembered.
+    /// Returns true if no image is recorded.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pulled.is_empty()
@@ -95,8 +96,8 @@ impl Images {
             && self.fetched.is_empty()
     }
 
-    /// Notes what no longer runs; of each compose service `n_kept` images are remembered. One that
-    /// left the stack is forgotten with the next change. Returns whether there was any news.
+    /// Records the images that no longer run, at most `n_kept` per compose service. A service that
+    /// left the stack is forgotten with the next change. Returns true if any image was replaced.
     pub fn supersede(&mut self, before: &Projects, after: &Projects, n_kept: usize) -> bool {
         let mut news = false;
         for (project, name, old) in each(before) {
@@ -141,7 +142,7 @@ fn each(projects: &Projects) -> impl Iterator<Item = (&String, &String, &str)> {
     })
 }
 
-/// Its image, or nothing.
+/// Returns the image id of a compose service; empty if it has none.
 fn image_of<'p>(projects: &'p Projects, project: &str, name: &str) -> &'p str {
     let service = projects.get(project).and_then(|record| record.services.get(name));
     service.map_or("", |service| service.image_id.as_str())

@@ -1,22 +1,20 @@
-//! Which services a configuration had, so that one that is not in it any more is told, and one that only has
-//! another name keeps what is known of it. One small file, written when that changes.
+//! The service names that each configuration had, to detect removed and renamed services. One small
+//! file, written only when the names change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{STACKS_MAX, ServiceLock, StateDir, newer_format, not_written};
+use super::dir::{STACKS_MAX, StateDir};
+use super::file::{self, StateFile};
+use super::locks::ServiceLock;
 use crate::problem::Problem;
-use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::read_own;
 
-/// The format this renew writes. It reads this one and all before.
-const FORMAT: u32 = 1;
+const NAME: &str = "entries.json";
 
-/// Folders with a file for each service. The record comes last: as long as it is there, what was begun with a
-/// service can be done again.
+/// Folders with a file for each service. The record comes last: while it exists, an interrupted
+/// rename or removal is repeated.
 const FOLDERS: [&str; 5] = ["paused", "history", "releases", "anchors", "services"];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,151 +24,100 @@ struct File {
     configs: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
-/// The services of this host as a configuration has them: by name, the compose files from the root of the
-/// working tree.
-pub type Entries = BTreeMap<String, BTreeSet<String>>;
+impl StateFile for File {}
 
-/// What a configuration has no more.
+/// The configured services of this host: name, and compose files relative to the working tree.
+pub type ComposeFilesByService = BTreeMap<String, BTreeSet<String>>;
+
+/// The service names that a configuration no longer has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Former {
+pub struct FormerServices {
     /// Services that have another name now: from the new one to the old.
     pub renamed: BTreeMap<String, String>,
     /// Services that are gone.
     pub removed: BTreeSet<String>,
 }
 
-impl StateDir {
-    fn entries_path(&self) -> PathBuf {
-        self.root.join("entries.json")
-    }
-
-    /// What cannot be read is not known: then nothing counts as gone.
-    fn entries(&self) -> File {
-        let path = self.entries_path();
-        let text = read_own(&path).unwrap_or_default();
-        match newer_format(&text, FORMAT, &path) {
-            Some(_) => File::default(),
-            None => serde_json::from_slice(&text).unwrap_or_default(),
+/// Compares the `entries` of the configuration at `path` with its stored names. A new service with
+/// the compose files of a removed one counts as renamed. Without a readable file nothing is removed.
+#[must_use]
+pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) -> FormerServices {
+    let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
+    let known = configs.remove(path).unwrap_or_default();
+    let mut former = FormerServices::default();
+    for name in known.iter().filter(|name| !entries.contains_key(*name)) {
+        if !configs.iter().any(|(other, names)| other.is_file() && names.contains(name)) {
+            former.removed.insert(name.clone());
         }
     }
-
-    /// What the configuration at `path` had before and has not among its `entries` now. One that is new and has
-    /// the very compose files of one that is gone is the same under another name.
-    #[must_use]
-    pub fn former(&self, path: &Path, entries: &Entries) -> Former {
-        let known = self.entries().configs;
-        let elsewhere = |name: &String| {
-            known
-                .iter()
-                .any(|(other, names)| other != path && other.is_file() && names.contains(name))
-        };
-        let gone = known.get(path).into_iter().flatten();
-        let gone = gone.filter(|name| !entries.contains_key(*name) && !elsewhere(name));
-        let mut former = Former { removed: gone.cloned().collect(), ..Former::default() };
-        if former.removed.is_empty() {
-            return former;
+    if former.removed.is_empty() {
+        return former;
+    }
+    for (new, files) in entries {
+        if known.contains(new) || state.record_path(new).exists() {
+            continue;
         }
-        for (new, files) in entries {
-            let is_known = known.get(path).is_some_and(|names| names.contains(new));
-            if is_known || self.record_path(new).exists() {
-                continue;
-            }
-            let same = |old: &&String| {
-                let paths = self.record(old).map(|record| record.paths).unwrap_or_default();
-                !files.is_empty() && files.is_subset(&paths)
-            };
-            if let Some(old) = former.removed.iter().find(same).cloned() {
-                former.removed.remove(&old);
-                former.renamed.insert(new.clone(), old);
-            }
+        if let Some(old) = former.removed.iter().find(|old| uses_all(state, old, files)).cloned() {
+            former.removed.remove(&old);
+            former.renamed.insert(new.clone(), old);
         }
-        former
     }
+    former
+}
 
-    /// Takes down which services the configuration at `path` has; the same as before writes nothing.
-    ///
-    /// # Errors
-    /// When the file cannot be replaced.
-    pub fn store_entries(&self, path: &Path, names: BTreeSet<String>) -> Result<(), Problem> {
-        let mut file = self.entries();
-        if file.configs.get(path) == Some(&names) {
-            return Ok(());
-        }
-        file.format = FORMAT;
-        file.configs.retain(|other, _| other.is_file());
-        file.configs.insert(path.to_path_buf(), names);
-        let own = self.entries_path();
-        let text = serde_json::to_vec_pretty(&file).unwrap_or_default();
-        sys::fs::replace(&own, &text).map_err(|cause| not_written(&own, &cause))
+/// Stores the service names of the configuration at `path`, if they changed.
+///
+/// # Errors
+/// Fails if the file cannot be replaced.
+pub fn save(state: &StateDir, path: &Path, names: BTreeSet<String>) -> Result<(), Problem> {
+    let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
+    if configs.get(path) == Some(&names) {
+        return Ok(());
     }
+    configs.retain(|other, _| other.is_file());
+    configs.insert(path.to_path_buf(), names);
+    File { format: File::FORMAT, configs }.save(&state.root().join(NAME))
+}
 
-    /// The same state directory, in which services are found under the names that they had. For those who only
-    /// look.
-    #[must_use]
-    pub fn under_former_names(mut self, former: &Former) -> StateDir {
-        self.filed.clone_from(&former.renamed);
-        self
+/// Moves the files of a service to its new name. Can be repeated after an interruption.
+///
+/// # Errors
+/// Fails if a file cannot be renamed.
+pub fn rename(state: &StateDir, old: &ServiceLock, new: &ServiceLock) -> Result<(), Problem> {
+    for (from, to) in files_of(state, old.service()).iter().zip(files_of(state, new.service())) {
+        file::rename(from, &to)?;
     }
+    Ok(())
+}
 
-    /// The name under which a service is on file.
-    pub(super) fn filed<'n>(&'n self, service: &'n str) -> &'n str {
-        self.filed.get(service).map_or(service, String::as_str)
-    }
+/// Removes the files of a service. Can be repeated after an interruption.
+///
+/// # Errors
+/// Fails if a file cannot be removed.
+pub fn forget(state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
+    files_of(state, lock.service()).iter().try_for_each(|path| file::remove(path))
+}
 
-    /// The file of a service in one of the folders.
-    pub(super) fn file_of(&self, folder: &str, service: &str) -> PathBuf {
-        self.root.join(folder).join(format!("{}.json", self.filed(service)))
-    }
+/// Returns true if the recorded release of `service` uses all of `files`.
+fn uses_all(state: &StateDir, service: &str, files: &BTreeSet<String>) -> bool {
+    state.record(service).is_ok_and(|record| !files.is_empty() && files.is_subset(&record.paths))
+}
 
-    /// Gives all that is known of a service to the one that it is now. Cut off, it is done again.
-    ///
-    /// # Errors
-    /// When a file cannot be renamed.
-    pub fn rename_service(&self, old: &ServiceLock, new: &ServiceLock) -> Result<(), Problem> {
-        for (from, to) in self.files_of(old.service()).into_iter().zip(self.files_of(new.service()))
-        {
-            match Files::OWN.rename(&from, &to) {
-                Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
-                    return Err(not_written(&to, &cause));
-                }
-                Ok(()) | Err(_) => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Forgets all about a service. Cut off, it is done again.
-    ///
-    /// # Errors
-    /// When a file cannot be removed.
-    pub fn forget_service(&self, lock: &ServiceLock) -> Result<(), Problem> {
-        for file in self.files_of(lock.service()) {
-            match Files::OWN.remove(&file) {
-                Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
-                    return Err(not_written(&file, &cause));
-                }
-                Ok(()) | Err(_) => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// The files of a service, there or not, the record last.
-    fn files_of(&self, service: &str) -> Vec<PathBuf> {
-        let cached = (0..STACKS_MAX).map(|stack| self.cache_path(service, stack));
-        cached.chain(FOLDERS.iter().map(|folder| self.file_of(folder, service))).collect()
-    }
+/// Lists the files that a service may have, the record last.
+fn files_of(state: &StateDir, service: &str) -> Vec<PathBuf> {
+    let cached = (0..STACKS_MAX).map(|stack| state.cache_path(service, stack));
+    cached.chain(FOLDERS.iter().map(|folder| state.file_of(folder, service))).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{Entries, Former, StateDir};
-    use crate::state::Record;
+    use super::{ComposeFilesByService, FormerServices, StateDir};
+    use crate::state::{Record, known_services, releases};
 
     /// `a=a.yml` is a service with one compose file.
-    fn entries(text: &str) -> Entries {
+    fn entries(text: &str) -> ComposeFilesByService {
         let one = |text: &str| {
             let (name, file) = text.split_once('=').unwrap();
             (name.to_owned(), BTreeSet::from([file.to_owned()]))
@@ -193,19 +140,27 @@ mod tests {
             let (state, config) = (StateDir::at(&dir.path().join("state")), dir.path().join("c"));
             std::fs::write(&config, "").unwrap();
             state.prepare().unwrap();
-            assert_eq!(state.former(&config, &entries(before)), Former::default(), "never seen");
+            assert_eq!(
+                known_services::former(&state, &config, &entries(before)),
+                FormerServices::default(),
+                "never seen"
+            );
             for (name, paths) in entries(before) {
                 let lock = state.lock(&name).unwrap();
                 state.store(&lock, &Record { paths, ..Record::default() }).unwrap();
             }
-            state.store_entries(&config, entries(before).into_keys().collect()).unwrap();
-            let former = state.former(&config, &entries(now));
+            known_services::save(&state, &config, entries(before).into_keys().collect()).unwrap();
+            let former = known_services::former(&state, &config, &entries(now));
             let pairs = former.renamed.iter().map(|(new, old)| format!("{new}<{old}"));
             assert_eq!(pairs.collect::<Vec<_>>().join(" "), renamed, "{before} -> {now}");
             let gone: Vec<&str> = former.removed.iter().map(String::as_str).collect();
             assert_eq!(gone.join(" "), removed, "{before} -> {now}");
             let other = dir.path().join("other");
-            assert_eq!(state.former(&other, &entries(now)), Former::default(), "of another file");
+            assert_eq!(
+                known_services::former(&state, &other, &entries(now)),
+                FormerServices::default(),
+                "of another file"
+            );
         }
     }
 
@@ -217,16 +172,21 @@ mod tests {
         let (old, new) = (state.lock("old").unwrap(), state.lock("new").unwrap());
         let record = Record { commit: "1".to_owned(), ..Record::default() };
         state.store(&old, &record).unwrap();
-        state.keep_release(&old, &record, 2).unwrap();
-        let former =
-            Former { renamed: [("new".to_owned(), "old".to_owned())].into(), ..Former::default() };
-        let looking = state.clone().under_former_names(&former);
+        releases::add(&state, &old, &record, 2).unwrap();
+        let former = FormerServices {
+            renamed: [("new".to_owned(), "old".to_owned())].into(),
+            ..FormerServices::default()
+        };
+        let looking = state.clone().under_former_names(&former.renamed);
         assert_eq!(looking.record("new").unwrap().commit, "1");
-        state.rename_service(&old, &new).unwrap();
+        known_services::rename(&state, &old, &new).unwrap();
         assert_eq!(state.record("new").unwrap().commit, "1");
-        assert_eq!((state.releases("new").len(), state.releases("old").len()), (1, 0));
-        state.forget_service(&new).unwrap();
+        assert_eq!(
+            (releases::load(&state, "new").len(), releases::load(&state, "old").len()),
+            (1, 0)
+        );
+        known_services::forget(&state, &new).unwrap();
         assert_eq!(state.record("new").unwrap(), Record::default());
-        assert!(state.releases("new").is_empty());
+        assert!(releases::load(&state, "new").is_empty());
     }
 }

@@ -1,35 +1,32 @@
-//! Which local work gave way to git, and where it is kept: for those who ask later. The references in the
-//! repository are the truth; a lost file costs only that `status` does not name them.
+//! The list of local work that renew saved before it moved the working tree. The references in the
+//! repository hold the work; if this file is lost, `status` merely stops naming them.
 
-use std::io;
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::{StateDir, not_written};
+use super::dir::StateDir;
+use super::file::StateFile;
 use crate::problem::Problem;
 use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::read_own;
 use crate::sys::lock::Lock;
 
 /// Room for some 200,000 packed references.
 const REFS_BYTES_MAX: u64 = 16 << 20;
 
-/// The format this renew writes.
-const FORMAT: u32 = 1;
+const NAME: &str = "put-aside.json";
 
-/// Local work that was put aside in one go.
+/// Local work that was saved under one reference.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PutAside {
+pub struct SavedWorkEntry {
     /// The reference that keeps it.
     pub reference: String,
-    /// When that was.
+    /// Time at which it was saved.
     pub at: DateTime<Utc>,
     /// The working tree.
     pub tree: PathBuf,
-    /// The repository's own directory.
+    /// The git directory.
     pub repository: PathBuf,
     /// Files that were edited.
     #[serde(default)]
@@ -42,7 +39,7 @@ pub struct PutAside {
     pub commits: Vec<String>,
 }
 
-impl PutAside {
+impl SavedWorkEntry {
     /// The command that shows it.
     #[must_use]
     pub fn seen_with(&self) -> String {
@@ -54,18 +51,18 @@ impl PutAside {
         }
     }
 
-    /// Whether the reference is still there: whoever has what he wanted deletes it.
+    /// Returns true if the reference still exists. Operators delete it when they are done with it.
     #[must_use]
     pub fn is_there(&self) -> bool {
-        let packed = || {
-            let text = sys::fs::read_bounded(&self.repository.join("packed-refs"), REFS_BYTES_MAX);
-            let text = String::from_utf8_lossy(text.as_deref().unwrap_or_default());
-            text.lines().any(|line| line.split(' ').nth(1) == Some(&self.reference))
-        };
-        // A reftable is no text to read here.
-        self.repository.join(&self.reference).exists()
+        // A reftable is binary and is not searched.
+        if self.repository.join(&self.reference).exists()
             || self.repository.join("reftable").exists()
-            || packed()
+        {
+            return true;
+        }
+        let text = sys::fs::read_bounded(&self.repository.join("packed-refs"), REFS_BYTES_MAX);
+        let text = String::from_utf8_lossy(text.as_deref().unwrap_or_default());
+        text.lines().any(|line| line.split(' ').nth(1) == Some(&self.reference))
     }
 }
 
@@ -73,41 +70,29 @@ impl PutAside {
 struct File {
     format: u32,
     #[serde(default)]
-    put_aside: Vec<PutAside>,
+    put_aside: Vec<SavedWorkEntry>,
 }
 
-impl StateDir {
-    fn put_aside_path(&self) -> PathBuf {
-        self.root().join("put-aside.json")
-    }
+impl StateFile for File {
+    const FORMAT_MAX: u32 = u32::MAX;
 
-    /// What was put aside, the oldest first. What cannot be read is not known any more.
-    #[must_use]
-    pub fn put_aside(&self) -> Vec<PutAside> {
-        let text = read_own(&self.put_aside_path()).unwrap_or_default();
-        serde_json::from_slice::<File>(&text).unwrap_or_default().put_aside
+    fn is_needed(&self) -> bool {
+        !self.put_aside.is_empty()
     }
+}
 
-    /// Takes down what is put aside. Whoever holds the lock of the repository writes it.
-    ///
-    /// # Errors
-    /// When it cannot be written.
-    pub fn store_put_aside(&self, _held: &Lock, all: Vec<PutAside>) -> Result<(), Problem> {
-        let path = self.put_aside_path();
-        let written = match all.is_empty() {
-            true => Files::OWN.remove(&path).or_else(|cause| match cause.kind() {
-                io::ErrorKind::NotFound => Ok(()),
-                _ => Err(cause),
-            }),
-            false => {
-                let file = File { format: FORMAT, put_aside: all };
-                let mut text = serde_json::to_vec_pretty(&file).unwrap_or_default();
-                text.push(b'\n');
-                sys::fs::replace(&path, &text)
-            }
-        };
-        written.map_err(|cause| not_written(&path, &cause))
-    }
+/// Loads the list, oldest first; empty if the file cannot be read.
+#[must_use]
+pub fn load(state: &StateDir) -> Vec<SavedWorkEntry> {
+    File::load_or_default(&state.root().join(NAME)).put_aside
+}
+
+/// Stores the list.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn save(state: &StateDir, _repository: &Lock, all: Vec<SavedWorkEntry>) -> Result<(), Problem> {
+    File { format: File::FORMAT, put_aside: all }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]

@@ -1,17 +1,16 @@
-//! The locks in the state directory: of one service, of one compose project, and of what changes hands
-//! between services.
+//! The locks of services and compose projects in the state directory.
 
 use std::path::Path;
 use std::time::Duration;
 
-use super::StateDir;
+use super::dir::StateDir;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
 
-/// The lock of one service: whoever holds it may write the service's state.
+/// The lock of one service. Its holder may write the state of that service.
 #[derive(Debug)]
 pub struct ServiceLock {
     lock: Lock,
@@ -38,32 +37,33 @@ impl StateDir {
     /// # Errors
     /// [`Trouble::Busy`] when another run has it; a setup problem when it cannot be taken.
     pub fn lock(&self, service: &str) -> Result<ServiceLock, Problem> {
-        let lock = Lock::try_take(&self.root.join("locks").join(service));
+        let lock = Lock::try_take(&self.root().join("locks").join(service));
         lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
             .map_err(|error| busy(service, &error))
     }
 
-    /// The same, waiting for another run of the service for at most `patience`.
+    /// Takes the lock of a service, waiting at most `patience` for another run to end.
     ///
     /// # Errors
-    /// As [`StateDir::lock`]; also when we are to stop.
+    /// Fails like [`StateDir::lock`], and on cancellation.
     pub fn lock_within(
         &self,
         service: &str,
         patience: Duration,
         waits: (&dyn Clock, &Cancel),
     ) -> Result<ServiceLock, Problem> {
-        let lock = Lock::take(&self.root.join("locks").join(service), Files::OWN, patience, waits);
+        let lock =
+            Lock::take(&self.root().join("locks").join(service), Files::OWN, patience, waits);
         lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
             .map_err(|error| busy(service, &error))
     }
 
-    /// Takes the turn of one compose at a project. Services may share one: two composes at once would
-    /// both make its networks (the engine takes a name twice), and take each other's half-made
-    /// containers for leftovers.
+    /// Takes the lock of a compose project, which services may share. Two compose processes at once
+    /// would both create its networks (the engine accepts a name twice), and take each other's
+    /// half-created containers for leftovers.
     ///
     /// # Errors
-    /// When another has it for longer than `patience`, it cannot be taken, or we are to stop.
+    /// Fails after waiting for `patience`, on an I/O error, and on cancellation.
     pub fn turn_at(
         &self,
         project: &str,
@@ -71,7 +71,7 @@ impl StateDir {
         waits: (&dyn Clock, &Cancel),
     ) -> Result<Lock, Problem> {
         // No service has such a name.
-        let path = self.root.join("locks").join(format!("project@{project}"));
+        let path = self.root().join("locks").join(format!("project@{project}"));
         Lock::take(&path, Files::OWN, patience, waits).map_err(|error| match error {
             LockError::Busy(_) if waits.1.is_set() => Problem::interrupted(),
             LockError::Busy(holder) => Problem::engine(
@@ -86,7 +86,7 @@ impl StateDir {
     }
 }
 
-/// Why the lock of a service cannot be had.
+/// Translates the failure to lock a service.
 fn busy(service: &str, error: &LockError) -> Problem {
     match error {
         LockError::Busy(holder) => Problem::new(

@@ -1,88 +1,53 @@
-//! What went wrong for passes as a whole, since when: git, the configuration, the engine. One small
-//! file, there only while something is wrong. For people; no run decides by it.
-
-use std::io;
-use std::path::PathBuf;
+//! Problems of a pass as a whole: git, the configuration, the engine. The file exists only while
+//! there are any. It is for people; no run decides by it.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::history::Complaint;
-use super::{StateDir, newer_format, not_written};
-use crate::problem::{Cause, Problem};
-use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::read_own;
+use super::dir::StateDir;
+use super::file::StateFile;
+use super::history::ProblemSince;
+use crate::problem::Problem;
 
-/// The format this renew writes. It reads this one and all before.
-const FORMAT: u32 = 1;
+const NAME: &str = "troubles.json";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {
     format: u32,
     #[serde(default)]
-    troubles: Vec<Complaint>,
+    troubles: Vec<ProblemSince>,
 }
 
-impl StateDir {
-    fn troubles_path(&self) -> PathBuf {
-        self.root().join("troubles.json")
+impl StateFile for File {
+    fn is_needed(&self) -> bool {
+        !self.troubles.is_empty()
     }
+}
 
-    /// What the last pass found wrong.
-    ///
-    /// # Errors
-    /// When it was written by a newer renew, or cannot be read.
-    pub fn troubles(&self) -> Result<Vec<Complaint>, Problem> {
-        let path = self.troubles_path();
-        match read_own(&path) {
-            Ok(text) => match newer_format(&text, FORMAT, &path) {
-                Some(newer) => Err(newer),
-                // One that does not parse is lost: the next pass that fails writes another.
-                None => Ok(serde_json::from_slice::<File>(&text).unwrap_or_default().troubles),
-            },
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            Err(cause) => Err(Problem::setup(
-                Cause::StateUnreadable,
-                format!("cannot read {}: {cause}", path.display()),
-                "check the state directory",
-            )),
-        }
-    }
+/// Loads the problems of the last pass.
+///
+/// # Errors
+/// Fails if the file is unreadable or too new.
+pub fn load(state: &StateDir) -> Result<Vec<ProblemSince>, Problem> {
+    Ok(File::load(&state.root().join(NAME))?.unwrap_or_default().troubles)
+}
 
-    /// Takes down what a pass found wrong. The same as before writes nothing: `since` stays. Of two
-    /// passes at the same time the later one is right.
-    ///
-    /// # Errors
-    /// When it cannot be written.
-    pub fn store_troubles<'p>(
-        &self,
-        problems: impl Iterator<Item = &'p Problem>,
-        now: DateTime<Utc>,
-    ) -> Result<(), Problem> {
-        let before = self.troubles()?;
-        let since = |problem: &Problem| {
-            let new = Complaint::new(problem, now);
-            before.iter().find(|known| known.told == new.told).cloned().unwrap_or(new)
-        };
-        let troubles: Vec<Complaint> = problems.map(since).collect();
-        if troubles == before {
-            return Ok(());
-        }
-        let path = self.troubles_path();
-        if troubles.is_empty() {
-            return match Files::OWN.remove(&path) {
-                Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                    Err(not_written(&path, &cause))
-                }
-                Ok(()) | Err(_) => Ok(()),
-            };
-        }
-        let file = File { format: FORMAT, troubles };
-        let mut text = serde_json::to_vec_pretty(&file).unwrap_or_default();
-        text.push(b'\n');
-        sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
+/// Stores the problems of a pass, if they changed. Of two concurrent passes the later one wins.
+///
+/// # Errors
+/// Fails like [`load`], and if the file cannot be written.
+pub fn save<'p>(
+    state: &StateDir,
+    problems: impl Iterator<Item = &'p Problem>,
+    now: DateTime<Utc>,
+) -> Result<(), Problem> {
+    let before = load(state)?;
+    let troubles: Vec<_> =
+        problems.map(|new| ProblemSince::continuing(&before, new, now)).collect();
+    if troubles == before {
+        return Ok(());
     }
+    File { format: File::FORMAT, troubles }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]
@@ -92,7 +57,7 @@ mod tests {
     use chrono::{DateTime, TimeDelta};
 
     use crate::problem::{Cause, Problem};
-    use crate::state::StateDir;
+    use crate::state::{StateDir, pass_problems};
 
     const GOLDEN: &str = include_str!("../../tests/golden/troubles-v1.json");
 
@@ -104,18 +69,24 @@ mod tests {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let [one, other] = ["git_fetch", "config"]
             .map(|key| Problem::setup(Cause::from_key(key), "what", "mend it"));
-        state.store_troubles(std::iter::empty(), at(0)).unwrap();
+        pass_problems::save(&state, std::iter::empty(), at(0)).unwrap();
         assert!(!file.exists(), "nothing is wrong, and nothing is written");
-        state.store_troubles([&one].into_iter(), at(1)).unwrap();
+        pass_problems::save(&state, [&one].into_iter(), at(1)).unwrap();
         assert_eq!(fs::read_to_string(&file).unwrap(), GOLDEN, "the first format");
-        state.store_troubles([&other, &one].into_iter(), at(2)).unwrap();
-        let found: Vec<_> =
-            state.troubles().unwrap().into_iter().map(|t| (t.told.reason, t.since)).collect();
+        pass_problems::save(&state, [&other, &one].into_iter(), at(2)).unwrap();
+        let found: Vec<_> = pass_problems::load(&state)
+            .unwrap()
+            .into_iter()
+            .map(|t| (t.told.reason, t.since))
+            .collect();
         assert_eq!(found, [("config".to_owned(), at(2)), ("git_fetch".to_owned(), at(1))]);
-        state.store_troubles(std::iter::empty(), at(3)).unwrap();
+        pass_problems::save(&state, std::iter::empty(), at(3)).unwrap();
         assert!(!file.exists());
         fs::write(&file, "{\"format\": 2}").unwrap();
-        assert_eq!(state.troubles().unwrap_err().cause.key(), "state_newer");
-        assert!(state.store_troubles([&one].into_iter(), at(4)).is_err(), "it is left as it is");
+        assert_eq!(pass_problems::load(&state).unwrap_err().cause.key(), "state_newer");
+        assert!(
+            pass_problems::save(&state, [&one].into_iter(), at(4)).is_err(),
+            "it is left as it is"
+        );
     }
 }

@@ -1,40 +1,39 @@
-//! Services that a person paused, each in a file of its own. Written by a command beside whatever run
-//! is in flight, and only under the lock that all pauses share; a run reads it once, at its beginning.
+//! Pauses of services, one file each. A run reads its pause once, at its start.
+//!
+//! Commands write pauses while runs are in flight. All writers share one lock, so that a run which
+//! removes an expired pause cannot remove a new one instead.
 
 use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::{StateDir, newer_format, not_written};
+use super::dir::{StateDir, service_name};
+use super::file::{self, StateFile};
 use crate::problem::{Cause, Problem};
-use crate::sys;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
-use crate::sys::fs::read_own;
 use crate::sys::lock::Lock;
 
-/// The format this renew writes. It reads this one and all before.
-const FORMAT: u32 = 1;
-/// Carries the lock. No service can have that name.
+const FOLDER: &str = "paused";
+/// Name of the lock file. No service can have that name.
 const LOCK: &str = "~pauses";
-/// Whoever holds it writes one small file.
+/// Longest wait for the lock, whose holder writes one small file.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// That nothing at all is done to a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// An operator's order to leave a service alone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
     format: u32,
-    /// When a person said so.
+    /// Start of the pause.
     pub since: DateTime<Utc>,
-    /// When it ends by itself.
+    /// Time at which it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<DateTime<Utc>>,
-    /// Why, in that person's words.
+    /// The operator's explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -47,146 +46,105 @@ impl Pause {
         until: Option<DateTime<Utc>>,
         reason: Option<String>,
     ) -> Pause {
-        Pause { format: FORMAT, since, until, reason }
+        Pause { format: Pause::FORMAT, since, until, reason }
     }
 
-    /// Whether it still holds.
+    /// Returns true if the pause has not expired.
     #[must_use]
     pub fn holds(&self, now: DateTime<Utc>) -> bool {
         self.until.is_none_or(|until| now < until)
     }
+}
 
-    /// Reads a pause. One that does not parse was meant by somebody and holds: that nobody knows for
-    /// how long is no leave to touch what they are working on.
-    fn parse(text: &[u8], path: &Path) -> Result<Pause, Problem> {
-        if let Some(newer) = newer_format(text, FORMAT, path) {
-            return Err(newer);
-        }
-        Ok(serde_json::from_slice(text).unwrap_or_else(|cause| {
-            log::warn!("{} is broken ({cause}): the service stays paused", path.display());
-            Pause::new(DateTime::UNIX_EPOCH, None, Some(format!("{} is broken", path.display())))
-        }))
+impl StateFile for Pause {
+    /// A broken file counts as a pause without end: an operator may be working on the service.
+    fn recover(path: &Path, cause: &serde_json::Error) -> Pause {
+        log::warn!("{} is broken ({cause}): the service stays paused", path.display());
+        Pause::new(DateTime::UNIX_EPOCH, None, Some(format!("{} is broken", path.display())))
     }
 }
 
-impl StateDir {
-    fn pauses(&self) -> PathBuf {
-        self.root().join("paused")
-    }
+/// Returns the pause of a service, unless it has expired.
+///
+/// # Errors
+/// Fails if the file is unreadable or too new.
+pub fn active(
+    state: &StateDir,
+    service: &str,
+    now: DateTime<Utc>,
+) -> Result<Option<Pause>, Problem> {
+    Ok(Pause::load(&state.file_of(FOLDER, service))?.filter(|pause| pause.holds(now)))
+}
 
-    fn pause_path(&self, service: &str) -> PathBuf {
-        self.file_of("paused", service)
+/// Lists the services that have a pause, expired or not.
+///
+/// # Errors
+/// Fails if the folder cannot be read.
+pub fn services(state: &StateDir) -> Result<Vec<String>, Problem> {
+    let dir = state.root().join(FOLDER);
+    let unreadable = |cause| file::unreadable(&dir, &cause);
+    let mut names = Vec::new();
+    for entry in file::if_found(fs::read_dir(&dir)).map_err(unreadable)?.into_iter().flatten() {
+        names.extend(service_name(&entry.map_err(unreadable)?));
     }
+    names.sort();
+    Ok(names)
+}
 
-    fn pause_lock(&self, clock: &dyn Clock) -> Result<Lock, Problem> {
-        let waits = (clock, &Cancel::default());
-        Lock::take(&self.root().join("locks").join(LOCK), Files::OWN, PATIENCE, waits).map_err(
-            |error| Problem::setup(Cause::Lock, error.to_string(), "check the state directory"),
-        )
-    }
+/// Pauses a service, replacing any earlier pause.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn begin(
+    state: &StateDir,
+    service: &str,
+    pause: &Pause,
+    clock: &dyn Clock,
+) -> Result<(), Problem> {
+    let _lock = lock(state, clock)?;
+    pause.save(&state.file_of(FOLDER, service))
+}
 
-    fn read_pause(&self, service: &str) -> Result<Option<Pause>, Problem> {
-        let path = self.pause_path(service);
-        match read_own(&path) {
-            Ok(text) => Pause::parse(&text, &path).map(Some),
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(cause) => Err(Problem::setup(
-                Cause::StateUnreadable,
-                format!("cannot read {}: {cause}", path.display()),
-                "check the state directory",
-            )),
-        }
-    }
+/// Ends the pause of a service and returns it.
+///
+/// # Errors
+/// Fails if the file cannot be read or removed.
+pub fn end(state: &StateDir, service: &str, clock: &dyn Clock) -> Result<Option<Pause>, Problem> {
+    remove_if(state, service, clock, |_| true)
+}
 
-    /// The pause that holds for a service now.
-    ///
-    /// # Errors
-    /// When it cannot be told whether there is one.
-    pub fn paused(&self, service: &str, now: DateTime<Utc>) -> Result<Option<Pause>, Problem> {
-        Ok(self.read_pause(service)?.filter(|pause| pause.holds(now)))
-    }
+/// Removes an expired pause. Returns true if there was one.
+///
+/// # Errors
+/// Fails if the file cannot be read or removed.
+pub fn remove_expired(state: &StateDir, service: &str, clock: &dyn Clock) -> Result<bool, Problem> {
+    Ok(remove_if(state, service, clock, |pause| !pause.holds(clock.now()))?.is_some())
+}
 
-    /// The services that have a pause, over or not.
-    ///
-    /// # Errors
-    /// When the folder cannot be read.
-    pub fn pauses_of(&self) -> Result<Vec<String>, Problem> {
-        let dir = self.pauses();
-        let unreadable = |cause: io::Error| {
-            Problem::setup(
-                Cause::StateUnreadable,
-                format!("cannot read {}: {cause}", dir.display()),
-                "check the state directory",
-            )
-        };
-        let entries = match fs::read_dir(&dir) {
-            Ok(entries) => entries,
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(cause) => return Err(unreadable(cause)),
-        };
-        let mut names = Vec::new();
-        for entry in entries {
-            let name = entry.map_err(unreadable)?.file_name();
-            let name = name.to_str().and_then(|name| name.strip_suffix(".json"));
-            names.extend(name.map(str::to_owned));
-        }
-        names.sort();
-        Ok(names)
+fn remove_if(
+    state: &StateDir,
+    service: &str,
+    clock: &dyn Clock,
+    condition: impl Fn(&Pause) -> bool,
+) -> Result<Option<Pause>, Problem> {
+    let path = state.file_of(FOLDER, service);
+    if !Pause::load(&path)?.as_ref().is_some_and(&condition) {
+        return Ok(None);
     }
+    let _lock = lock(state, clock)?;
+    // An operator may have replaced the pause before the lock was taken.
+    let pause = Pause::load(&path)?.filter(condition);
+    if pause.is_some() {
+        file::remove(&path)?;
+    }
+    Ok(pause)
+}
 
-    /// Pauses a service, whatever pause it had.
-    ///
-    /// # Errors
-    /// When that cannot be written.
-    pub fn pause(&self, service: &str, pause: &Pause, clock: &dyn Clock) -> Result<(), Problem> {
-        let _lock = self.pause_lock(clock)?;
-        let path = self.pause_path(service);
-        let mut text = serde_json::to_vec_pretty(pause).unwrap_or_default();
-        text.push(b'\n');
-        sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
-    }
-
-    /// Ends the pause of a service. Says which one there was.
-    ///
-    /// # Errors
-    /// When it cannot be read or removed.
-    pub fn resume(&self, service: &str, clock: &dyn Clock) -> Result<Option<Pause>, Problem> {
-        if self.read_pause(service)?.is_none() {
-            return Ok(None);
-        }
-        let _lock = self.pause_lock(clock)?;
-        let pause = self.read_pause(service)?;
-        self.forget_pause(service)?;
-        Ok(pause)
-    }
-
-    /// Removes a pause that is over. Says whether there was one.
-    ///
-    /// # Errors
-    /// When it cannot be read or removed.
-    pub fn sweep_pause(&self, service: &str, clock: &dyn Clock) -> Result<bool, Problem> {
-        let over = |pause: &Pause| !pause.holds(clock.now());
-        if !self.read_pause(service)?.as_ref().is_some_and(over) {
-            return Ok(false);
-        }
-        let _lock = self.pause_lock(clock)?;
-        // Once more: somebody may have paused it again in between.
-        let still = self.read_pause(service)?.as_ref().is_some_and(over);
-        if still {
-            self.forget_pause(service)?;
-        }
-        Ok(still)
-    }
-
-    fn forget_pause(&self, service: &str) -> Result<(), Problem> {
-        let path = self.pause_path(service);
-        match Files::OWN.remove(&path) {
-            Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                Err(not_written(&path, &cause))
-            }
-            Ok(()) | Err(_) => Ok(()),
-        }
-    }
+fn lock(state: &StateDir, clock: &dyn Clock) -> Result<Lock, Problem> {
+    let waits = (clock, &Cancel::default());
+    Lock::take(&state.root().join("locks").join(LOCK), Files::OWN, PATIENCE, waits).map_err(
+        |error| Problem::setup(Cause::Lock, error.to_string(), "check the state directory"),
+    )
 }
 
 #[cfg(test)]
@@ -195,8 +153,8 @@ mod tests {
 
     use chrono::{DateTime, TimeDelta, Utc};
 
-    use super::{FORMAT, Pause};
-    use crate::state::StateDir;
+    use super::{Pause, StateFile};
+    use crate::state::{StateDir, pause};
     use crate::sys::clock::SystemClock;
 
     const GOLDEN: &str = include_str!("../../tests/golden/pause-v1.json");
@@ -221,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_refused_and_a_broken_file_keeps_the_pause() {
-        let newer = format!("{{\"format\": {}}}", FORMAT + 1);
+        let newer = format!("{{\"format\": {}}}", Pause::FORMAT + 1);
         assert_eq!(
             Pause::parse(newer.as_bytes(), Path::new("f")).unwrap_err().cause.key(),
             "state_newer"
@@ -236,19 +194,23 @@ mod tests {
     fn what_is_over_is_swept_and_nothing_else() {
         let dir = tempfile::tempdir().unwrap();
         let (state, clock) = (StateDir::at(&dir.path().join("state")), SystemClock::default());
-        assert_eq!(state.paused("a", at("2026-11-21T03:00:00Z")), Ok(None), "nothing is there yet");
-        assert_eq!(state.pauses_of(), Ok(Vec::new()));
+        assert_eq!(
+            pause::active(&state, "a", at("2026-11-21T03:00:00Z")),
+            Ok(None),
+            "nothing is there yet"
+        );
+        assert_eq!(pause::services(&state), Ok(Vec::new()));
         state.prepare().unwrap();
         let over = Pause::new(at("2020-01-01T00:00:00Z"), Some(at("2020-01-02T00:00:00Z")), None);
         let held = Pause::new(at("2020-01-01T00:00:00Z"), None, None);
-        state.pause("a", &over, &clock).unwrap();
-        state.pause("b", &held, &clock).unwrap();
-        assert_eq!(state.paused("a", at("2020-01-01T23:00:00Z")), Ok(Some(over)));
-        assert_eq!(state.sweep_pause("a", &clock), Ok(true));
-        assert_eq!(state.sweep_pause("a", &clock), Ok(false));
-        assert_eq!(state.sweep_pause("b", &clock), Ok(false));
-        assert_eq!(state.pauses_of(), Ok(vec!["b".to_owned()]));
-        assert_eq!(state.resume("b", &clock), Ok(Some(held)));
-        assert_eq!(state.resume("b", &clock), Ok(None));
+        pause::begin(&state, "a", &over, &clock).unwrap();
+        pause::begin(&state, "b", &held, &clock).unwrap();
+        assert_eq!(pause::active(&state, "a", at("2020-01-01T23:00:00Z")), Ok(Some(over)));
+        assert_eq!(pause::remove_expired(&state, "a", &clock), Ok(true));
+        assert_eq!(pause::remove_expired(&state, "a", &clock), Ok(false));
+        assert_eq!(pause::remove_expired(&state, "b", &clock), Ok(false));
+        assert_eq!(pause::services(&state), Ok(vec!["b".to_owned()]));
+        assert_eq!(pause::end(&state, "b", &clock), Ok(Some(held)));
+        assert_eq!(pause::end(&state, "b", &clock), Ok(None));
     }
 }

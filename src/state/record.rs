@@ -1,23 +1,23 @@
-//! The durable record of a service: the release that is in force. A versioned format; a file of a
-//! newer renew is never overwritten, a broken one never stops a run.
+//! The record of a service, which describes its current release. A versioned format: a file of a
+//! newer renew is never overwritten, and a broken one never stops a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::attempt::Attempt;
+use super::checksum;
 use super::delays::Delays;
+use super::file::{self, is_zero};
 use super::images::Images;
-use super::origin::Unlike;
-use super::quarantine::{Hold, Probation, Quarantines};
-use super::secrets::Unsaid;
-use super::{checksum, newer_format};
+use super::projects::{Projects, ServiceRecord};
+use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
+use super::secrets::RecordSecrets;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
-use crate::sys::sha256::sha256;
+use crate::secrets;
 
 /// The format this renew writes. It reads this one and all before.
 pub const FORMAT: u32 = 1;
@@ -30,13 +30,13 @@ pub struct Record {
     /// The commit of the last change or adoption; empty before the first.
     #[serde(default)]
     pub commit: String,
-    /// When that was.
+    /// Time of that change or adoption.
     #[serde(default)]
     pub at: Option<DateTime<Utc>>,
     /// By compose project.
     #[serde(default)]
     pub projects: Projects,
-    /// What git does not declare any more and still has containers, as it was last recorded.
+    /// Compose services that git no longer declares and that still have containers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub left: Projects,
     /// Paths of the repository that the release uses; a folder stands for all below it.
@@ -52,16 +52,16 @@ pub struct Record {
     /// Containers that a person stopped, and when each ended. The engine forgets that soon.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stopped: BTreeMap<String, DateTime<Utc>>,
-    /// `health.local_url`, once it has answered well: from then on its silence means something.
+    /// `health.local_url`, once it has answered with success. Only then does a failure count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_url_answered: Option<String>,
-    /// Changes that renew does not make by itself and a person accepted, by their fingerprints.
+    /// Fingerprints of the refused changes that an operator accepted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted: BTreeSet<String>,
-    /// Whether something of the service is at a newer commit than that, and something is not.
+    /// True if only a part of the service has moved on to a commit newer than `commit`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub behind: bool,
-    /// The number of the release in force.
+    /// The number of the current release.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub release: u64,
     /// The highest number that any release had.
@@ -70,28 +70,21 @@ pub struct Record {
     /// Targets that failed, by compose project and service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub quarantine: Quarantines,
-    /// What failed and is not tried again for a while.
+    /// Back-offs of failed starts and pulls.
     #[serde(default, skip_serializing_if = "Delays::is_empty")]
     pub delays: Delays,
-    /// For how long the last change may still turn out to be bad.
+    /// The probation of the last change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probation: Option<Probation>,
-    /// The change that came last went bad and was undone.
+    /// True if the last change failed and was rolled back.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub went_back: bool,
-    /// A person put the service back and wants it to stay there.
+    /// An operator's order to stay on this release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Hold>,
-    /// What of all that must not be said.
-    #[serde(default, skip_serializing_if = "Unsaid::is_empty")]
-    pub secrets: Unsaid,
-}
-
-/// Compose projects as a record has them.
-pub type Projects = BTreeMap<String, ProjectRecord>;
-
-pub(super) fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
-    *number == T::default()
+    /// The values in this record that must not appear in output.
+    #[serde(default, skip_serializing_if = "RecordSecrets::is_empty")]
+    pub secrets: RecordSecrets,
 }
 
 impl Default for Record {
@@ -116,94 +109,17 @@ impl Default for Record {
             probation: None,
             went_back: false,
             hold: None,
-            secrets: Unsaid::default(),
-        }
-    }
-}
-
-/// One compose project of a release.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct ProjectRecord {
-    /// SHA-256 per top-level network and volume.
-    #[serde(default)]
-    pub topology: BTreeMap<String, String>,
-    /// By compose service.
-    #[serde(default)]
-    pub services: BTreeMap<String, ServiceRecord>,
-}
-
-/// One compose service of a release.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct ServiceRecord {
-    /// The image reference as declared.
-    pub image: String,
-    /// The id of the image that its containers were made from.
-    pub image_id: String,
-    /// The registries' names of that image: `NAME@DIGEST`.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub image_digests: BTreeSet<String>,
-    /// SHA-256 of the definition.
-    pub definition_sha256: String,
-    /// The definition itself, secrets included.
-    pub definition: Value,
-    /// Object id per mounted path of the repository.
-    #[serde(default)]
-    pub files: BTreeMap<String, String>,
-    /// Whether they say who may be executed and what lies behind links, and the definition what is in
-    /// variables. Former versions did not write that.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub whole: bool,
-    /// A commit that has them like this; empty if it is that of the whole record.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub commit: String,
-    /// SHA-256 of the secret env file that its containers were made with, or first seen with.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub env_sha256: Option<String>,
-    /// How many containers were declared.
-    pub replicas: u32,
-    /// Whether it was a one-shot that had done its work when this was written.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub completed: bool,
-    /// The containers that renew made or adopted.
-    #[serde(default)]
-    pub containers: BTreeSet<String>,
-    /// Values of compose's own config-hash label that mean this definition.
-    #[serde(default)]
-    pub labels: BTreeSet<String>,
-    /// Networks of the definition that its containers were not in when they were taken over as they ran.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub apart: BTreeSet<String>,
-    /// SHA-256 of what compose read to make the definition.
-    #[serde(default)]
-    pub inputs: String,
-    /// The version of compose that resolved it.
-    #[serde(default)]
-    pub compose_version: String,
-    /// How its containers were made, if not as git declares.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unlike: Option<Unlike>,
-    /// That this run saw it for the first time, with what is to be said of that.
-    #[serde(skip)]
-    pub first_seen: Option<String>,
-}
-
-impl ServiceRecord {
-    /// Takes out of a definition what an older renew counted as a part of it. Its hash goes along, so
-    /// that nothing restarts for it.
-    fn read_anew(&mut self) {
-        let service = self.definition.get_mut("service").and_then(Value::as_object_mut);
-        if service.is_some_and(|service| service.remove("develop").is_some()) {
-            self.definition_sha256 = sha256(self.definition.to_string().as_bytes());
+            secrets: RecordSecrets::default(),
         }
     }
 }
 
 impl Record {
-    /// Reads a record. One that does not parse counts as lost: the world is observed and adopted
-    /// anew, which never restarts anything.
+    /// Parses a record. A broken one counts as empty: the containers are adopted again, which never
+    /// restarts anything.
     ///
     /// # Errors
-    /// When a newer renew wrote it: acting without its memory could undo what that renew decided.
+    /// Fails if a newer renew wrote the file: ignoring it could undo that renew's decisions.
     pub fn parse(text: &[u8], path: &Path) -> Result<Record, Problem> {
         let broken = |cause: String| {
             log::warn!(
@@ -212,34 +128,29 @@ impl Record {
             );
             Record::default()
         };
-        if !checksum::holds(text) {
+        if !checksum::is_intact(text) {
             return Ok(broken("it is not as it was written".to_owned()));
         }
-        if let Some(newer) = newer_format(text, FORMAT, path) {
-            return Err(newer);
-        }
+        file::check_format(text, FORMAT, path)?;
         let mut record: Record =
             serde_json::from_slice(text).unwrap_or_else(|cause| broken(cause.to_string()));
         let projects = record.projects.values_mut();
-        projects.flat_map(|past| past.services.values_mut()).for_each(ServiceRecord::read_anew);
+        projects.flat_map(|past| past.services.values_mut()).for_each(ServiceRecord::migrate);
         Ok(record)
     }
 
-    /// Whether a file does not parse, or is not as it was written.
-    #[must_use]
-    pub fn is_broken(text: &[u8]) -> bool {
-        !checksum::holds(text) || serde_json::from_slice::<Record>(text).is_err()
+    /// Returns true if a file does not parse or fails its checksum.
+    pub(super) fn is_broken(text: &[u8]) -> bool {
+        !checksum::is_intact(text) || serde_json::from_slice::<Record>(text).is_err()
     }
 
     /// The bytes of the file.
     #[must_use]
     pub fn render(&self) -> Vec<u8> {
-        let mut text = serde_json::to_vec_pretty(self).unwrap_or_default();
-        text.push(b'\n');
-        text
+        file::render(self)
     }
 
-    /// What is in force of one compose service.
+    /// Finds a compose service of the current release.
     #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
         self.projects.get(&key.project)?.services.get(&key.service)
@@ -251,10 +162,42 @@ impl Record {
         self.attempts.get(&key.project)?.get(&key.service)
     }
 
-    /// Name and id of the images in force.
+    /// Lists reference and id of the images of the current release.
     pub fn image_pairs(&self) -> impl Iterator<Item = (&str, &str)> {
         let services = self.projects.values().flat_map(|project| project.services.values());
         services.map(|service| (service.image.as_str(), service.image_id.as_str()))
+    }
+
+    /// Lists the compose services that were not created as git declares, each with its origin.
+    pub fn unlike(&self) -> impl Iterator<Item = (&str, &str)> {
+        let services = self.projects.values().flat_map(|past| &past.services);
+        services
+            .filter_map(|(name, past)| Some((name.as_str(), past.unlike.as_ref()?.how.as_str())))
+    }
+
+    /// Quarantines a target of a compose service.
+    pub fn quarantine(&mut self, key: &ServiceKey, failed: Quarantine) {
+        let services = self.quarantine.entry(key.project.clone()).or_default();
+        quarantine::insert(services.entry(key.service.clone()).or_default(), failed);
+    }
+
+    /// Hides the secrets of this record in `text`.
+    #[must_use]
+    pub fn say(&self, text: &str) -> String {
+        self.secrets.secrets().hide(text)
+    }
+
+    /// Registers the secrets of this record, so that all output of this run hides them.
+    pub fn keep_secret(&self) {
+        secrets::know(self.secrets.secrets());
+    }
+
+    /// Returns a copy that lists exactly the known secrets which occur in it.
+    pub(super) fn with_secrets(&self) -> Record {
+        self.keep_secret();
+        let record = Record { secrets: RecordSecrets::default(), ..self.clone() };
+        let document = serde_json::to_value(&record).unwrap_or_default();
+        Record { secrets: RecordSecrets(secrets::known_in(&document)), ..record }
     }
 }
 

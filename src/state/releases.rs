@@ -1,108 +1,97 @@
-//! Releases that were good and are no longer in force: what a change that goes bad is undone to. A
-//! versioned format beside the record, read only when somebody goes back.
+//! The earlier releases of a service, to which a rollback can return. They are stored beside the
+//! record, so that a settled run does not read them.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::{Projects, Record, ServiceLock, StateDir, not_written};
+use super::dir::StateDir;
+use super::file::{self, StateFile};
+use super::locks::ServiceLock;
+use super::projects::Projects;
+use super::record::Record;
 use crate::problem::Problem;
-use crate::sys;
-use crate::sys::fs::read_own;
 
-/// The format this renew writes.
-const FORMAT: u32 = 1;
-
-/// A release as it was recorded when it was in force.
+/// An earlier release, as its record described it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Release {
     /// Its number, growing.
     pub id: u64,
     /// The commit it came with.
     pub commit: String,
-    /// Since when it was in force.
+    /// Time at which it became the current release.
     #[serde(default)]
     pub at: Option<DateTime<Utc>>,
-    /// What ran.
+    /// Its compose projects.
     pub projects: Projects,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct File {
     format: u32,
     releases: Vec<Release>,
 }
 
-impl StateDir {
-    fn releases_path(&self, service: &str) -> PathBuf {
-        self.file_of("releases", service)
+impl StateFile for File {
+    fn recover(path: &Path, cause: &serde_json::Error) -> File {
+        log::warn!("{} is broken: {cause}", path.display());
+        File::default()
     }
+}
 
-    /// The earlier releases of a service, the newest last. What cannot be read is not there to go
-    /// back to; nothing else depends on it.
-    #[must_use]
-    pub fn releases(&self, service: &str) -> Vec<Release> {
-        let path = self.releases_path(service);
-        let Ok(text) = read_own(&path) else { return Vec::new() };
-        match serde_json::from_slice::<File>(&text) {
-            Ok(file) if file.format <= FORMAT => file.releases,
-            Ok(_) => Vec::new(),
-            Err(cause) => {
-                log::warn!("{} is broken: {cause}", path.display());
-                Vec::new()
-            }
-        }
-    }
+/// Loads the earlier releases of a service, newest last; empty if the file cannot be read.
+#[must_use]
+pub fn load(state: &StateDir, service: &str) -> Vec<Release> {
+    File::load_or_default(&state.file_of("releases", service)).releases
+}
 
-    /// Keeps the release that is in force, before something else is; of all that are kept the
-    /// `n_kept` newest stay.
-    ///
-    /// # Errors
-    /// When the file cannot be replaced.
-    pub fn keep_release(
-        &self,
-        lock: &ServiceLock,
-        record: &Record,
-        n_kept: usize,
-    ) -> Result<(), Problem> {
-        let mut releases = self.releases(lock.service());
-        releases.retain(|known| known.id != record.release);
-        releases.push(Release {
-            id: record.release,
-            commit: record.commit.clone(),
-            at: record.at,
-            projects: record.projects.clone(),
-        });
-        self.store_releases(lock, releases, n_kept)
-    }
+/// Adds the current release before it is replaced, and keeps the `n_kept` newest.
+///
+/// # Errors
+/// Fails if the file cannot be replaced.
+pub fn add(
+    state: &StateDir,
+    lock: &ServiceLock,
+    record: &Record,
+    n_kept: usize,
+) -> Result<(), Problem> {
+    let mut releases = load(state, lock.service());
+    releases.retain(|known| known.id != record.release);
+    releases.push(Release {
+        id: record.release,
+        commit: record.commit.clone(),
+        at: record.at,
+        projects: record.projects.clone(),
+    });
+    save(state, lock, releases, n_kept)
+}
 
-    /// Forgets all but the `n_kept` newest earlier releases.
-    ///
-    /// # Errors
-    /// When the file cannot be replaced.
-    pub fn forget_releases(&self, lock: &ServiceLock, n_kept: usize) -> Result<(), Problem> {
-        let releases = self.releases(lock.service());
-        if releases.len() <= n_kept {
-            return Ok(());
-        }
-        self.store_releases(lock, releases, n_kept)
+/// Forgets all but the `n_kept` newest earlier releases.
+///
+/// # Errors
+/// Fails if the file cannot be replaced.
+pub fn trim(state: &StateDir, lock: &ServiceLock, n_kept: usize) -> Result<(), Problem> {
+    let releases = load(state, lock.service());
+    if releases.len() <= n_kept {
+        return Ok(());
     }
+    save(state, lock, releases, n_kept)
+}
 
-    fn store_releases(
-        &self,
-        lock: &ServiceLock,
-        mut releases: Vec<Release>,
-        n_kept: usize,
-    ) -> Result<(), Problem> {
-        let excess = releases.len().saturating_sub(n_kept);
-        releases.drain(..excess);
-        let path = self.releases_path(lock.service());
-        let text =
-            serde_json::to_vec_pretty(&File { format: FORMAT, releases }).unwrap_or_default();
-        if read_own(&path).is_ok_and(|before| before == text) {
-            return Ok(());
-        }
-        sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
+fn save(
+    state: &StateDir,
+    lock: &ServiceLock,
+    mut releases: Vec<Release>,
+    n_kept: usize,
+) -> Result<(), Problem> {
+    let excess = releases.len().saturating_sub(n_kept);
+    releases.drain(..excess);
+    let path = state.file_of("releases", lock.service());
+    let text =
+        serde_json::to_vec_pretty(&File { format: File::FORMAT, releases }).unwrap_or_default();
+    if matches!(file::read(&path), Ok(Some(before)) if before == text) {
+        return Ok(());
     }
+    file::write(&path, &text)
 }

@@ -1,76 +1,66 @@
-//! What trouble a sync that nobody watched has told of, so that the next one need not. One small file, there
-//! only while something is wrong; written only when something is said, or is over.
+//! The problems that an unattended sync has reported, so that the next one need not repeat them.
+//! The file exists only while there are any, and is written only when one is reported or ends.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::{StateDir, not_written};
+use super::dir::StateDir;
+use super::file::StateFile;
 use crate::problem::Problem;
-use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::read_own;
 
-/// The format this renew writes.
-const FORMAT: u32 = 1;
+const NAME: &str = "said.json";
 
-/// Trouble that was told.
+/// A problem that was reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Said {
+pub struct ReportedProblem {
     /// Its stable key.
     pub reason: String,
-    /// What was so, without what passes.
+    /// The message without the parts that change from run to run.
     pub gist: String,
-    /// The same, as it was told.
+    /// The message as it was reported.
     pub message: String,
-    /// The commit that was undone for it, if one was.
+    /// The commit that was rolled back because of the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<String>,
-    /// Since when.
+    /// Time of its first occurrence.
     pub since: DateTime<Utc>,
-    /// When it was told last.
+    /// Time of the last report.
+    #[serde(rename = "told")]
     pub told: DateTime<Utc>,
 }
 
-/// All of it: by service, or by key behind a `~` where it is about the pass as a whole.
-pub type AllSaid = BTreeMap<String, Said>;
+/// Reported problems by service; those of the pass as a whole by `~` and their key.
+pub type ReportedProblems = BTreeMap<String, ReportedProblem>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {
     format: u32,
-    #[serde(default)]
-    said: AllSaid,
+    #[serde(default, rename = "said")]
+    problems: ReportedProblems,
 }
 
-impl StateDir {
-    /// What was told. What cannot be read is told again.
-    #[must_use]
-    pub fn said(&self) -> AllSaid {
-        let text = read_own(&self.root().join("said.json")).unwrap_or_default();
-        serde_json::from_slice::<File>(&text).unwrap_or_default().said
-    }
+impl StateFile for File {
+    const FORMAT_MAX: u32 = u32::MAX;
 
-    /// Takes down what was told.
-    ///
-    /// # Errors
-    /// When it cannot be written.
-    pub fn store_said(&self, said: AllSaid) -> Result<(), Problem> {
-        let path = self.root().join("said.json");
-        if said.is_empty() {
-            return match Files::OWN.remove(&path) {
-                Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                    Err(not_written(&path, &cause))
-                }
-                Ok(()) | Err(_) => Ok(()),
-            };
-        }
-        let mut text =
-            serde_json::to_vec_pretty(&File { format: FORMAT, said }).unwrap_or_default();
-        text.push(b'\n');
-        sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
+    fn is_needed(&self) -> bool {
+        !self.problems.is_empty()
     }
+}
+
+/// Loads the reported problems. If the file cannot be read, they are reported again.
+#[must_use]
+pub fn load(state: &StateDir) -> ReportedProblems {
+    File::load_or_default(&state.root().join(NAME)).problems
+}
+
+/// Stores the reported problems.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn save(state: &StateDir, problems: ReportedProblems) -> Result<(), Problem> {
+    File { format: File::FORMAT, problems }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]
@@ -79,8 +69,8 @@ mod tests {
 
     use chrono::DateTime;
 
-    use super::{AllSaid, Said};
-    use crate::state::StateDir;
+    use super::{ReportedProblem, ReportedProblems};
+    use crate::state::{StateDir, reported};
 
     const GOLDEN: &str = include_str!("../../tests/golden/said-v1.json");
 
@@ -88,8 +78,8 @@ mod tests {
     fn what_was_told_is_remembered_in_the_first_format() {
         let dir = tempfile::tempdir().unwrap();
         let (state, file) = (StateDir::at(dir.path()), dir.path().join("said.json"));
-        assert!(state.said().is_empty());
-        let said = Said {
+        assert!(reported::load(&state).is_empty());
+        let said = ReportedProblem {
             reason: "exited".to_owned(),
             gist: "web exited".to_owned(),
             message: "web exited".to_owned(),
@@ -97,11 +87,11 @@ mod tests {
             since: DateTime::UNIX_EPOCH,
             told: DateTime::UNIX_EPOCH,
         };
-        let all = AllSaid::from([("shop".to_owned(), said)]);
-        state.store_said(all.clone()).unwrap();
+        let all = ReportedProblems::from([("shop".to_owned(), said)]);
+        reported::save(&state, all.clone()).unwrap();
         assert_eq!(fs::read_to_string(&file).unwrap(), GOLDEN);
-        assert_eq!(state.said(), all);
-        state.store_said(AllSaid::new()).unwrap();
+        assert_eq!(reported::load(&state), all);
+        reported::save(&state, ReportedProblems::new()).unwrap();
         assert!(!file.exists());
     }
 }

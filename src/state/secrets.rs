@@ -1,63 +1,41 @@
-//! Which values in a record are secrets. Kept with it, since the env files where they came from may have others by
-//! the time that somebody reads it.
+//! The secret values in a record. They are stored with it, because the env files that they came
+//! from may have changed by the time the record is read.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Record;
-use crate::secrets::{self, Secrets};
+use crate::secrets::Secrets;
 
-/// Values in a record that must not be said. They are no part of what it says, so all are equal.
+/// Values that must not appear in output. All sets compare equal, so they never change a record.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Unsaid(BTreeSet<String>);
+pub struct RecordSecrets(pub(super) BTreeSet<String>);
 
-impl PartialEq for Unsaid {
-    fn eq(&self, _: &Unsaid) -> bool {
+impl PartialEq for RecordSecrets {
+    fn eq(&self, _: &RecordSecrets) -> bool {
         true
     }
 }
 
-impl fmt::Debug for Unsaid {
+impl fmt::Debug for RecordSecrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} values", self.0.len())
     }
 }
 
-impl Unsaid {
-    /// Whether there is none.
+impl RecordSecrets {
+    /// Returns true if there are no secrets.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    fn secrets(&self) -> Secrets {
+    pub(super) fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
         self.0.iter().for_each(|value| secrets.add(value));
         secrets
-    }
-}
-
-impl Record {
-    /// Something that the record has, fit to be said.
-    #[must_use]
-    pub fn say(&self, text: &str) -> String {
-        self.secrets.secrets().hide(text)
-    }
-
-    /// Has the secrets in it hidden in all that this run says.
-    pub fn keep_secret(&self) {
-        secrets::know(self.secrets.secrets());
-    }
-
-    /// The same with those of the secrets that are known now which are in it.
-    pub(super) fn with_secrets(&self) -> Record {
-        self.keep_secret();
-        let record = Record { secrets: Unsaid::default(), ..self.clone() };
-        let document = serde_json::to_value(&record).unwrap_or_default();
-        Record { secrets: Unsaid(secrets::known_in(&document)), ..record }
     }
 }
 

@@ -1,36 +1,30 @@
-//! Registries that let us wait in vain, and until when they are left alone. One small file, there only
-//! while there are any: each `renew sync` is a process of its own, and would wait anew.
-
-use std::io;
-use std::path::PathBuf;
+//! Back-off for registries that timed out. It is stored because each `renew sync` is a new process
+//! and would wait again. The file exists only while there are any.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::{StateDir, newer_format, not_written};
+use super::dir::StateDir;
+use super::file::StateFile;
 use crate::decide::backoff::REGISTRY;
 use crate::problem::Problem;
-use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::read_own;
 
-/// The format this renew writes. It reads this one and all before.
-const FORMAT: u32 = 1;
+const NAME: &str = "silent-registries.json";
 
-/// One that was silent.
+/// The back-off of one registry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Silence {
     /// The registry, or the mirror.
     pub registry: String,
-    /// How often in a row.
+    /// Number of consecutive timeouts.
     pub failures: u32,
-    /// It is not asked before that.
+    /// Earliest time of the next request.
     pub until: DateTime<Utc>,
-    /// What was said of it.
+    /// The error message of the last timeout.
     pub why: String,
 }
 
-/// All that are silent.
+/// The back-offs of all registries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Silences(pub Vec<Silence>);
 
@@ -42,18 +36,16 @@ struct File {
 }
 
 impl Silences {
-    /// Those that are not asked at `now`. A clock that stepped back does not make that longer than it was
-    /// meant to be.
+    /// Lists the back-offs that last at `now`. A clock that stepped back does not extend them.
     pub fn resting(&self, now: DateTime<Utc>) -> impl Iterator<Item = &Silence> {
-        let lasts = move |one: &&Silence| {
-            let since = one.until.checked_sub_signed(REGISTRY.after(one.failures));
-            since.is_some_and(|since| (since..one.until).contains(&now))
-        };
-        self.0.iter().filter(lasts)
+        self.0.iter().filter(move |silence| {
+            let since = silence.until.checked_sub_signed(REGISTRY.after(silence.failures));
+            since.is_some_and(|since| (since..silence.until).contains(&now))
+        })
     }
 
-    /// A registry was asked at `now`: it let us wait in vain and is left alone for longer than before, or
-    /// it answered in whatever way.
+    /// Records a request at `now`. A timeout, with its message in `silent`, lengthens the back-off;
+    /// any answer ends it.
     pub fn heard(&mut self, registry: &str, silent: Option<&str>, now: DateTime<Utc>) {
         let at = self.0.iter().position(|known| known.registry == registry);
         let before = at.map(|at| self.0.remove(at));
@@ -65,42 +57,24 @@ impl Silences {
     }
 }
 
-impl StateDir {
-    fn silences_path(&self) -> PathBuf {
-        self.root().join("silent-registries.json")
+impl StateFile for File {
+    fn is_needed(&self) -> bool {
+        !self.registries.is_empty()
     }
+}
 
-    /// The registries that were silent. Where that cannot be read, they are asked.
-    #[must_use]
-    pub fn silences(&self) -> Silences {
-        let path = self.silences_path();
-        let text = read_own(&path).unwrap_or_default();
-        match newer_format(&text, FORMAT, &path) {
-            Some(_) => Silences::default(),
-            None => Silences(serde_json::from_slice::<File>(&text).unwrap_or_default().registries),
-        }
-    }
+/// Loads the back-offs; none if the file cannot be read.
+#[must_use]
+pub fn load(state: &StateDir) -> Silences {
+    Silences(File::load_or_default(&state.root().join(NAME)).registries)
+}
 
-    /// Takes down which registries are silent. Of two passes at the same time the later one is right: at
-    /// the worst one of them is asked once more.
-    ///
-    /// # Errors
-    /// When it cannot be written.
-    pub fn store_silences(&self, silences: &Silences) -> Result<(), Problem> {
-        let path = self.silences_path();
-        if silences.0.is_empty() {
-            return match Files::OWN.remove(&path) {
-                Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                    Err(not_written(&path, &cause))
-                }
-                Ok(()) | Err(_) => Ok(()),
-            };
-        }
-        let file = File { format: FORMAT, registries: silences.0.clone() };
-        let mut text = serde_json::to_vec_pretty(&file).unwrap_or_default();
-        text.push(b'\n');
-        sys::fs::replace(&path, &text).map_err(|cause| not_written(&path, &cause))
-    }
+/// Stores the back-offs. Of two concurrent passes the later one wins, at the cost of one request.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn save(state: &StateDir, silences: &Silences) -> Result<(), Problem> {
+    File { format: File::FORMAT, registries: silences.0.clone() }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]
@@ -110,7 +84,7 @@ mod tests {
     use chrono::{DateTime, TimeDelta};
 
     use super::Silences;
-    use crate::state::StateDir;
+    use crate::state::{StateDir, silent_registries};
 
     const GOLDEN: &str = include_str!("../../tests/golden/silent-registries-v1.json");
 
@@ -137,15 +111,15 @@ mod tests {
     fn the_first_format_is_read_for_ever_and_there_is_no_file_without_need() {
         let dir = tempfile::tempdir().unwrap();
         let (state, file) = (StateDir::at(dir.path()), dir.path().join("silent-registries.json"));
-        assert_eq!(state.silences(), Silences::default());
+        assert_eq!(silent_registries::load(&state), Silences::default());
         fs::write(&file, GOLDEN).unwrap();
-        let known = state.silences();
+        let known = silent_registries::load(&state);
         assert_eq!((known.0[0].registry.as_str(), known.0[0].failures), ("registry.example", 2));
-        state.store_silences(&known).unwrap();
+        silent_registries::save(&state, &known).unwrap();
         assert_eq!(fs::read_to_string(&file).unwrap(), GOLDEN, "and written so");
-        state.store_silences(&Silences::default()).unwrap();
+        silent_registries::save(&state, &Silences::default()).unwrap();
         assert!(!file.exists());
         fs::write(&file, "half a").unwrap();
-        assert_eq!(state.silences(), Silences::default(), "they are asked");
+        assert_eq!(silent_registries::load(&state), Silences::default(), "they are asked");
     }
 }

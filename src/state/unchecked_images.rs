@@ -1,45 +1,26 @@
-//! Images whose registries could not be asked what their tags mean now. For people; no run decides by it.
+//! Images whose tags could not be checked in their registries. For people; no run decides by it.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::History;
-
 /// An image whose registry could not be asked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unasked {
+pub struct UncheckedImage {
     /// The image, as git names it.
     pub image: String,
-    /// Why.
+    /// Description of the failure.
     pub why: String,
-    /// What to do.
+    /// Advice for the operator.
     pub resolution: String,
-    /// Since the first pass that could not.
+    /// Time of the first failed check.
     pub since: DateTime<Utc>,
 }
 
-impl Unasked {
-    /// Whether both say the same, whatever numbers are in it: how long a registry still wants to be left
-    /// alone is no news.
-    fn same(&self, other: &Unasked) -> bool {
+impl UncheckedImage {
+    /// Compares image and message, ignoring digits: a countdown in the message is no change.
+    pub(super) fn same(&self, other: &UncheckedImage) -> bool {
         let bare = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
         self.image == other.image && bare(&self.why) == bare(&other.why)
-    }
-}
-
-impl History {
-    /// Takes down which images a pass could not ask for. Those of which that was known keep their beginning,
-    /// and are told from then on; all others are not told yet.
-    pub fn unasked(&mut self, now: Vec<Unasked>) {
-        let known = [std::mem::take(&mut self.unasked), std::mem::take(&mut self.unasked_once)];
-        let known = known.concat();
-        for one in now {
-            match known.iter().find(|before| before.image == one.image) {
-                Some(before) if before.same(&one) => self.unasked.push(before.clone()),
-                Some(before) => self.unasked.push(Unasked { since: before.since, ..one }),
-                None => self.unasked_once.push(one),
-            }
-        }
     }
 }
 
@@ -47,13 +28,13 @@ impl History {
 mod tests {
     use chrono::{DateTime, TimeDelta};
 
-    use super::Unasked;
+    use super::UncheckedImage;
     use crate::state::History;
 
     #[test]
     fn what_goes_on_is_told_with_its_beginning_and_numbers_are_no_news() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
-        let one = |image: &str, why: &str, minutes| Unasked {
+        let one = |image: &str, why: &str, minutes| UncheckedImage {
             image: image.to_owned(),
             why: why.to_owned(),
             resolution: "wait".to_owned(),

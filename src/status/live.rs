@@ -1,26 +1,26 @@
-//! What only a running daemon knows; it is told over its control socket and stored nowhere.
+//! The status that only a running daemon knows. It is served on the control socket, never stored.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::state::history::Complaint;
+use crate::state::history::ProblemSince;
 
 /// A running daemon.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Live {
     /// Its version.
     pub version: String,
-    /// Its process.
+    /// Its process id.
     pub pid: u32,
-    /// Since when it runs.
+    /// Its start time.
     pub since: DateTime<Utc>,
-    /// Whether it was asked to stop.
+    /// True once it was asked to stop.
     pub stopping: bool,
     /// The configuration that it works from.
     pub config: LiveConfig,
     /// Its workers.
     pub workers: LiveWorkers,
-    /// Its parts, and how they are.
+    /// Its components with their states.
     pub components: Vec<LiveComponent>,
     /// The services, in the order of the configuration.
     pub services: Vec<LiveService>,
@@ -43,23 +43,23 @@ impl Live {
     }
 }
 
-/// What a daemon works from.
+/// The configuration of a daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveConfig {
     /// The file.
     pub path: String,
-    /// Since when the file does not load, so that the one before it is in use.
+    /// Time since which the file does not load, so that its last good version is in use.
     pub rejected_since: Option<DateTime<Utc>>,
 }
 
 /// The worker pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveWorkers {
-    /// How many services may run at once.
+    /// Number of services that may run at once.
     pub size: usize,
-    /// How many do.
+    /// Number of services that run now.
     pub busy: usize,
-    /// How many wait for a worker.
+    /// Number of services that wait for a worker.
     pub waiting: usize,
 }
 
@@ -70,10 +70,10 @@ pub struct LiveComponent {
     pub name: String,
     /// `running`, `degraded`, `backoff:<duration>` or `stopped`.
     pub state: String,
-    /// Since when.
+    /// Time at which it entered that state.
     pub since: DateTime<Utc>,
-    /// What is wrong, or was last.
-    pub error: Option<Complaint>,
+    /// Its current or most recent problem.
+    pub error: Option<ProblemSince>,
 }
 
 /// A service in the daemon.
@@ -81,26 +81,26 @@ pub struct LiveComponent {
 pub struct LiveService {
     /// Its name.
     pub name: String,
-    /// When it is due.
+    /// Time of its next tick.
     pub next: Option<DateTime<Utc>>,
-    /// The run that goes on.
+    /// The run in progress.
     pub running: Option<LiveRun>,
     /// The id of the run that was asked for and has not begun.
     pub wanted: Option<String>,
-    /// How many of its ticks came to nothing since the daemon began, for a run was going on.
+    /// Number of ticks skipped since the daemon started, because a run was in progress.
     pub skipped: u64,
     /// The last run that ended.
     pub last: Option<LiveEnd>,
 }
 
-/// A run that goes on.
+/// A run in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveRun {
     /// Its id.
     pub run: String,
-    /// Why it began: `schedule`, `start`, `request`.
+    /// The event that started it: `schedule`, `start`, `request`.
     pub trigger: String,
-    /// When.
+    /// Its start time.
     pub since: DateTime<Utc>,
 }
 
@@ -109,10 +109,10 @@ pub struct LiveRun {
 pub struct LiveEnd {
     /// Its id.
     pub run: String,
-    /// How: the service's result, or `panicked`.
+    /// The result of the service, or `panicked`.
     pub result: String,
-    /// When.
+    /// Its end time.
     pub at: DateTime<Utc>,
-    /// What went wrong.
-    pub error: Option<Complaint>,
+    /// The problem, if it failed.
+    pub error: Option<ProblemSince>,
 }

@@ -1,39 +1,39 @@
-//! What needs a human, each with the way out. Decided from stored state alone.
+//! Conditions that need an operator, each with its resolution. Reads no file.
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use super::Stand;
 use super::live::Live;
+use super::service::ServiceStatus;
 use crate::problem::{Parts, Problem};
-use crate::state::history::{Complaint, Standing, Unasked};
-use crate::state::{ProjectRecord, Record};
+use crate::state::Record;
+use crate::state::history::{ProblemSince, RunStatus, UncheckedImage};
 
-/// One thing that somebody should look at.
+/// A condition that an operator should look at.
 #[derive(Debug, Serialize)]
-pub struct HumanPart {
-    /// Of which service; `None` where it is about renew as a whole.
+pub struct Attention {
+    /// The service concerned; `None` for renew as a whole.
     pub service: Option<String>,
     /// Stable machine key.
     pub reason: String,
-    /// What is so.
+    /// Description of the condition.
     pub message: String,
-    /// What to do about it.
+    /// Advice for the operator.
     pub resolution: String,
-    /// Since when.
+    /// Start of the condition, if known.
     pub since: Option<DateTime<Utc>>,
 }
 
-impl HumanPart {
-    /// Something that is so for nobody knows how long.
+impl Attention {
+    /// Describes a condition whose start is unknown.
     #[must_use]
     pub fn new(
         service: Option<&str>,
         reason: &str,
         message: impl Into<String>,
         resolution: impl Into<String>,
-    ) -> HumanPart {
-        HumanPart {
+    ) -> Attention {
+        Attention {
             service: service.map(str::to_owned),
             reason: reason.to_owned(),
             message: message.into(),
@@ -42,95 +42,95 @@ impl HumanPart {
         }
     }
 
-    /// What is wrong with a service, or with more than one.
+    /// Describes a stored problem of a service, or of renew as a whole.
     #[must_use]
-    pub fn of(service: Option<&str>, complaint: Complaint) -> HumanPart {
-        let Complaint { told, since } = complaint;
-        let part = HumanPart::new(service, &told.reason, told.message, told.resolution);
-        HumanPart { since: Some(since), ..part }
+    pub fn of(service: Option<&str>, complaint: ProblemSince) -> Attention {
+        let ProblemSince { told, since } = complaint;
+        let part = Attention::new(service, &told.reason, told.message, told.resolution);
+        Attention { since: Some(since), ..part }
     }
 }
 
-impl From<Problem> for HumanPart {
-    fn from(problem: Problem) -> HumanPart {
+impl From<Problem> for Attention {
+    fn from(problem: Problem) -> Attention {
         let Parts { cause, message, resolution, .. } = problem.without_secrets().into_parts();
-        HumanPart::new(None, cause.key(), message, resolution)
+        Attention::new(None, cause.key(), message, resolution)
     }
 }
 
-/// What somebody should look at of the daemon itself.
-pub fn of_daemon(live: &Live) -> impl Iterator<Item = HumanPart> {
+/// Lists the conditions of the daemon: a rejected configuration, panics, failing components.
+pub fn of_daemon(live: &Live) -> impl Iterator<Item = Attention> {
     let rejected = live.config.rejected_since.map(|since| {
         let message = format!("{} does not load: the one before it is in use", live.config.path);
-        let part = HumanPart::new(None, "config", message, "`renew validate` says what is wrong");
-        HumanPart { since: Some(since), ..part }
+        let part = Attention::new(None, "config", message, "`renew validate` says what is wrong");
+        Attention { since: Some(since), ..part }
     });
     let broken = live.services.iter().filter_map(|service| {
         let end = service.last.as_ref().filter(|end| end.result == "panicked")?;
-        Some(HumanPart::of(Some(&service.name), end.error.clone()?))
+        Some(Attention::of(Some(&service.name), end.error.clone()?))
     });
-    let unwell = live.components.iter().filter(|one| one.state != "running");
+    let unwell = live.components.iter().filter(|component| component.state != "running");
     let unwell = unwell.filter_map(|component| {
-        let part = HumanPart::of(None, component.error.clone()?);
+        let part = Attention::of(None, component.error.clone()?);
         let message = format!("{} is {}: {}", component.name, component.state, part.message);
-        Some(HumanPart { message, since: Some(component.since), ..part })
+        Some(Attention { message, since: Some(component.since), ..part })
     });
     rejected.into_iter().chain(broken).chain(unwell)
 }
 
-/// The containers of a service that the configuration has no more, until a sync has said it.
-pub fn of_gone(name: &str, record: &Record) -> Option<HumanPart> {
-    let of = |(project, past): (&String, &ProjectRecord)| {
+/// Describes the containers of a service that left the configuration, until a sync reports them.
+pub fn of_gone(name: &str, record: &Record) -> Option<Attention> {
+    let mut left = Vec::new();
+    for (project, past) in &record.projects {
         let services: Vec<&str> = past.services.keys().map(String::as_str).collect();
-        format!("{} of project {project}", services.join(", "))
-    };
-    let left: Vec<String> = record.projects.iter().map(of).collect();
+        left.push(format!("{} of project {project}", services.join(", ")));
+    }
     let project = record.projects.keys().next()?;
     let message = format!(
         "not in the configuration any more: nobody looks after {}, which may run on",
         left.join("; ")
     );
     let way_out = format!("`docker compose -p {project} down` removes what runs, but no volume");
-    Some(HumanPart::new(Some(name), "service_removed", message, way_out))
+    Some(Attention::new(Some(name), "service_removed", message, way_out))
 }
 
-/// What somebody should look at of one service.
+/// Lists the conditions of one service.
 #[must_use]
-pub fn of(stand: &Stand) -> Vec<HumanPart> {
+pub fn of(stand: &ServiceStatus) -> Vec<Attention> {
     let name = stand.name.as_str();
     let mut parts = Vec::new();
     if let Some(hold) = &stand.record.hold {
         let message = format!("held on release {}", hold.release);
         let way_out = format!("`renew retry {name}` lets it follow git again");
-        let part = HumanPart::new(Some(name), "held", message, way_out);
-        parts.push(HumanPart { since: Some(hold.since), ..part });
+        let part = Attention::new(Some(name), "held", message, way_out);
+        parts.push(Attention { since: Some(hold.since), ..part });
     }
     if let Some(pause) = &stand.paused {
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
         let way_out = format!("`renew resume {name}` gives it back");
         let part =
-            HumanPart::new(Some(name), "paused", format!("paused without an end{why}"), way_out);
+            Attention::new(Some(name), "paused", format!("paused without an end{why}"), way_out);
         let forever = pause.until.is_none();
-        parts.extend(forever.then_some(HumanPart { since: Some(pause.since), ..part }));
+        parts.extend(forever.then_some(Attention { since: Some(pause.since), ..part }));
         return parts;
     }
     let troubled = stand.history.last.as_ref().and_then(|last| trouble(name, last));
-    parts.extend(troubled.map(|part| HumanPart { since: stand.since(), ..part }));
+    parts.extend(troubled.map(|part| Attention { since: stand.since(), ..part }));
     parts.extend(unasked(name, &stand.history.unasked));
     let unlike = stand.record.unlike().map(|(compose_service, how)| {
         let message = format!("{compose_service} was made {how}: not as git declares");
         let way_out = format!(
             "put into git what is to stay; `renew accept {name}` has it made as git declares"
         );
-        HumanPart::new(Some(name), "made_otherwise", message, way_out)
+        Attention::new(Some(name), "made_otherwise", message, way_out)
     });
     parts.extend(unlike);
     parts
 }
 
-/// The images whose tags may have moved without anybody knowing, those with the same cause together.
-fn unasked(name: &str, images: &[Unasked]) -> Vec<HumanPart> {
-    let mut causes: Vec<(&Unasked, Vec<&str>)> = Vec::new();
+/// Describes the images whose tags could not be checked, grouped by cause.
+fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
+    let mut causes: Vec<(&UncheckedImage, Vec<&str>)> = Vec::new();
     for one in images {
         match causes.iter_mut().find(|(first, _)| first.why == one.why) {
             Some((first, names)) => {
@@ -142,23 +142,24 @@ fn unasked(name: &str, images: &[Unasked]) -> Vec<HumanPart> {
             None => causes.push((one, vec![&one.image])),
         }
     }
-    let part = |(first, images): (&Unasked, Vec<&str>)| {
+    let mut parts = Vec::new();
+    for (first, images) in causes {
         let message = format!("cannot ask for {}: {}", images.join(", "), first.why);
         let way_out = format!("{}; renew asks again by itself", first.resolution);
-        let part = HumanPart::new(Some(name), "image_unknown", message, way_out);
-        HumanPart { since: Some(first.since), ..part }
-    };
-    causes.into_iter().map(part).collect()
+        let part = Attention::new(Some(name), "image_unknown", message, way_out);
+        parts.push(Attention { since: Some(first.since), ..part });
+    }
+    parts
 }
 
-/// What the last run left to somebody.
-fn trouble(name: &str, last: &Standing) -> Option<HumanPart> {
+/// Describes the failure or refusal of the last run.
+fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
     let part = |reason: &str, message: &str, way_out: String| {
-        Some(HumanPart::new(Some(name), reason, message, way_out))
+        Some(Attention::new(Some(name), reason, message, way_out))
     };
     if let Some(error) = &last.error {
         let way_out = match last.result.as_str() {
-            // What went wrong is over: what was in force before is again.
+            // The failure is over: the previous release runs again.
             "rolled_back" => format!(
                 "{}; push another target, or `renew retry {name}` tries it once more",
                 error.resolution

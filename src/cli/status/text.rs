@@ -6,13 +6,13 @@ use crate::cli::table::{Table, WIDTH};
 use crate::cli::time::{ago, ahead, minute};
 use crate::cli::untrusted_text::{self, fold_lines, one_line};
 use crate::reconcile::short;
-use crate::state::PutAside;
-use crate::state::history::Waits;
-use crate::status::{HumanPart, Live, Seen, Stand};
+use crate::state::SavedWorkEntry;
+use crate::state::history::PendingService;
+use crate::status::{Attention, HostStatus, Live, ServiceStatus};
 
 /// Renders the whole status.
 #[must_use]
-pub fn text(status: &Seen, now: DateTime<Utc>) -> String {
+pub fn text(status: &HostStatus, now: DateTime<Utc>) -> String {
     let mut text = status.live.as_ref().map(|live| daemon(live, now)).unwrap_or_default();
     if !status.services.is_empty() {
         text.push_str(&table(status, now));
@@ -63,7 +63,7 @@ fn daemon(live: &Live, now: DateTime<Utc>) -> String {
 }
 
 /// The NEXT column: the time of the next run, or the run in progress.
-fn next(status: &Seen, service: &Stand, now: DateTime<Utc>) -> String {
+fn next(status: &HostStatus, service: &ServiceStatus, now: DateTime<Utc>) -> String {
     let live = status.live_of(&service.name);
     if let Some(run) = live.and_then(|live| live.running.as_ref()) {
         return format!("running, started {}", ago(run.since, now));
@@ -75,7 +75,7 @@ fn next(status: &Seen, service: &Stand, now: DateTime<Utc>) -> String {
 }
 
 /// A line for each service.
-fn table(status: &Seen, now: DateTime<Utc>) -> String {
+fn table(status: &HostStatus, now: DateTime<Utc>) -> String {
     let head = ["SERVICE", "STATE", "SINCE", "COMMIT", "CHANGED", "FAILED", "NEXT"];
     let mut table = Table::new(&head);
     for service in &status.services {
@@ -100,11 +100,11 @@ fn table(status: &Seen, now: DateTime<Utc>) -> String {
 }
 
 /// A table of the images of the current releases.
-fn images(services: &[Stand]) -> String {
+fn images(services: &[ServiceStatus]) -> String {
     let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "RUNNING IMAGE", "PENDING"]);
     for service in services {
         let last = service.history.last.iter().flat_map(|last| &last.waits);
-        let waits: Vec<&Waits> = last.collect();
+        let waits: Vec<&PendingService> = last.collect();
         for (project, past) in &service.record.projects {
             for (name, known) in &past.services {
                 let pending = waits
@@ -127,7 +127,7 @@ fn images(services: &[Stand]) -> String {
 const ASIDE_SHOWN: usize = 3;
 
 /// Lists the local work that was saved before a checkout, newest first, with the command to view it.
-fn put_aside(all: &[PutAside]) -> String {
+fn put_aside(all: &[SavedWorkEntry]) -> String {
     let mut lines = Vec::new();
     for saved in all.iter().rev().take(ASIDE_SHOWN) {
         let parts = [saved.edited.join(", "), saved.commits.join("; ")];
@@ -143,7 +143,7 @@ fn put_aside(all: &[PutAside]) -> String {
 }
 
 /// Lists problems and their resolutions under a heading.
-fn list(heading: &str, parts: &[HumanPart]) -> String {
+fn list(heading: &str, parts: &[Attention]) -> String {
     let mut lines = vec![heading.to_owned()];
     for part in parts {
         let name = part.service.as_deref().unwrap_or("renew");

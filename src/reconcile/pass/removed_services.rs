@@ -8,12 +8,12 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerId, EngineError, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
-use crate::state::{Former, Record, StateDir};
+use crate::state::{FormerServices, Record, StateDir, known_services};
 
 /// What the configuration had before and has not any more.
 #[must_use]
-pub fn former(config: &Config, state: &StateDir) -> Former {
-    state.former(&config.path, &config.files_here())
+pub fn former(config: &Config, state: &StateDir) -> FormerServices {
+    known_services::former(state, &config.path, &config.files_here())
 }
 
 /// The state directory for a look that changes nothing: a service that has another name now is found there.
@@ -24,7 +24,7 @@ pub fn under_former_names(config: &Config) -> Result<StateDir, Problem> {
     let state = StateDir::at(&config.state_dir);
     state.check()?;
     let former = former(config, &state);
-    Ok(state.under_former_names(&former))
+    Ok(state.under_former_names(&former.renamed))
 }
 
 /// Gives what is known of services that have another name now to the new one. Returns those for which that has
@@ -33,7 +33,7 @@ pub fn carry_over(config: &Config, state: &StateDir) -> BTreeMap<String, Problem
     let mut left = BTreeMap::new();
     for (new, old) in former(config, state).renamed {
         let locks = state.lock(&old).and_then(|old| Ok((old, state.lock(&new)?)));
-        match locks.and_then(|(old, new)| state.rename_service(&old, &new)) {
+        match locks.and_then(|(old, new)| known_services::rename(state, &old, &new)) {
             Ok(()) => log::info!("{old} is {new} now: what is known of it goes along"),
             Err(problem) => drop(left.insert(new, problem)),
         }
@@ -55,7 +55,7 @@ pub fn let_go(cx: &Context<'_>) {
             names.insert(name);
         }
     }
-    if let Err(problem) = state.store_entries(&config.path, names) {
+    if let Err(problem) = known_services::save(state, &config.path, names) {
         log::debug!("{problem}");
     }
 }
@@ -84,7 +84,7 @@ fn leave(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
             Err(error) => return Err(error.into()),
         }
     }
-    cx.state.forget_service(&lock)
+    known_services::forget(&cx.state, &lock)
 }
 
 /// A compose service that another service of the configuration declares and has no record of yet: it wants to

@@ -14,8 +14,11 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport, Story};
 use crate::secrets::hide;
-use crate::state::history::{Done, Entry, Failed, Images, Judged, Standing, Told, Unasked, Waits};
-use crate::state::{Record, ServiceLock, StateDir};
+use crate::state::history::{
+    HistoryEntry, ImageChange, PastAction, PendingService, QuarantinedTarget, RunEnding, RunStatus,
+    StoredProblem, UncheckedImage,
+};
+use crate::state::{History, Record, ServiceLock, StateDir, pass_problems};
 
 /// Writes down how a run ended that `began` then, and what it did. What differs from the time before in
 /// nothing but its time is not written.
@@ -27,15 +30,15 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         // It says nothing about the service.
         return;
     }
-    let before = match cx.state.history(lock.service()) {
+    let before = match History::read(&cx.state, lock.service()) {
         Ok(history) => history,
         Err(problem) => return log::debug!("{problem}"),
     };
     let (mut history, now) = (before.clone(), cx.clients.clock.now());
     let judged = judged(result);
-    let standing = Standing {
+    let standing = RunStatus {
         result: at_rest(result).name().to_owned(),
-        error: report.error.as_ref().map(Told::from),
+        error: report.error.as_ref().map(StoredProblem::from),
         gate: report.gate.name().to_owned(),
         waits: report.actions.iter().filter_map(waits).collect(),
         since: now,
@@ -46,7 +49,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     }
     history.end(standing, judged);
     if let Some(seen) = &story.seen {
-        let unasked = seen.unasked.iter().map(|(image, unknown)| Unasked {
+        let unasked = seen.unasked.iter().map(|(image, unknown)| UncheckedImage {
             image: image.clone(),
             why: unknown.why.clone(),
             resolution: unknown.resolution.to_owned(),
@@ -59,7 +62,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     if history == before {
         return;
     }
-    if let Err(problem) = cx.state.store_history(lock, &history) {
+    if let Err(problem) = history.write(&cx.state, lock) {
         log::debug!("{problem}");
     }
 }
@@ -71,13 +74,13 @@ pub fn write_troubles(host: &Clients<'_>, config: &Config, problems: &[Problem])
         return;
     }
     let lasting = problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted);
-    if let Err(problem) = state.store_troubles(lasting, host.clock.now()) {
+    if let Err(problem) = pass_problems::save(&state, lasting, host.clock.now()) {
         log::debug!("{problem}");
     }
 }
 
 /// What is wanted and not done, of those that somebody has to know of.
-fn waits(action: &Action) -> Option<Waits> {
+fn waits(action: &Action) -> Option<PendingService> {
     let waits = match action.reason {
         Reason::Quarantined
         | Reason::Held
@@ -88,7 +91,7 @@ fn waits(action: &Action) -> Option<Waits> {
         | Reason::NeedsBuild => action.step == Step::Nothing,
         _ => false,
     };
-    waits.then(|| Waits {
+    waits.then(|| PendingService {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
         reason: action.reason.name().to_owned(),
@@ -97,12 +100,12 @@ fn waits(action: &Action) -> Option<Waits> {
 }
 
 /// What failed in a run that `began` then, and is remembered.
-fn failed(record: &Record, began: DateTime<Utc>) -> Vec<Failed> {
+fn failed(record: &Record, began: DateTime<Utc>) -> Vec<QuarantinedTarget> {
     let mut failed = Vec::new();
     for (project, services) in &record.quarantine {
         for (name, list) in services {
             let of_run = list.iter().filter(|one| one.since >= began);
-            failed.extend(of_run.map(|one| Failed {
+            failed.extend(of_run.map(|one| QuarantinedTarget {
                 project: project.clone(),
                 compose_service: name.clone(),
                 reason: one.reason.clone(),
@@ -121,9 +124,9 @@ fn at_rest(result: Outcome) -> Outcome {
     if result == Outcome::Changed { Outcome::Ok } else { result }
 }
 
-fn judged(result: Outcome) -> Judged {
+fn judged(result: Outcome) -> RunEnding {
     match result {
-        Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined => Judged::Badly,
+        Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined => RunEnding::Badly,
         Outcome::Ok
         | Outcome::Changed
         | Outcome::Unverified
@@ -132,17 +135,17 @@ fn judged(result: Outcome) -> Judged {
         | Outcome::Observed
         | Outcome::Paused
         | Outcome::Held
-        | Outcome::Skipped => Judged::Well,
+        | Outcome::Skipped => RunEnding::Well,
     }
 }
 
 fn entry(
     cx: &Context<'_>,
     report: &ServiceReport,
-    standing: &Standing,
+    standing: &RunStatus,
     result: Outcome,
     began: DateTime<Utc>,
-) -> Entry {
+) -> HistoryEntry {
     let story = &report.story;
     let about = cx
         .git
@@ -153,13 +156,13 @@ fn entry(
     let world = World::look(cx.clients, &story.tried, began, standing.since);
     let record = cx.state.record(&report.name).unwrap_or_default();
     let (by_commit, causes) = causes(story, moved(cx, story));
-    let done = |action: &Action| Done {
+    let done = |action: &Action| PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
         action: action.step.name().to_owned(),
         reason: action.reason.name().to_owned(),
         detail: action.detail.clone(),
-        image: Images {
+        image: ImageChange {
             before: story.images.get(&action.key()).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
@@ -168,7 +171,7 @@ fn entry(
         },
         down_ms: world.down_ms.get(&action.key()).copied(),
     };
-    Entry {
+    HistoryEntry {
         id: record.release,
         at: standing.since,
         last_at: standing.since,

@@ -12,7 +12,7 @@ use crate::reconcile::images::retain::{Holders, hold, outgoing};
 use crate::reconcile::record::attempt::begin;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
-use crate::state::ServiceLock;
+use crate::state::{ServiceLock, releases};
 
 impl Run<'_> {
     /// Carries actions out, and looks at the result. What is begun is written down first: where that
@@ -126,7 +126,7 @@ impl Run<'_> {
         }
         // The one before stays until it is known whether the change is good: else only what is in
         // force were left to go back to.
-        self.cx.state.keep_release(lock, &self.record, self.n_earlier() + 1)
+        releases::add(&self.cx.state, lock, &self.record, self.n_earlier() + 1)
     }
 
     /// How many releases are kept beside the one in force: at least one.

@@ -22,7 +22,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::policy;
 use crate::reconcile::verify::Verdict;
-use crate::state::ServiceLock;
+use crate::state::{ServiceLock, releases};
 
 /// What stands in the way of a plan as a whole, and where the files are.
 struct Ground {
@@ -321,7 +321,7 @@ impl Run<'_> {
             self.record.probation.as_ref().is_some_and(|one| self.host.clock.now() < one.until);
         let n_earlier = self.n_earlier() + usize::from(is_watched);
         let stored = self.cx.state.store(lock, &record).and_then(|()| match came {
-            true => self.cx.state.forget_releases(lock, n_earlier),
+            true => releases::trim(&self.cx.state, lock, n_earlier),
             false => Ok(()),
         });
         if let Err(problem) = stored {

@@ -8,7 +8,7 @@ use crate::decide::plan::{Action, ImagePair, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::Pause;
+use crate::state::{Pause, pause};
 
 /// What a run says instead of running, if the service is paused.
 ///
@@ -16,7 +16,9 @@ use crate::state::Pause;
 /// When it cannot be told whether it is.
 pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
     let name = service.name.as_str();
-    let Some(pause) = cx.state.paused(name, cx.clients.clock.now())? else { return Ok(None) };
+    let Some(pause) = pause::active(&cx.state, name, cx.clients.clock.now())? else {
+        return Ok(None);
+    };
     let words = in_words(&pause);
     let mut report = ServiceReport::new(name);
     report.result = Some(Outcome::Paused);
@@ -43,7 +45,7 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
 /// Removes a pause that is over. Where that cannot be, it is ignored all the same.
 pub fn sweep(cx: &Context<'_>, service: &Service) {
     let name = service.name.as_str();
-    match cx.state.sweep_pause(name, cx.clients.clock) {
+    match pause::remove_expired(&cx.state, name, cx.clients.clock) {
         Ok(true) => log::info!("{name}: its pause is over"),
         Ok(false) => {}
         Err(problem) => log::debug!("{problem}"),

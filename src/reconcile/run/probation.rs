@@ -17,7 +17,9 @@ use crate::reconcile::context::Context;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::verify::Verdict;
-use crate::state::{Probation, Projects, Quarantine, Record, Release, ServiceLock, ServiceRecord};
+use crate::state::{
+    Probation, Projects, Quarantine, Record, Release, ServiceLock, ServiceRecord, releases,
+};
 
 /// The record as it is after what is on probation was looked at. With the lock of a run it is stored.
 ///
@@ -75,7 +77,7 @@ pub(super) fn judge(
         None => migrated,
     };
     bad.retain(|(key, ..)| !keeps(key));
-    let earlier = cx.state.releases(service.name.as_str());
+    let earlier = releases::load(&cx.state, service.name.as_str());
     let earlier = earlier.iter().rev().find(|release| release.id != record.release);
     match (bad.first(), earlier) {
         (Some(_), Some(earlier)) => {

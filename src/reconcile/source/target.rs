@@ -11,7 +11,7 @@ use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
-use crate::state::StateDir;
+use crate::state::{StateDir, commits};
 use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
 
@@ -97,7 +97,8 @@ pub fn arrive(
     // What is kept is known to be sound.
     let is_whole = aim.listing.as_ref().is_none_or(|listing| listing.is_whole());
     let is_sound = is_whole && (aim.refused.is_none() || aim.target != *wanted);
-    if is_sound && let Err(problem) = state.keep_head(lock, &standing.head.id, (id, tree)) {
+    if is_sound && let Err(problem) = commits::save_head(state, lock, &standing.head.id, (id, tree))
+    {
         log::debug!("{problem}");
     }
     Ok((aim, news.err()))
@@ -106,10 +107,10 @@ pub fn arrive(
 /// Writes down that a commit passed the rules, once the tree follows it. Once there were rules, they may
 /// come back.
 pub fn accepted(config: &Config, state: &StateDir, lock: &Lock, aim: &Aim) {
-    let follows_rules = has_rules(config) || state.accepted().is_some();
+    let follows_rules = has_rules(config) || commits::accepted(state).is_some();
     if follows_rules
         && aim.refused.is_none()
-        && let Err(problem) = state.keep_accepted(lock, &aim.target.id)
+        && let Err(problem) = commits::save_accepted(state, lock, &aim.target.id)
     {
         log::warn!("{problem}");
     }
@@ -120,7 +121,7 @@ pub fn accepted(config: &Config, state: &StateDir, lock: &Lock, aim: &Aim) {
 fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
     // Without what the state knows, the look would be in vain.
-    let (id, tree) = state.head()?;
+    let (id, tree) = commits::head(state)?;
     let head = Commit { id, tree };
     (git::status::settled_commit(git, remote, branch)? == head.id).then(|| TreePosition {
         upstream: Some(head.clone()),
@@ -154,7 +155,7 @@ pub fn aim(
     wanted: Commit,
     known: Option<Vec<Move>>,
 ) -> Result<Aim, Problem> {
-    let accepted = state.accepted().filter(|_| has_rules(config));
+    let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let ground = ground(config, state, git, standing, accepted.as_deref())?;
     if has_rules(config)
         && accepted.as_ref() != Some(&wanted.id)

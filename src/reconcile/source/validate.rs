@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::config::Config;
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
+use crate::state::{StateDir, commits};
 
 /// What a commit has, where it had to be looked at.
 pub type Listed = Option<Rc<Listing>>;
@@ -21,7 +21,7 @@ pub fn sound(
     git: &Git<'_>,
     wanted: &Commit,
 ) -> Result<Listed, Problem> {
-    if state.head().is_some_and(|(id, tree)| id == wanted.id && tree == wanted.tree) {
+    if commits::head(state).is_some_and(|(id, tree)| id == wanted.id && tree == wanted.tree) {
         return Ok(None);
     }
     let listing = git::tree::list(git, &wanted.tree)?;

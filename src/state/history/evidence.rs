@@ -1,15 +1,15 @@
-//! What was last heard of a container that went bad: kept, since the container itself is replaced.
+//! The last output of a failed container, stored because the container itself is replaced.
 
 use serde::{Deserialize, Serialize};
 
-/// So many lines are kept of the output, and of the health check.
+/// Number of lines kept of the output, and of the health check.
 pub const LINES_MAX: usize = 20;
 /// A longer line is cut.
 const LINE_BYTES_MAX: usize = 400;
-/// What one run keeps, of all containers together: the file is read for every `renew status`.
+/// Limit for all containers of a run together: every `renew status` reads the file.
 const BYTES_MAX: usize = 12 << 10;
 
-/// What was last heard of a container that went bad. Everything in it is fit to be shown.
+/// The last output of a failed container. All fields are safe to print.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// The compose project.
@@ -24,7 +24,7 @@ pub struct Evidence {
     /// The last lines of its health check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub health: Vec<String>,
-    /// Why there is no output.
+    /// The reason for missing output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<String>,
 }
@@ -35,11 +35,11 @@ impl Evidence {
     }
 }
 
-/// The last lines of a text, each cut to a bearable length.
+/// Returns the last non-empty lines of a text, each passed through `shown` and shortened.
 #[must_use]
 pub fn last_lines(text: &str, shown: impl Fn(&str) -> String) -> Vec<String> {
-    let said = text.lines().map(str::trim_end).filter(|line| !line.trim().is_empty());
-    let mut lines: Vec<String> = said.map(|line| cut(&shown(line))).collect();
+    let filled = text.lines().map(str::trim_end).filter(|line| !line.trim().is_empty());
+    let mut lines: Vec<String> = filled.map(|line| cut(&shown(line))).collect();
     lines.drain(..lines.len().saturating_sub(LINES_MAX));
     lines
 }
@@ -52,10 +52,10 @@ fn cut(line: &str) -> String {
     format!("{}…", &line[..end])
 }
 
-/// Takes the oldest lines away until all is small enough to be kept. Each container keeps its last one.
+/// Drops the oldest lines until the total fits the limit. Each container keeps its last line.
 pub fn bound(all: &mut [Evidence]) {
     while all.iter().map(Evidence::bytes).sum::<usize>() > BYTES_MAX {
-        let Some(most) = all.iter_mut().max_by_key(|one| one.bytes()) else { return };
+        let Some(most) = all.iter_mut().max_by_key(|evidence| evidence.bytes()) else { return };
         let longer = match most.output.len() >= most.health.len() {
             true => &mut most.output,
             false => &mut most.health,

@@ -9,7 +9,7 @@ use crate::config::{Retention, Service};
 use crate::git::{self, Git, LocalWork, Move, Moves};
 use crate::problem::Problem;
 use crate::reconcile::source::path_owners::covers;
-use crate::state::PutAside;
+use crate::state::{SavedWorkEntry, local_work};
 use crate::sys::lock::Lock;
 
 impl Worktree<'_> {
@@ -77,7 +77,7 @@ impl Worktree<'_> {
         let mounted_by = used.map(|used| mounting(used, &work.edited));
         let what = said(&work, mounted_by.as_deref()).unwrap_or_default();
         let now = self.clients.clock.now();
-        let one = PutAside {
+        let one = SavedWorkEntry {
             reference,
             at: now,
             tree: git.top().to_path_buf(),
@@ -86,7 +86,7 @@ impl Worktree<'_> {
             mounted_by: mounted_by.unwrap_or_default(),
             commits: work.commits,
         };
-        let mut all = self.state.put_aside();
+        let mut all = local_work::load(self.state);
         let is_again = one.commits.is_empty() && all.iter().any(|old| old.edited == one.edited);
         let (top, how) = (one.tree.display(), one.seen_with());
         let message = format!("{what} in {top}, which gave way to git: `{how}` shows it");
@@ -96,10 +96,10 @@ impl Worktree<'_> {
             false => log::warn!("{message}"),
         }
         all.push(one);
-        all.retain(PutAside::is_there);
+        all.retain(SavedWorkEntry::is_there);
         let (kept, expired) = sort_out(all, &self.config.retention, now);
         let forgotten = forget(git, &expired);
-        if let Err(problem) = forgotten.and_then(|()| self.state.store_put_aside(lock, kept)) {
+        if let Err(problem) = forgotten.and_then(|()| local_work::save(self.state, lock, kept)) {
             log::warn!("{problem}");
         }
     }
@@ -138,13 +138,13 @@ fn said(work: &LocalWork, mounted_by: Option<&[String]>) -> Option<String> {
 /// What is kept, and what is kept long enough: by age, and of edits of the same files by number. A program that
 /// writes one of them makes many, and must not drive out what a person did.
 fn sort_out(
-    all: Vec<PutAside>,
+    all: Vec<SavedWorkEntry>,
     retention: &Retention,
     now: DateTime<Utc>,
-) -> (Vec<PutAside>, Vec<PutAside>) {
+) -> (Vec<SavedWorkEntry>, Vec<SavedWorkEntry>) {
     let age = TimeDelta::from_std(retention.age).unwrap_or(TimeDelta::MAX);
     let newer = |at: usize| {
-        let same = |one: &&PutAside| one.edited == all[at].edited && one.commits.is_empty();
+        let same = |one: &&SavedWorkEntry| one.edited == all[at].edited && one.commits.is_empty();
         all[at + 1..].iter().filter(same).count()
     };
     let is_old = |at: usize| {
@@ -154,11 +154,11 @@ fn sort_out(
     };
     let old: Vec<bool> = (0..all.len()).map(is_old).collect();
     let (expired, kept): (Vec<_>, Vec<_>) = all.into_iter().zip(old).partition(|(_, old)| *old);
-    let plain = |all: Vec<(PutAside, bool)>| all.into_iter().map(|(one, _)| one).collect();
+    let plain = |all: Vec<(SavedWorkEntry, bool)>| all.into_iter().map(|(one, _)| one).collect();
     (plain(kept), plain(expired))
 }
 
-fn forget(git: &Git<'_>, expired: &[PutAside]) -> Result<(), Problem> {
+fn forget(git: &Git<'_>, expired: &[SavedWorkEntry]) -> Result<(), Problem> {
     if expired.is_empty() {
         return Ok(());
     }
@@ -176,12 +176,12 @@ mod tests {
 
     use super::sort_out;
     use crate::config::Retention;
-    use crate::state::PutAside;
+    use crate::state::SavedWorkEntry;
 
     #[test]
     fn what_a_program_writes_does_not_drive_out_what_a_person_did() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000);
-        let one = |days: i64, file: &str, commits: &[&str]| PutAside {
+        let one = |days: i64, file: &str, commits: &[&str]| SavedWorkEntry {
             reference: format!("refs/renew/saved/{days}-{file}"),
             at: now - TimeDelta::days(days),
             tree: PathBuf::new(),
@@ -200,7 +200,7 @@ mod tests {
         ];
         let retention = Retention { age: Duration::from_secs(90 * 86_400), count: 2, bytes: 0 };
         let (kept, expired) = sort_out(all, &retention, now);
-        let names = |all: Vec<PutAside>| -> Vec<String> {
+        let names = |all: Vec<SavedWorkEntry>| -> Vec<String> {
             all.into_iter().map(|one| one.reference.replace("refs/renew/saved/", "")).collect()
         };
         assert_eq!(names(kept), ["89-person", "50-app", "3-app", "2-app"]);

@@ -1,0 +1,129 @@
+//! Reading and atomic writing of the files in the state directory. Takes no lock.
+
+use std::io;
+use std::path::Path;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::checksum;
+use crate::problem::{Cause, Problem};
+use crate::sys::files::Files;
+use crate::sys::fs::{read_own, replace};
+
+/// A JSON state file with a `format` field. An empty `impl` gives a type `load` and `save`.
+pub trait StateFile: Default + Serialize + DeserializeOwned {
+    /// The format this renew writes.
+    const FORMAT: u32 = 1;
+    /// The newest format this renew reads.
+    const FORMAT_MAX: u32 = Self::FORMAT;
+
+    /// Reads the file; `None` if it does not exist. Fails if it is unreadable or too new.
+    fn load(path: &Path) -> Result<Option<Self>, Problem> {
+        read(path)?.map(|text| Self::parse(&text, path)).transpose()
+    }
+
+    /// Reads a file that renew can do without: any failure gives the default.
+    fn load_or_default(path: &Path) -> Self {
+        Self::load(path).ok().flatten().unwrap_or_default()
+    }
+
+    /// Replaces the file, or removes it if it is not needed.
+    fn save(&self, path: &Path) -> Result<(), Problem> {
+        if self.is_needed() { write(path, &render(self)) } else { remove(path) }
+    }
+
+    /// Parses the content of the file. Fails only if its format is too new.
+    fn parse(text: &[u8], path: &Path) -> Result<Self, Problem> {
+        check_format(text, Self::FORMAT_MAX, path)?;
+        Ok(serde_json::from_slice(text).unwrap_or_else(|cause| Self::recover(path, &cause)))
+    }
+
+    /// Returns the value that stands in for a broken file.
+    fn recover(path: &Path, cause: &serde_json::Error) -> Self {
+        log::debug!("{} is broken: {cause}", path.display());
+        Self::default()
+    }
+
+    /// Returns false if the value is stored as the absence of the file.
+    fn is_needed(&self) -> bool {
+        true
+    }
+}
+
+/// Reads a file; `None` if it does not exist.
+pub fn read(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
+    if_found(read_own(path)).map_err(|cause| unreadable(path, &cause))
+}
+
+/// Reads a JSON file with a checksum; `None` if it is missing, unreadable or damaged.
+pub fn read_sealed<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    let text = read_own(path).ok().filter(|text| checksum::is_intact(text))?;
+    serde_json::from_slice(&text).ok()
+}
+
+/// Replaces a file atomically. After a failure the old file is still in place.
+pub fn write(path: &Path, text: &[u8]) -> Result<(), Problem> {
+    replace(path, text).map_err(|cause| not_written(path, &cause))
+}
+
+/// Removes a file if it exists.
+pub fn remove(path: &Path) -> Result<(), Problem> {
+    if_found(Files::OWN.remove(path)).map(drop).map_err(|cause| not_written(path, &cause))
+}
+
+/// Renames a file if it exists.
+pub fn rename(from: &Path, to: &Path) -> Result<(), Problem> {
+    if_found(Files::OWN.rename(from, to)).map(drop).map_err(|cause| not_written(to, &cause))
+}
+
+/// Serialises a value as indented JSON with a final newline.
+pub fn render(value: &impl Serialize) -> Vec<u8> {
+    let mut text = serde_json::to_vec_pretty(value).unwrap_or_default();
+    text.push(b'\n');
+    text
+}
+
+/// Fails if the `format` of a file is above `known`: a newer renew wrote it.
+pub fn check_format(text: &[u8], known: u32, path: &Path) -> Result<(), Problem> {
+    #[derive(Deserialize)]
+    struct Version {
+        format: u32,
+    }
+    let path = path.display();
+    match serde_json::from_slice(text) {
+        Ok(Version { format }) if format > known => Err(Problem::setup(
+            Cause::StateNewer,
+            format!("{path} has format {format}, and this renew knows formats up to {known}"),
+            "upgrade renew; the file was left as it is",
+        )),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Predicate for `skip_serializing_if`.
+pub fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Turns "not found" into `None`.
+pub fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// The problem of a file or folder that exists and cannot be read.
+pub fn unreadable(path: &Path, cause: &io::Error) -> Problem {
+    let message = format!("cannot read {}: {cause}", path.display());
+    Problem::setup(Cause::StateUnreadable, message, "check the state directory")
+}
+
+fn not_written(path: &Path, cause: &io::Error) -> Problem {
+    Problem::setup(
+        Cause::StateWrite,
+        format!("cannot write {}: {cause}", path.display()),
+        "free space or make the state directory writable; nothing was lost",
+    )
+}

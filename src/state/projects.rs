@@ -1,0 +1,125 @@
+//! The compose projects and compose services of a release, as records store them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::file::is_zero;
+use crate::sys::sha256::sha256;
+
+/// The compose projects of a release, by name.
+pub type Projects = BTreeMap<String, ProjectRecord>;
+
+/// One compose project of a release.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ProjectRecord {
+    /// SHA-256 per top-level network and volume.
+    #[serde(default)]
+    pub topology: BTreeMap<String, String>,
+    /// By compose service.
+    #[serde(default)]
+    pub services: BTreeMap<String, ServiceRecord>,
+}
+
+/// One compose service of a release.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ServiceRecord {
+    /// The image reference as declared.
+    pub image: String,
+    /// The id of the image that its containers were made from.
+    pub image_id: String,
+    /// The registries' names of that image: `NAME@DIGEST`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub image_digests: BTreeSet<String>,
+    /// SHA-256 of the definition.
+    pub definition_sha256: String,
+    /// The definition itself, secrets included.
+    pub definition: Value,
+    /// Object id per mounted path of the repository.
+    #[serde(default)]
+    pub files: BTreeMap<String, String>,
+    /// True if `files` covers executable bits and link targets, and the definition covers the
+    /// content of variables. An older renew recorded neither.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub whole: bool,
+    /// A commit that has these files; empty for the commit of the whole record.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub commit: String,
+    /// SHA-256 of the secret env file that its containers were made with, or first seen with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub env_sha256: Option<String>,
+    /// Number of declared containers.
+    pub replicas: u32,
+    /// True for a one-shot that had finished when this was written.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub completed: bool,
+    /// The containers that renew made or adopted.
+    #[serde(default)]
+    pub containers: BTreeSet<String>,
+    /// Values of compose's own config-hash label that mean this definition.
+    #[serde(default)]
+    pub labels: BTreeSet<String>,
+    /// Networks of the definition that the containers were not attached to at the takeover.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub apart: BTreeSet<String>,
+    /// SHA-256 of the inputs from which compose resolved the definition.
+    #[serde(default)]
+    pub inputs: String,
+    /// The version of compose that resolved it.
+    #[serde(default)]
+    pub compose_version: String,
+    /// The origin of containers that were not created as git declares.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlike: Option<Unlike>,
+    /// A note for the plan, set if this run saw the compose service for the first time.
+    #[serde(skip)]
+    pub first_seen: Option<String>,
+}
+
+/// The origin of containers that renew took over and that no known commit declares.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unlike {
+    /// A phrase that continues "was made". Contains no values.
+    pub how: String,
+    /// SHA-256 of git's definition at the takeover. There is no drift while git keeps it.
+    pub declared_sha256: String,
+}
+
+impl ServiceRecord {
+    /// Returns true if definition, image, files and env file are equal.
+    #[must_use]
+    pub fn runs_as(&self, other: &ServiceRecord) -> bool {
+        self.definition_sha256 == other.definition_sha256
+            && self.image_id == other.image_id
+            && self.files == other.files
+            && self.env_sha256 == other.env_sha256
+    }
+
+    /// The hash of the definition that git is compared with.
+    #[must_use]
+    pub fn compared_sha256(&self) -> &str {
+        self.unlike.as_ref().map_or(&self.definition_sha256, |unlike| &unlike.declared_sha256)
+    }
+
+    /// Returns true if the containers differed from git at the takeover, and git now matches them.
+    #[must_use]
+    pub fn runs_as_declared(&self, declared_sha256: &str) -> bool {
+        self.unlike.is_some() && self.is_known() && self.definition_sha256 == declared_sha256
+    }
+
+    /// Returns true if the definition of the containers is known, so they can be recreated.
+    #[must_use]
+    pub fn is_known(&self) -> bool {
+        self.unlike.as_ref().is_none_or(|unlike| unlike.declared_sha256 != self.definition_sha256)
+    }
+
+    /// Removes the `develop` section, which an older renew counted as part of the definition. The
+    /// hash is updated too, so that nothing restarts.
+    pub(super) fn migrate(&mut self) {
+        let service = self.definition.get_mut("service").and_then(Value::as_object_mut);
+        if service.is_some_and(|service| service.remove("develop").is_some()) {
+            self.definition_sha256 = sha256(self.definition.to_string().as_bytes());
+        }
+    }
+}

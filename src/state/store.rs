@@ -1,0 +1,69 @@
+//! Loading and storing of the checksummed files of a service: its record and its cached stacks.
+
+use super::cache::Resolved;
+use super::dir::{STACKS_MAX, StateDir};
+use super::locks::ServiceLock;
+use super::record::Record;
+use super::{checksum, file};
+use crate::problem::Problem;
+
+impl StateDir {
+    /// Loads the record of a service. A service that never ran has an empty record.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable or too new. For a broken file see [`Record::parse`].
+    pub fn record(&self, service: &str) -> Result<Record, Problem> {
+        let path = self.record_path(service);
+        match file::read(&path)? {
+            Some(text) => Record::parse(&text, &path),
+            None => Ok(Record::default()),
+        }
+    }
+
+    /// Writes the record of a service if it changed. A broken file is kept as `NAME.json.corrupt`.
+    ///
+    /// # Errors
+    /// Fails if the stored file is too new or cannot be replaced; it then stays in place.
+    pub fn store(&self, lock: &ServiceLock, record: &Record) -> Result<(), Problem> {
+        let path = self.record_path(lock.service());
+        debug_assert!(lock.path().starts_with(self.root()), "a lock of another state");
+        if let Ok(Some(text)) = file::read(&path) {
+            if Record::parse(&text, &path)? == *record {
+                return Ok(());
+            }
+            if Record::is_broken(&text) {
+                // Best effort: writing the good record matters more.
+                let _ = file::rename(&path, &path.with_extension("json.corrupt"));
+            }
+        }
+        file::write(&path, &checksum::seal(record.with_secrets().render()))
+    }
+
+    /// Loads the cached model of the stack at index `stack`, if it is intact.
+    #[must_use]
+    pub fn cached(&self, service: &str, stack: usize) -> Option<Resolved> {
+        file::read_sealed(&self.cache_path(service, stack))
+    }
+
+    /// Finds the cached model of a stack by its `spec`, at whichever index the stack had then.
+    #[must_use]
+    pub fn last_resolved(&self, service: &str, spec: &str) -> Option<Resolved> {
+        let mut kept = (0..STACKS_MAX).filter_map(|stack| self.cached(service, stack));
+        kept.find(|kept| kept.spec == spec)
+    }
+
+    /// Caches a resolved stack.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be replaced.
+    pub fn cache(
+        &self,
+        lock: &ServiceLock,
+        stack: usize,
+        resolved: &Resolved,
+    ) -> Result<(), Problem> {
+        let path = self.cache_path(lock.service(), stack);
+        let text = checksum::seal(serde_json::to_vec(resolved).unwrap_or_default());
+        file::write(&path, &text)
+    }
+}
