@@ -172,7 +172,7 @@ impl<'a> Worktree<'a> {
             self.tell_aside(&lock, self.git, put_aside, Some(used));
         }
         if !large.is_empty() {
-            keeper.work(&lock, |git| git::lfs::fill_pointers(git, &large))?;
+            keeper.work(&lock, |git| git::lfs::fill_pointers(git, large))?;
         }
         Ok(())
     }
