@@ -1,5 +1,5 @@
-//! The compose plugin, run directly: it resolves files and applies models. Its exit code and its
-//! prose are never taken for a verdict on containers.
+//! Runs the compose plugin directly, to resolve files and apply models. Its exit code and messages
+//! never count as a verdict on containers.
 
 mod options;
 mod unresolved;
@@ -19,7 +19,7 @@ use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::fs::Stamp;
 use crate::sys::trust::{self, Owners};
 
-/// Where the docker CLI looks for plugins, after its configuration directory
+/// The folders in which the docker CLI looks for plugins, after its configuration directory
 /// (docker/cli `cli-plugins/manager`).
 const PLUGIN_DIRS: &[&str] = &[
     "/usr/local/lib/docker/cli-plugins",
@@ -28,12 +28,12 @@ const PLUGIN_DIRS: &[&str] = &[
     "/usr/libexec/docker/cli-plugins",
 ];
 
-/// A compose file with one bind whose source docker is not to make.
+/// A compose file with one bind mount that sets `create_host_path: false`.
 const NO_HOST_PATH: &[u8] = br#"{"services": {"one": {"image": "one", "volumes": [
     {"type": "bind", "source": "/one", "target": "/one", "bind": {"create_host_path": false}}
 ]}}}"#;
 
-/// The compose plugin of this host and the surroundings it always gets.
+/// The compose plugin of this host, and the environment it always runs in.
 pub struct Compose<'a> {
     exec: &'a dyn Exec,
     program: PathBuf,
@@ -46,8 +46,8 @@ impl<'a> Compose<'a> {
     /// Finds the plugin. Starts no process.
     ///
     /// # Errors
-    /// When there is no compose v2 plugin on this host, or somebody else than root could have written it or docker's
-    /// configuration.
+    /// Fails if this host has no compose v2 plugin, or a user other than root could have written
+    /// the plugin or docker's configuration.
     pub fn find(host: &str, config_dir: &Path, exec: &'a dyn Exec) -> Result<Compose<'a>, Problem> {
         let own = config_dir.join("cli-plugins");
         let dirs = std::iter::once(own.clone()).chain(PLUGIN_DIRS.iter().map(PathBuf::from));
@@ -70,14 +70,13 @@ impl<'a> Compose<'a> {
         Ok(Compose { exec, program, stamp, host, config_dir })
     }
 
-    /// What a cached answer of this compose is good for: the executable, the engine it talks to and
-    /// its configuration.
+    /// Returns a cache key for the output of this plugin: executable, engine and configuration.
     #[must_use]
     pub fn identity(&self) -> String {
         format!("{} {} {}", self.executable(), self.host, self.config_dir.key_text())
     }
 
-    /// Which executable it is, of which version.
+    /// Returns the path and file stamp of the executable, which identify its version.
     #[must_use]
     pub fn executable(&self) -> String {
         format!("{} {}", self.program.key_text(), self.stamp.key_text())
@@ -86,7 +85,7 @@ impl<'a> Compose<'a> {
     /// The version, such as `2.26.1`.
     ///
     /// # Errors
-    /// When it cannot be run, or is not version 2 or later.
+    /// Fails if it cannot be run, or is not version 2 or later.
     pub fn version(&self) -> Result<String, Problem> {
         let job = self.job(Duration::from_secs(20)).args(["version", "--short"]);
         let done = self.exec.run(&job).map_err(|error| self.trouble(&error))?;
@@ -108,7 +107,7 @@ impl<'a> Compose<'a> {
     /// `config --format json`: the resolved model, secrets included, and compose's warnings.
     ///
     /// # Errors
-    /// When compose cannot resolve the files; the message is compose's own, and may hold values
+    /// Fails if compose cannot resolve the files; the message is compose's own, and may hold values
     /// of env files: see `secrets`.
     pub fn config(&self, scope: &Scope, deadline: Duration) -> Result<(Vec<u8>, String), Problem> {
         let job = self.scoped(scope, deadline).args(["config", "--format", "json"]);
@@ -117,13 +116,14 @@ impl<'a> Compose<'a> {
         Ok((done.stdout, warnings))
     }
 
-    /// Whether the resolved model leaves `create_host_path: false` out, so that no word means false.
+    /// Returns true if this compose omits `create_host_path: false` from a model, so that a missing
+    /// key means false.
     ///
     /// # Errors
     /// As [`Compose::config`].
     pub fn leaves_out_no_host_path(&self) -> Result<bool, Problem> {
         let mut job = self.job(Duration::from_secs(20));
-        // Neither a project nor an `.env` of the folder it runs in has a say.
+        // Ignore any project or `.env` in the current folder.
         job = job.args(["-p", "asked", "--env-file", "/dev/null", "-f", "-"]);
         job = job.args(["config", "--format", "json"]);
         job.stdin = Some(NO_HOST_PATH.to_vec());
@@ -222,7 +222,7 @@ impl<'a> Compose<'a> {
             .env("COMPOSE_EXPERIMENTAL_GIT_REMOTE", "false")
             .env("COMPOSE_EXPERIMENTAL_OCI_REMOTE", "false")
             .env("DOCKER_CONFIG", &self.config_dir)
-            // An `.env` may say otherwise. What leaves a stack is for the plan to remove.
+            // An `.env` could turn this on, but only the plan may remove containers.
             .env("COMPOSE_REMOVE_ORPHANS", "false")
     }
 }
@@ -233,12 +233,11 @@ pub fn home() -> PathBuf {
     sys::env::var("HOME").map_or_else(|| "/root".into(), PathBuf::from)
 }
 
-/// Which package has it.
+/// The resolution for a missing or outdated plugin.
 const INSTALL: &str = "install the compose plugin: `apt install docker-compose-plugin` from docker's \
                        repository, or `docker-compose` from Debian 13 on";
 
-/// Why there is no plugin to run: a file that is none, the first version under its old name, or
-/// nothing.
+/// Explains why no plugin can be run: it is not executable, it is version 1, or it is missing.
 fn not_usable(found: Option<&PathBuf>, config_dir: &Path) -> Problem {
     if let Some(path) = found {
         let path = path.display();

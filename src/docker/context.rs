@@ -1,5 +1,4 @@
-//! Which engine the docker command talks to when nobody names one: that of its current context. Reads docker's
-//! own files, and changes nothing.
+//! Finds the engine of docker's current context. Reads docker's own files and changes nothing.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +11,7 @@ use crate::sys::trust::{self, Owners};
 
 /// No docker configuration comes near this.
 const BYTES_MAX: u64 = 1024 * 1024;
-/// What docker calls the engine that it finds without any context.
+/// The name of docker's built-in context.
 const DEFAULT: &str = "default";
 
 /// A docker context: an engine with a name.
@@ -20,7 +19,7 @@ const DEFAULT: &str = "default";
 pub struct Context {
     /// Its name.
     pub name: String,
-    /// Where its engine listens, as in `unix:///run/user/1000/docker.sock`.
+    /// The address of its engine, such as `unix:///run/user/1000/docker.sock`.
     pub host: String,
 }
 
@@ -48,17 +47,17 @@ struct Endpoint {
     host: String,
 }
 
-/// The context that is in use: `said` by `DOCKER_CONTEXT`, or else chosen with `docker context use`, which
-/// the `config.json` in `config_dir` has. Nothing if that is docker's default. `DOCKER_HOST`, which comes
-/// before both, is the caller's to know.
+/// Returns the current context: `from_env`, the value of `DOCKER_CONTEXT`, or else the one that
+/// `docker context use` wrote to `config.json`. Returns `None` for docker's default. The caller
+/// handles `DOCKER_HOST`, which overrides both.
 ///
 /// # Errors
-/// When there is no such context, or it names no engine: the docker command would fail as well.
+/// Fails if there is no such context, or it names no engine: the docker command would fail as well.
 pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context>, Problem> {
     let (name, by) = match said.filter(|name| !name.is_empty()) {
         Some(name) => (name, "DOCKER_CONTEXT"),
         None => {
-            // As docker does: a file that cannot be read says nothing.
+            // As in docker, an unreadable file counts as empty.
             let text = trust::read(&config_dir.join("config.json"), Owners::Root, BYTES_MAX)
                 .unwrap_or_default();
             let file: ConfigFile = serde_json::from_slice(&text).unwrap_or_default();

@@ -20,14 +20,14 @@ use crate::sys::env;
 use crate::sys::exec::{Exec, ExecError, Job, whole_path};
 use crate::sys::trust::{self, Owners, ReadError};
 
-/// Under this name docker keeps what belongs to docker.io.
+/// The key under which docker stores the credentials for docker.io.
 const HUB_KEY: &str = "https://index.docker.io/v1/";
-/// A helper that asks a person or a dead network is ended.
+/// The time limit of a helper, which may be waiting for a person or a dead network.
 const HELPER_DEADLINE: Duration = Duration::from_secs(20);
 /// No docker configuration comes near this.
 const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Who we are to one registry.
+/// The credentials for one registry.
 #[derive(Clone, PartialEq, Eq)]
 pub enum RegistryAuth {
     /// User and password, or user and access token.
@@ -51,7 +51,7 @@ impl fmt::Debug for RegistryAuth {
 }
 
 impl RegistryAuth {
-    /// Has it hidden, should anybody repeat it.
+    /// Registers the secret, so that it is masked in all output.
     fn keep_secret(&self) {
         let (RegistryAuth::Password { password: secret, .. } | RegistryAuth::IdentityToken(secret)) =
             self;
@@ -87,18 +87,18 @@ impl RegistryAuth {
     }
 }
 
-/// Why credentials could not be looked up. "There are none" is not an error.
+/// The reason why a look-up of credentials failed. Finding none is not an error.
 #[derive(Debug)]
 pub enum CredentialsError {
     /// docker's configuration cannot be read.
     Unreadable(PathBuf, io::Error),
-    /// It is not what docker writes. The text says where and why, and never quotes the file.
+    /// The configuration is malformed: its name and the flaw. Never quotes the file.
     Broken(String, String),
-    /// The name of a helper is not one.
+    /// The name of a helper is invalid.
     BadHelper(String),
     /// The helper could not be run or did not end.
     Helper(String, ExecError),
-    /// The helper refused; the second text is its own.
+    /// The helper failed: its name and its message.
     Refused(String, String),
 }
 
@@ -124,9 +124,9 @@ impl fmt::Display for CredentialsError {
 
 impl std::error::Error for CredentialsError {}
 
-/// Where credentials come from. Tests have their own.
+/// A source of credentials. Tests have their own.
 pub trait Credentials: Send + Sync {
-    /// What there is for `registry`, as [`super::reference::Named::registry`] names it.
+    /// Looks up the credentials for a [`super::reference::Named::registry`].
     ///
     /// # Errors
     /// See [`CredentialsError`].
@@ -173,7 +173,7 @@ impl Keychain {
         };
         let name = path.display().to_string();
         let config = ConfigFile::parse(&name, &text)?;
-        // As in docker, exactly one of the three is asked: a helper that has nothing ends it.
+        // As in docker, only one source is used: there is no fallback if the helper has nothing.
         let helper = config.cred_helpers.get(key).or(config.creds_store.as_ref());
         match helper.filter(|helper| !helper.is_empty()) {
             Some(helper) => self.ask_helper(helper, key),
@@ -229,17 +229,17 @@ impl Keychain {
     }
 }
 
-/// Where in a JSON text the trouble is. The message of serde would quote the value.
+/// Formats the position of a JSON error. The message of serde would quote the value.
 fn at(cause: &serde_json::Error) -> String {
     format!("line {}, column {}", cause.line(), cause.column())
 }
 
-/// The name under which docker keeps what belongs to this registry.
+/// Returns the key under which docker stores the credentials for a registry.
 fn server_key(registry: &str) -> &str {
     if registry == HUB { HUB_KEY } else { registry }
 }
 
-/// What a helper prints for `get`.
+/// The output of a helper's `get` command.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct HelperAnswer {
@@ -256,7 +256,7 @@ struct ConfigFile {
     cred_helpers: BTreeMap<String, String>,
 }
 
-/// What `docker login` stores without a helper.
+/// An entry that `docker login` stores when there is no helper.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Entry {
@@ -306,7 +306,7 @@ impl Entry {
     }
 }
 
-/// `https://host/v1/` and `host` are the same place.
+/// Extracts `host` from a key such as `https://host/v1/`.
 fn host_of(key: &str) -> &str {
     let rest = key.strip_prefix("https://").or_else(|| key.strip_prefix("http://")).unwrap_or(key);
     rest.split('/').next().unwrap_or(rest)

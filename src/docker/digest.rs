@@ -1,4 +1,4 @@
-//! Content digests. Only `sha256:` and 64 lower-case hex digits: nothing else is ever one.
+//! Content digests. Only `sha256:` with 64 lower-case hex digits is accepted.
 
 use std::fmt;
 
@@ -22,7 +22,7 @@ impl Digest {
         Digest(format!("sha256:{}", sha256(content)))
     }
 
-    /// With its `sha256:`.
+    /// The digest with its `sha256:` prefix.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -41,7 +41,7 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Whether this is 64 lower-case hex digits.
+/// Returns true for exactly 64 lower-case hex digits.
 pub(super) fn is_hex64(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }

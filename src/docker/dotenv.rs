@@ -1,14 +1,14 @@
-//! Env files the way compose reads them (compose-go `dotenv/parser.go`): which names they set, on
-//! which line, and to what. Expands nothing, and stops where compose would refuse the file.
+//! Parses env files as compose does (compose-go `dotenv/parser.go`). Expands nothing, and stops
+//! where compose would refuse the file.
 
 /// One name that an env file sets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
     /// The name.
     pub key: String,
-    /// The line it stands on, from 1.
+    /// The line number, from 1.
     pub line: usize,
-    /// What it is set to, without quotes and with nothing expanded; empty for a name alone.
+    /// The value, unquoted and unexpanded; empty for a bare name.
     pub value: String,
 }
 
@@ -24,7 +24,7 @@ pub fn assignments(text: &str) -> Vec<Assignment> {
     found
 }
 
-/// What is not read yet, and where it begins.
+/// The unread rest of a file, and its line number.
 struct Reader<'t> {
     rest: &'t str,
     line: usize,
@@ -72,14 +72,14 @@ impl<'t> Reader<'t> {
         self.rest.chars().next().filter(|first| matches!(first, '"' | '\''))
     }
 
-    /// To the end of the line, without a comment.
+    /// Reads a value up to the end of the line or a comment.
     fn unquoted(&mut self) -> &'t str {
         let line = self.rest.split('\n').next().unwrap_or_default();
         self.advance(line.len());
         line.split(" #").next().unwrap_or_default().trim()
     }
 
-    /// To the closing quote, on whatever line; a backslash keeps it from closing.
+    /// Reads a value up to the next unescaped `quote`, across lines.
     fn quoted(&mut self, quote: char) -> Option<String> {
         let mut value = String::new();
         let mut escaped = false;

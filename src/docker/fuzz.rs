@@ -1,5 +1,5 @@
-//! The parsers of what people write for docker, for `tests/fuzz`: env files, image names, docker's own
-//! configuration. Runs no helper.
+//! The parsers of what people write for docker, for `tests/fuzz`: env files, image names, docker's
+//! own configuration. Runs no helper.
 
 use std::fs;
 use std::sync::Arc;
@@ -55,7 +55,8 @@ fn dotenv(input: &[u8]) -> Option<u64> {
     if all.is_empty() { None } else { seen(&all) }
 }
 
-/// What is shown of a name, and what an engine is asked for, means the same image of the same registry.
+/// What is shown of a name, and what an engine is asked for, means the same image of the same
+/// registry.
 fn image_name(input: &[u8]) -> Option<u64> {
     let read = Reference::parse(&text(input)).ok()?;
     assert_eq!(Reference::parse(&read.to_string()).as_ref(), Ok(&read), "what is shown reads back");

@@ -5,14 +5,14 @@ use std::fmt;
 
 use super::digest::{Digest, is_hex64};
 
-/// Where a name without a registry lives.
+/// The registry of a name that has none.
 pub const HUB: &str = "docker.io";
 /// No repository name is longer, the registry included.
 const NAME_BYTES_MAX: usize = 255;
 /// No tag is longer.
 const TAG_BYTES_MAX: usize = 128;
 
-/// What the `image` of a compose service says.
+/// The `image` of a compose service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reference {
     /// An image id: it names one local image and no registry.
@@ -31,7 +31,7 @@ pub struct Named {
     digest: Option<Digest>,
 }
 
-/// Why a text is no image reference.
+/// The reason why a text is not an image reference.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReferenceError {
     text: String,
@@ -50,7 +50,7 @@ impl Reference {
     /// Reads a reference.
     ///
     /// # Errors
-    /// What docker refuses, and digests other than sha256.
+    /// Fails for references that docker refuses, and for digests other than sha256.
     pub fn parse(text: &str) -> Result<Reference, ReferenceError> {
         if let Some(id) = Digest::parse(text) {
             return Ok(Reference::Id(id));
@@ -66,7 +66,7 @@ impl Reference {
         }
     }
 
-    /// Whether what it names can change: it has a tag or nothing, and no digest.
+    /// Returns true for a name without a digest, which can come to mean another image.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         match self {
@@ -75,7 +75,7 @@ impl Reference {
         }
     }
 
-    /// Whether it is an image id.
+    /// Returns true for an image id.
     #[must_use]
     pub fn is_image_id(&self) -> bool {
         matches!(self, Reference::Id(_))
@@ -125,7 +125,7 @@ impl Named {
         self.digest.as_ref()
     }
 
-    /// What a registry or an engine is asked for: the digest, the tag, or `latest`.
+    /// The version to request from a registry or an engine: the digest, the tag, or `latest`.
     #[must_use]
     pub fn target(&self) -> &str {
         match (&self.digest, &self.tag) {
@@ -214,8 +214,9 @@ fn parse_named(text: &str) -> Result<Named, &'static str> {
     }
 }
 
-/// Whether the short form of a name of docker.io would be taken for an image id or for another registry. An
-/// engine is asked by short forms: it would show that registry the credentials for docker.io.
+/// Returns true if the short form of a docker.io name would parse as an image id or as another
+/// registry. The engine gets the short form, and would send that registry the docker.io
+/// credentials.
 fn means_another(short: &str) -> bool {
     Digest::parse(short).is_some() || is_hex64(short) || split_registry(short).1 != short
 }

@@ -13,8 +13,8 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
     read: health_address,
 }];
 
-/// What is asked is the host that is told, and neither password nor query is shown. The address is one that
-/// was checked.
+/// What is asked is the host that is told, and neither password nor query is shown. The address is
+/// one that was checked.
 fn health_address(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let is_checked = text.starts_with("http://") || text.starts_with("https://");

@@ -1,5 +1,5 @@
-//! Asks this host and its peers over HTTP whether the service works there, and puts the answers
-//! before [`decide::gate`](crate::decide::gate). It never stops, starts or remembers anything.
+//! Probes the health URLs of this host and its peers, and passes the results to
+//! [`decide::gate`](crate::decide::gate). Never stops, starts or stores anything.
 
 use std::time::Duration;
 
@@ -25,12 +25,12 @@ pub use own::{HostIdentity, Own, OwnBy};
 pub use probe::{Peers, Probe, ProbeFailure, ProbeResult};
 pub use target::HealthUrl;
 
-/// So often must the own address fail in a row before the service counts as down.
+/// The number of consecutive failures of the local URL after which the service counts as down.
 const LOCAL_PROBES: usize = 3;
-/// Between two probes of the own address.
+/// The pause between two probes of the local URL.
 const LOCAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// Asks addresses.
+/// Probes health URLs.
 #[derive(Clone, Copy)]
 pub struct Prober<'a> {
     /// Sends the requests: over TCP, straight to the host.
@@ -41,20 +41,20 @@ pub struct Prober<'a> {
     pub clock: &'a dyn Clock,
     /// Set when we are asked to stop: no probe begins after that.
     pub cancel: &'a Cancel,
-    /// Who this host is.
+    /// The names and addresses of this host.
     pub identity: &'a HostIdentity,
 }
 
-/// Whether the own address has ever answered 2xx, as remembered.
+/// The recorded history of the local URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UrlHistory {
-    /// It has: its silence means something.
+    /// It has answered 2xx before, so a failure means that the service is down.
     Answered,
-    /// Not that anybody knows.
+    /// It is not known to have answered 2xx.
     NeverAnswered,
 }
 
-/// What the gate is asked.
+/// The input of a quorum check.
 #[derive(Debug, Clone, Copy)]
 pub struct GateQuery<'a> {
     /// `health.peers_required`.
@@ -63,7 +63,7 @@ pub struct GateQuery<'a> {
     pub peers: &'a [HealthUrl],
     /// `health.local_url`.
     pub local: Option<&'a HealthUrl>,
-    /// Whether `local` is known to have answered.
+    /// The history of `local`.
     pub history: UrlHistory,
     /// The containers that would be stopped.
     pub stopping: &'a [Stopping],
@@ -71,24 +71,24 @@ pub struct GateQuery<'a> {
     pub timeout: Duration,
 }
 
-/// What the gate says, and what it saw.
+/// The decision of the gate, and the probes behind it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub struct GateReport {
     /// The decision.
     pub judgement: Judgement,
-    /// What the own address said, if it was asked; [`LocalUrl::Answers`] is to be remembered.
+    /// The result for the local URL, if probed. The caller should record [`LocalUrl::Answers`].
     pub local: Option<LocalUrl>,
-    /// What the peers said, if they were asked.
+    /// The results for the peers, if probed.
     pub peers: Option<Peers>,
 }
 
 impl Prober<'_> {
-    /// Asks for as much as the decision takes: nothing if no peer is required, no address if no
-    /// container works, no peer if the service is down here.
+    /// Checks the quorum with as few probes as possible: none if no peer is required or no
+    /// container works, and no peers if the service is down here.
     ///
     /// # Errors
-    /// We were asked to stop.
+    /// The work was cancelled.
     pub fn ask(&self, question: &GateQuery) -> Result<GateReport, Problem> {
         if question.required == 0 {
             let judgement = judge(question, Standing::Up, &[]);
@@ -109,11 +109,10 @@ impl Prober<'_> {
         Ok(GateReport { judgement: judge(question, stands, &said), local, peers: Some(peers) })
     }
 
-    /// Asks the own address: once, and if it has answered before, three times before it counts as
-    /// failed.
+    /// Probes the local URL. If it has answered before, only three failures in a row count.
     ///
     /// # Errors
-    /// We were asked to stop.
+    /// The work was cancelled.
     pub fn local(
         &self,
         target: &HealthUrl,
@@ -142,7 +141,7 @@ impl Prober<'_> {
         Ok(LocalUrl::Fails(format!("{target} failed {LOCAL_PROBES} probes in a row: {why}")))
     }
 
-    /// Asks one address once, whoever it is.
+    /// Probes one URL once, even if it points to this host.
     #[must_use]
     pub fn probe(&self, target: &HealthUrl, timeout: Duration) -> Probe {
         let start = self.clock.monotonic();

@@ -1,5 +1,4 @@
-//! Which of the listed peers is this host itself. It reads who the host is and decides; it sends
-//! nothing.
+//! Recognises this host among the listed peers. Sends nothing.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,7 +8,7 @@ use crate::sys::interfaces::OwnAddresses;
 
 use super::target::HealthUrl;
 
-/// Who this host is, on the network.
+/// The names and addresses of this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostIdentity {
     /// Its names besides `localhost`, lower case.
@@ -21,18 +20,18 @@ pub struct HostIdentity {
 /// A listed peer that is this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Own {
-    /// Where it is listed, fit to be shown.
+    /// The listed URL, without secrets.
     pub url: String,
-    /// How it is known.
+    /// The evidence that it is this host.
     pub by: OwnBy,
 }
 
-/// How a peer is known to be this host.
+/// The evidence that a peer is this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OwnBy {
-    /// The name is one of this host.
+    /// The host name is one of ours.
     Name,
-    /// This address of it is one of this host.
+    /// The host name resolves to this address of ours.
     Address(IpAddr),
 }
 
@@ -45,32 +44,32 @@ impl fmt::Display for Own {
     }
 }
 
-/// What the addresses of a peer say about who it is.
+/// The identity of a peer, judged by its addresses.
 pub(super) enum PeerIdentity {
     /// This host.
     Own(Own),
-    /// Another.
+    /// Another host.
     Other,
-    /// Cannot be told, and why.
+    /// The addresses of this host could not be read, for this reason.
     Unknown(String),
 }
 
 impl HostIdentity {
-    /// Reads it now: interfaces come and go.
+    /// Reads the current names and addresses, which can change at any time.
     #[must_use]
     pub fn read() -> HostIdentity {
         let addresses = OwnAddresses::read().map_err(|cause| cause.to_string());
         HostIdentity { names: dns::own_names(), addresses }
     }
 
-    /// Whether the name alone shows that it is this host.
+    /// Recognises this host by the name in a URL.
     pub(super) fn by_name(&self, target: &HealthUrl) -> Option<Own> {
         let host = target.host();
         let own = host == "localhost" || self.names.iter().any(|name| name == host);
         own.then(|| Own { url: target.to_string(), by: OwnBy::Name })
     }
 
-    /// Who it is by the addresses of its name: one of ours is enough.
+    /// Identifies a peer by its addresses. One address of this host is enough for a match.
     pub(super) fn by_address(&self, target: &HealthUrl, found: &[IpAddr]) -> PeerIdentity {
         let known = match &self.addresses {
             Ok(known) => known,

@@ -1,5 +1,4 @@
-//! All peers at once, in a bounded number of threads, without this host. It asks each once and
-//! never again.
+//! Probes all peers except this host, once each, in a bounded number of threads.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -15,7 +14,7 @@ use super::target::HealthUrl;
 /// Peers asked at the same time. A fleet of 50 hosts takes two rounds at worst.
 pub(super) const PARALLEL_MAX: usize = 32;
 
-/// What became of one entry of the list.
+/// The result for one entry of the peer list.
 enum Seen {
     Own(Own),
     Asked(Probe),
@@ -25,14 +24,14 @@ impl Prober<'_> {
     /// Asks all peers but this host. Takes about `timeout` for every [`PARALLEL_MAX`] of them.
     ///
     /// # Errors
-    /// We were asked to stop.
+    /// The work was cancelled.
     pub fn peers(&self, targets: &[HealthUrl], timeout: Duration) -> Result<Peers, Problem> {
         self.go_on()?;
         let next = AtomicUsize::new(0);
         let mut seen = thread::scope(|scope| {
             let work = || self.work(targets, timeout, &next);
             let mut helpers = Vec::new();
-            // The calling thread is one of them: without any other it still gets done.
+            // The calling thread works too, so all peers are probed even if no thread starts.
             for _ in 1..targets.len().min(PARALLEL_MAX) {
                 match thread::Builder::new().name("probe".to_owned()).spawn_scoped(scope, work) {
                     Ok(helper) => helpers.push(helper),

@@ -1,4 +1,4 @@
-//! What came of asking one address: healthy, or why not, in words that say where to look.
+//! The results of probes, and their messages.
 
 use std::fmt;
 use std::io;
@@ -9,35 +9,35 @@ use crate::decide::gate::{Answer, Peer};
 use crate::sys::dns::NameError;
 use crate::sys::http::{Head, HttpError};
 
-/// What the peers said, in the order in which they are listed.
+/// The results for all peers, in the order in which they are listed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peers {
-    /// Those that were asked.
+    /// The peers that were probed.
     pub probes: Vec<Probe>,
-    /// Those that turned out to be this host, and were not.
+    /// The entries that were skipped because they are this host.
     pub own: Vec<Own>,
 }
 
 impl Peers {
-    /// How many are healthy.
+    /// Counts the healthy peers.
     #[must_use]
     pub fn healthy(&self) -> usize {
         self.probes.iter().filter(|probe| matches!(probe.verdict, ProbeResult::Healthy(_))).count()
     }
 }
 
-/// One address asked once.
+/// One request to one health URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
-    /// Where, fit to be shown.
+    /// The URL, without secrets.
     pub url: String,
-    /// What came.
+    /// The result.
     pub verdict: ProbeResult,
-    /// How long it took.
+    /// The duration of the probe.
     pub elapsed: Duration,
 }
 
-/// What came of a probe.
+/// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeResult {
     /// An answer with this 2xx status, in time.
@@ -46,7 +46,7 @@ pub enum ProbeResult {
     Unhealthy(ProbeFailure),
 }
 
-/// Why an address does not count as healthy.
+/// The reason why a probe failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeFailure {
     /// No answer within this time.
@@ -63,14 +63,14 @@ pub enum ProbeFailure {
     Name(NameError),
     /// The connection could not be made, or broke before there was an answer.
     Broken(String),
-    /// What came is not HTTP.
+    /// The answer is not HTTP.
     NotHttp(String),
     /// It might be this host itself, whose own addresses could not be read.
     PerhapsOwn(String),
 }
 
 impl ProbeResult {
-    /// What an answer means to a request that had `left` of the `limit` of its probe.
+    /// Classifies the answer to a request that had `left` of its probe's `limit`.
     pub(super) fn of(
         answer: Result<Head, HttpError>,
         left: Duration,
@@ -132,7 +132,7 @@ impl fmt::Display for Probe {
     }
 }
 
-/// What the gate needs of it.
+/// Reduces a probe to the facts that the gate needs.
 impl From<&Probe> for Peer {
     fn from(probe: &Probe) -> Peer {
         let answer = match &probe.verdict {

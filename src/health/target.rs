@@ -1,12 +1,11 @@
-//! A health address: what is sent to it and how it is shown. It never shows credentials or a query.
+//! Health URLs, split for sending and for display. Never displays credentials or a query.
 
 use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// A health address that has been checked as such by whoever read it. One that is none after all
-/// is simply never healthy.
+/// A health URL that the caller has validated. An invalid one is never healthy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HealthUrl {
     url: String,
@@ -58,7 +57,7 @@ impl HealthUrl {
     }
 }
 
-/// Fit to be shown to anybody: without credentials and query.
+/// Leaves out credentials and the query.
 impl fmt::Display for HealthUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.shown)
@@ -79,7 +78,7 @@ fn host_of(place: &str) -> &str {
     }
 }
 
-/// Undoes percent-encoding; what is no such code stays.
+/// Decodes percent-encoding. Invalid escapes stay as they are.
 fn unescape(text: &str) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

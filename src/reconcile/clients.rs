@@ -1,5 +1,4 @@
-//! The outside world as a pass sees it: engine, registries and compose, each found when first asked
-//! for, and each distinct image asked for once.
+//! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
 pub mod process_cache;
 mod registries;
@@ -28,10 +27,10 @@ use process_cache::ProcessCache;
 
 pub use registries::LookupFailure;
 
-/// Where docker is, as the configuration and the environment say.
+/// The location of docker, from the configuration and the environment.
 #[derive(Debug, Clone, Default)]
 pub struct DockerPlace {
-    /// The engine's address; the default socket when not said.
+    /// The engine's address.
     pub host: EngineAddress,
     /// The folder of docker's `config.json` and plugins.
     pub config_dir: PathBuf,
@@ -41,10 +40,10 @@ pub struct DockerPlace {
     pub helper_env: Vec<(OsString, OsString)>,
 }
 
-/// Where the engine listens, and who says so.
+/// The address of the engine, by its origin.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum EngineAddress {
-    /// Nobody: docker's own default.
+    /// Docker's default socket.
     #[default]
     Default,
     /// `docker.host` in the configuration: `unix://…`.
@@ -53,7 +52,7 @@ pub enum EngineAddress {
     Environment(String),
     /// The docker context that is in use.
     Context(Context),
-    /// A docker context is in use that cannot be used.
+    /// The current docker context is unusable.
     Lost(Problem),
 }
 
@@ -82,25 +81,26 @@ impl EngineAddress {
     }
 }
 
-/// Everything outside that a pass talks to.
+/// The connections of a pass to the outside world.
 pub struct Clients<'a> {
     /// Runs children.
     pub exec: Arc<dyn Exec>,
-    /// Tells the time.
+    /// The clock.
     pub clock: &'a dyn Clock,
     /// Set when we are asked to stop.
     pub cancel: Cancel,
-    /// With which a run says that it is changing something.
+    /// Protects a change in progress from a request to stop.
     pub stop: Stop,
-    /// What makes its runs happen: a public name.
+    /// The public name of the trigger of this pass.
     pub trigger: &'static str,
-    /// What it shares with others in this process, and since when it is there.
+    /// The cache shared with other passes of this process, and the monotonic start time of this
+    /// pass.
     shared: Option<(Arc<ProcessCache>, Duration)>,
     place: DockerPlace,
     engine: OnceCell<Result<Engine, Problem>>,
     info: OnceCell<Option<Info>>,
     registry: OnceCell<RegistryClient>,
-    /// Registries that were silent; with others in this process it is theirs that count.
+    /// The registries that timed out. Unused if there is a process cache, which has its own list.
     silences: RefCell<Silences>,
     digests: RefCell<BTreeMap<Named, Result<Digest, LookupFailure>>>,
     sizes: RefCell<BTreeMap<String, Option<u64>>>,
@@ -109,7 +109,7 @@ pub struct Clients<'a> {
 }
 
 impl<'a> Clients<'a> {
-    /// A host about which nothing is known yet.
+    /// Creates the clients without connecting to anything.
     #[must_use]
     pub fn new(
         exec: Arc<dyn Exec>,
@@ -138,15 +138,15 @@ impl<'a> Clients<'a> {
     /// The engine.
     ///
     /// # Errors
-    /// When it cannot be reached; asked once, the answer holds for the pass.
+    /// Fails if the engine cannot be reached. The first result is kept for the whole pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
         self.engine.get_or_init(|| self.connect_engine()).as_ref().map_err(Problem::clone)
     }
 
-    /// The engine over a connection of its own: one that is about to end takes no new ones.
+    /// Opens a new connection to the engine. An engine that is shutting down accepts none.
     ///
     /// # Errors
-    /// When it cannot be reached now.
+    /// Fails if it cannot be reached now.
     pub fn connect_engine(&self) -> Result<Engine, Problem> {
         let address = &self.place.host;
         if let EngineAddress::Lost(problem) = address {
@@ -159,13 +159,13 @@ impl<'a> Clients<'a> {
         })
     }
 
-    /// What the engine says of itself, if it answers.
+    /// The engine's description of itself, if it answers. Requested once in a pass.
     pub fn info(&self) -> Option<&Info> {
         self.info.get_or_init(|| self.engine().ok()?.info().ok()).as_ref()
     }
 
-    /// Does some work that waits for others, and has the engine say meanwhile what it says of itself,
-    /// which takes it some milliseconds and will be asked for.
+    /// Runs `work` while fetching [`Clients::info`], which takes some milliseconds and is needed
+    /// next.
     pub fn while_prefetching_info<T>(&self, work: impl FnOnce() -> T) -> T {
         let (Ok(engine), None) = (self.engine(), self.info.get()) else { return work() };
         thread::scope(|threads| {
@@ -178,25 +178,25 @@ impl<'a> Clients<'a> {
         })
     }
 
-    /// The same for runs that something else makes happen.
+    /// Sets the name of the trigger.
     #[must_use]
     pub fn triggered_by(self, trigger: &'static str) -> Clients<'a> {
         Clients { trigger, ..self }
     }
 
-    /// The same for runs that share what they learn of remotes and registries.
+    /// Shares fetch results and registry answers with other passes through a cache.
     #[must_use]
     pub fn sharing(self, shared: &Arc<ProcessCache>) -> Clients<'a> {
         Clients { shared: Some((Arc::clone(shared), self.clock.monotonic())), ..self }
     }
 
-    /// How a fetch of another run ended since this one began, if one did.
+    /// Returns the result of another pass's fetch, if it ended after this pass began.
     pub fn fetched_meanwhile(&self, config: &Config) -> Option<Result<(), Problem>> {
         let (fetches, began) = self.shared.as_ref()?;
         fetches.since(config, *began)
     }
 
-    /// A fetch has ended just now.
+    /// Shares the result of a fetch that has just ended.
     pub fn note_fetch(&self, config: &Config, outcome: Result<(), Problem>) {
         if let Some((fetches, _)) = &self.shared {
             fetches.ended(config, self.clock.monotonic(), outcome);
@@ -206,7 +206,7 @@ impl<'a> Clients<'a> {
     /// The compose plugin.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if there is none.
     pub fn compose(&self) -> Result<Compose<'_>, Problem> {
         if let EngineAddress::Lost(problem) = &self.place.host {
             return Err(problem.clone());
@@ -220,7 +220,7 @@ impl<'a> Clients<'a> {
         self.place.host.as_str()
     }
 
-    /// What a docker command needs in its environment to talk to the same engine as we do.
+    /// The variables that point a docker command at the same engine and configuration.
     #[must_use]
     pub fn docker_env(&self) -> [(&'static str, OsString); 2] {
         let config_dir = self.place.config_dir.clone().into_os_string();

@@ -1,5 +1,5 @@
-//! Writes files below one folder and never outside of it, whatever the paths are: every folder on the way
-//! is opened by its handle, and no link is followed.
+//! Writes files below one folder and never outside of it, whatever the paths are: every folder on
+//! the way is opened by its handle, and no link is followed.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -9,8 +9,8 @@ use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, open, openat, symlinkat, unlinkat};
 
-/// Opens a folder, and nothing else. `openat2` with `RESOLVE_BENEATH` would do the same for a whole path
-/// at once; step by step it holds on every kernel and under every seccomp profile.
+/// Opens a folder, and nothing else. `openat2` with `RESOLVE_BENEATH` would do the same for a whole
+/// path at once; step by step it holds on every kernel and under every seccomp profile.
 const FOLDER: OFlags =
     OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC).union(OFlags::RDONLY);
 
@@ -18,7 +18,7 @@ const FOLDER: OFlags =
 #[derive(Debug)]
 pub struct Beneath {
     root: OwnedFd,
-    /// The folder that was written into last: most files lie beside the one before.
+    /// The folder of the last write, cached because most files lie beside the previous one.
     last: Option<(PathBuf, OwnedFd)>,
 }
 
@@ -26,7 +26,7 @@ impl Beneath {
     /// Makes a folder, mode 0700, unless it is there.
     ///
     /// # Errors
-    /// What mkdir(2) and open(2) say.
+    /// Any failure of mkdir(2) or open(2).
     pub fn create(path: &Path) -> io::Result<Beneath> {
         match rustix::fs::mkdir(path, Mode::RWXU) {
             Ok(()) | Err(rustix::io::Errno::EXIST) => {}
@@ -38,7 +38,7 @@ impl Beneath {
     /// Makes a folder in a folder that is there.
     ///
     /// # Errors
-    /// A path that is not plain or leads over a link, or what mkdir(2) says.
+    /// Fails if the path has `..`, is absolute or leads through a link, or if mkdir(2) fails.
     pub fn folder(&mut self, path: &Path) -> io::Result<()> {
         let (above, name) = self.above(path)?;
         Ok(mkdirat(above, name, Mode::RWXU)?)
@@ -69,7 +69,7 @@ impl Beneath {
     /// Removes a file or a link.
     ///
     /// # Errors
-    /// As [`Beneath::folder`], or what unlink(2) says.
+    /// As [`Beneath::folder`], or any failure of unlink(2).
     pub fn remove(&mut self, path: &Path) -> io::Result<()> {
         let (above, name) = self.above(path)?;
         Ok(unlinkat(above, name, AtFlags::empty())?)
@@ -84,7 +84,7 @@ impl Beneath {
         Ok(symlinkat(target, above, name)?)
     }
 
-    /// The folder that a path lies in, by its handle, and the name in there.
+    /// Returns the handle of a path's parent folder, and the file name.
     fn above<'p>(&mut self, path: &'p Path) -> io::Result<(&OwnedFd, &'p OsStr)> {
         let odd = || io::Error::other(format!("{} is no path below a folder", path.display()));
         let is_plain = path.components().all(|part| matches!(part, Component::Normal(_)));

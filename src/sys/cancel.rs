@@ -1,5 +1,5 @@
-//! Being asked to stop, and being seen to be alive: whoever works looks at its flag before and during
-//! every wait, and each look is remembered.
+//! A cancellation flag that doubles as a sign of life. Work checks it before and during every wait,
+//! and the time of the last check is kept.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +13,7 @@ pub struct Cancel(Arc<Inner>);
 struct Inner {
     set: AtomicBool,
     made: Instant,
-    /// When it was looked at last, in milliseconds since it was made.
+    /// The time of the last check, in milliseconds since `made`.
     looked_ms: AtomicU64,
 }
 
@@ -29,19 +29,19 @@ impl Default for Cancel {
 }
 
 impl Cancel {
-    /// Asks.
+    /// Requests cancellation.
     pub fn set(&self) {
         self.0.set.store(true, Ordering::SeqCst);
     }
 
-    /// Whether somebody asked.
+    /// Returns true if cancellation was requested, and notes the time of this check.
     #[must_use]
     pub fn is_set(&self) -> bool {
         self.0.looked_ms.store(self.age_ms(), Ordering::Relaxed);
         self.0.set.load(Ordering::SeqCst)
     }
 
-    /// For how long nobody has looked.
+    /// Returns the time since the last check.
     #[must_use]
     pub fn unseen_for(&self) -> Duration {
         let looked = self.0.looked_ms.load(Ordering::Relaxed);

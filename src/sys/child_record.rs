@@ -1,5 +1,5 @@
-//! Which child a run has in flight, written beside its lock, so that the run after a killed one can
-//! end what it left. A process is named by group, start time and boot: ids alone are used again.
+//! Records the running child beside a run's lock, so that the next run can end it if this one is
+//! killed. A process is identified by group, start time and boot, because ids are reused.
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc, and its own records")]
 
@@ -24,8 +24,8 @@ pub struct ChildRecord {
     boot: String,
 }
 
-/// Stands in the environment of a recorded child, with the place of its record: by it a child is
-/// found whose maker died before it could write down which one it is.
+/// The variable that holds the record's path in a child's environment. It identifies a child whose
+/// parent died before writing the record.
 pub const MARK: &str = "RENEW_CHILD";
 
 impl ChildRecord {
@@ -39,13 +39,13 @@ impl ChildRecord {
         }
     }
 
-    /// Says that a child is about to be started. Not synced, nor is what follows: it mostly has to
+    /// Writes an empty record before a child starts. Records are not synced: they mostly have to
     /// outlive this process, not this boot.
     pub fn announce(path: &Path) {
         ChildRecord::note(path, b"");
     }
 
-    /// Writes something down that whoever comes after a kill has to know.
+    /// Writes `text` for the run that follows a kill. A failure is only logged.
     pub fn note(path: &Path, text: &[u8]) {
         if let Err(cause) = fs::write(path, text) {
             log::warn!("cannot note the running child in {}: {cause}", path.display());
@@ -62,7 +62,7 @@ impl ChildRecord {
         let _ = fs::remove_file(path);
     }
 
-    /// When the record at `path` was made, in seconds since 1970; nothing if there is none.
+    /// Returns the modification time of the record at `path` in seconds since 1970, if it exists.
     #[must_use]
     pub fn made_at(path: &Path) -> Option<i64> {
         fs::symlink_metadata(path).ok().map(|meta| meta.mtime())
@@ -103,8 +103,7 @@ impl ChildRecord {
     }
 }
 
-/// The groups of living processes that carry the mark of a record: proc(5) `/proc/PID/environ` has
-/// what a process was started with.
+/// Finds the process groups whose [`MARK`] names this record, in `/proc/PID/environ` (proc(5)).
 fn marked(path: &Path) -> Vec<Pid> {
     let mark = format!("{MARK}={}", path.display());
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();

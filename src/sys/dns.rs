@@ -1,5 +1,5 @@
-//! Names of hosts: their addresses, looked up within a deadline, and the names of this host. A
-//! resolver that never answers costs a bounded number of threads and no caller its time.
+//! Resolves host names within a deadline, and finds the names of this host. A resolver that never
+//! answers blocks a bounded number of threads, and no caller beyond its deadline.
 
 use std::fmt;
 use std::io;
@@ -12,16 +12,16 @@ use std::time::{Duration, Instant};
 use super::env;
 use super::fs::read_bounded;
 
-/// Look-ups in flight at most. The resolver of the system cannot be told to stop; this many threads
-/// may wait for one that is dead, and each ends when the resolver gives up.
+/// The limit on concurrent look-ups. The system's resolver cannot be interrupted, so each thread
+/// lives until the resolver gives up.
 const LOOKUPS_MAX: usize = 32;
-/// No file of names that a person keeps comes near this.
+/// The size limit of `/etc/hosts` and `/etc/resolv.conf`.
 const HOSTS_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Why a name has no addresses.
+/// The reason why a name was not resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NameError {
-    /// The resolver says so, in its words.
+    /// The resolver failed with this message.
     Unknown(String),
     /// No answer within this time.
     Timeout(Duration),

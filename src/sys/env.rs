@@ -32,8 +32,8 @@ pub fn effective_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-/// Whether the kernel hands programs for another processor to an emulator; `architecture` is as image
-/// manifests call it. The names are those that QEMU registers.
+/// Returns true if the kernel has a QEMU emulator registered for `architecture`, which is named as
+/// in image manifests.
 #[must_use]
 pub fn emulates(architecture: &str) -> bool {
     let machine = match architecture {
@@ -55,8 +55,8 @@ pub fn search_path() -> OsString {
     })
 }
 
-/// Whether the docker engine of this host finds a program by its own search path, which only root and the
-/// engine's own user can see. None where nobody can tell.
+/// Checks if `program` is in the `PATH` of this host's docker engine. Returns `None` if that cannot
+/// be read; only root and the engine's user may read it.
 #[must_use]
 pub fn engine_finds(program: &str) -> Option<bool> {
     let mut known = None;
@@ -67,7 +67,7 @@ pub fn engine_finds(program: &str) -> Option<bool> {
         let environment = fs::read(process.join("environ")).ok()?;
         let path =
             environment.split(|byte| *byte == 0).find_map(|one| one.strip_prefix(b"PATH="))?;
-        // It may have another root than we have.
+        // The engine may have another root directory.
         let below = |folder: PathBuf| {
             process.join("root").join(folder.strip_prefix("/").unwrap_or(&folder)).join(program)
         };
@@ -104,7 +104,7 @@ pub fn account(uid: u32) -> Option<Account> {
     })
 }
 
-/// Where this process was started; the root folder when that is gone.
+/// The current directory, or `/` if it was deleted.
 #[must_use]
 pub fn current_dir() -> PathBuf {
     std::env::current_dir().unwrap_or_else(|_| PathBuf::from("/"))

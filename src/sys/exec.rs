@@ -21,10 +21,10 @@ pub use crate::sys::cancel::Cancel;
 pub use crate::sys::identity::Identity;
 pub use job::{Job, Output};
 
-/// How often a quiet child is looked at: it may have exited while a grandchild holds its pipes.
+/// The interval for polling a quiet child. It may have exited while a grandchild holds its pipes.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How a child ended.
+/// The exit status of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     /// By itself, with this code.
@@ -33,10 +33,10 @@ pub enum Exit {
     Signal(i32),
 }
 
-/// What a child left behind.
+/// The exit status and output of a finished child.
 #[derive(Debug, Clone)]
 pub struct Done {
-    /// How it ended.
+    /// The exit status.
     pub exit: Exit,
     /// All of its standard output.
     pub stdout: Vec<u8>,
@@ -45,7 +45,7 @@ pub struct Done {
 }
 
 impl Done {
-    /// Whether it ended with code 0.
+    /// Returns true for exit code 0.
     #[must_use]
     pub fn ok(&self) -> bool {
         self.exit == Exit::Code(0)
@@ -68,7 +68,7 @@ fn text_of(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).trim().to_owned()
 }
 
-/// Why a child has no result.
+/// The reason why a child has no result.
 #[derive(Debug)]
 pub enum ExecError {
     /// The executable is not there.
@@ -79,7 +79,7 @@ pub enum ExecError {
     Deadline(PathBuf, Duration, String),
     /// It was ended because we were asked to stop.
     Cancelled,
-    /// It wrote more than a child of ours may.
+    /// Its standard output exceeded the limit.
     TooMuchOutput(PathBuf),
 }
 
@@ -117,7 +117,7 @@ pub trait Exec: Send + Sync {
 pub struct SystemExec {
     /// Ends every child that is running when it is set.
     pub cancel: Cancel,
-    /// The `renew` that starts programs as other users (see [`helper`]); this very program if not said.
+    /// The `renew` that starts programs as other users (see [`helper`]). Defaults to this program.
     pub helper: Option<PathBuf>,
 }
 
@@ -155,7 +155,7 @@ impl Exec for SystemExec {
         let outcome = attend(child, pgid, job, &self.cancel);
         // Whatever the child left in its group would otherwise outlive us unseen.
         let _ = kill_process_group(pgid, Signal::KILL);
-        // What did not end by itself may have left something, and its record tells when it began.
+        // A killed child may have left files behind. Its record stays, to show when it started.
         let by_itself = matches!(&outcome, Ok(Done { exit: Exit::Code(_), .. }));
         if let (Some(path), true) = (&job.record, by_itself) {
             ChildRecord::clear(path);
@@ -170,7 +170,8 @@ fn spawn(job: &Job, helper: &Path) -> io::Result<Child> {
     let program = whole_path(job).ok_or(io::ErrorKind::NotFound)?;
     let mut command = Command::new(if job.identity.is_some() { helper } else { &program });
     match job.identity {
-        // Its session is a new process group too; a leader of a group could not make one (setsid(2)).
+        // Its session is a new process group too; a leader of a group could not make one
+        // (setsid(2)).
         Some(identity) => command.args(helper::arguments(identity, &program)),
         None => command.arg0(&job.program).process_group(0),
     };
@@ -194,7 +195,7 @@ fn spawn(job: &Job, helper: &Path) -> io::Result<Child> {
     Ok(child)
 }
 
-/// Where the executable of a job is: a name is looked up in the `PATH` of its own environment.
+/// Finds the executable of a job. A bare name is looked up in the job's own `PATH`.
 #[must_use]
 pub fn whole_path(job: &Job) -> Option<PathBuf> {
     if job.program.components().count() > 1 || job.program.is_absolute() {
@@ -229,14 +230,15 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
                 io::ErrorKind::FileTooLarge => ExecError::TooMuchOutput(job.program.clone()),
                 _ => ExecError::Io(job.program.clone(), cause),
             });
-            // First of all: the end of its input would tell it to go on.
+            // Kill before closing: the child would take the end of its input as a reason to
+            // proceed.
             send(&mut child, pgid, Signal::KILL);
             pipes.close();
             (sent, end) = (Sent::Kill, instant + job.grace);
         }
         match child.try_wait() {
             Ok(Some(status)) => {
-                // A grandchild may hold the pipes open; what it still says is not waited for long.
+                // A grandchild may hold the pipes open. Wait only briefly for its output.
                 let since = *exited_at.get_or_insert(instant);
                 if pipes.all_closed() || instant > since + Duration::from_secs(1) {
                     break status;

@@ -1,5 +1,6 @@
-//! Work on files by their paths, always in somebody's name: renew's own in folders that nobody else can write, or
-//! that of a working tree's owner. So no link and no swapped folder of that owner leads root anywhere.
+//! File operations with the rights of a chosen user: renew's own in folders that nobody else can
+//! write, or those of a working tree's owner. That owner thus cannot mislead root with a link or a
+//! swapped folder.
 
 #![expect(clippy::disallowed_methods, reason = "the replacement of these calls")]
 
@@ -11,13 +12,14 @@ use std::path::{Path, PathBuf};
 use super::beneath::Beneath;
 use super::identity::Identity;
 
-/// The files of this host as one user may read and change them. Every method fails with the error of its system
-/// call, or because that user's identity cannot be taken on.
+/// The files of this host as one user may read and change them. Every method fails with the error
+/// of its system call, or because that user's identity cannot be taken on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Files(Option<Identity>);
 
 impl Files {
-    /// With renew's own rights. Only for folders that passed `trust`, and temporary ones that renew made.
+    /// With renew's own rights. Only for folders that passed `trust`, and temporary ones that renew
+    /// made.
     pub const OWN: Files = Files(None);
 
     /// With the rights of `owner`, or renew's own if there is no other.
@@ -104,7 +106,8 @@ impl Files {
         self.work(|| fs::remove_dir_all(dir))
     }
 
-    /// Works below a folder without following any link: for a working tree, in parts of which containers write.
+    /// Works below a folder without following any link: for a working tree, in parts of which
+    /// containers write.
     pub fn beneath(
         self,
         dir: &Path,

@@ -14,8 +14,8 @@ use rustix::fs::{Mode, OFlags};
 
 use super::clock::{Clock, SystemClock};
 
-/// Stands before the id of its maker in every temporary name. Names of services, and so of files
-/// that are to stay, cannot have it.
+/// Precedes the process id in every temporary name. Service names, and so the names of permanent
+/// files, cannot contain it.
 pub(super) const MAKER: char = '~';
 
 /// No path is longer (`PATH_MAX` of limits.h).
@@ -61,7 +61,7 @@ pub fn read_bounded(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 /// Checks that [`read_bounded`] would read a file, without opening it.
 ///
 /// # Errors
-/// [`io::ErrorKind::Other`] for what is not a regular file or is too large; else why it cannot be looked at.
+/// [`io::ErrorKind::Other`] if the file is not regular or too large; otherwise the system's error.
 pub fn check_regular(path: &Path, limit: u64) -> io::Result<()> {
     let handle = handle_of(path)?;
     check_kind(&handle)?;
@@ -85,14 +85,14 @@ pub(super) fn read_handle(handle: &File, path: &Path, limit: u64) -> io::Result<
 /// Reads a file that renew wrote into a folder of its own, whatever its size.
 ///
 /// # Errors
-/// When it cannot be read, or is a link.
+/// Fails if it cannot be read, or is a link.
 pub fn read_own(path: &Path) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     open_plain(OpenOptions::new().read(true), path)?.read_to_end(&mut content)?;
     Ok(content)
 }
 
-/// Opens a file, but not through a link at the end of its path, and without waiting for anybody.
+/// Opens a file without blocking, and without following a link at the end of its path.
 pub(super) fn open_plain(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     options.custom_flags(flags(OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY)).open(path)
 }
@@ -101,9 +101,9 @@ fn flags(flags: OFlags) -> i32 {
     flags.bits().cast_signed()
 }
 
-/// File systems in which the kernel shows itself (their magic numbers are in statfs(2)): what looks like a
-/// file there may wait for ever, or do something when it is read. In turn: proc, sysfs, debugfs, tracefs,
-/// securityfs, configfs, pstore, cgroup and cgroup2.
+/// The magic numbers (statfs(2)) of the kernel's virtual file systems, where a read may block for
+/// ever or have effects: proc, sysfs, debugfs, tracefs, securityfs, configfs, pstore, cgroup,
+/// cgroup2.
 const OF_THE_KERNEL: [u64; 9] = [
     0x9fa0,
     0x6265_6572,
@@ -116,15 +116,15 @@ const OF_THE_KERNEL: [u64; 9] = [
     0x6367_7270,
 ];
 
-/// Opens a regular file to read it, and nothing else, not even to look: whoever opens `/dev/watchdog`
-/// arms it, a serial line is somebody's, and a FIFO waits for a writer.
+/// Opens a file for reading only if it is regular. Opening alone can do harm: it arms
+/// `/dev/watchdog`, disturbs a serial line, and blocks on a FIFO.
 fn open_regular(named: &File, path: &Path) -> io::Result<File> {
     check_kind(named)?;
     let quietly = flags(OFlags::NONBLOCK | OFlags::NOCTTY);
     let open = |path: &Path| OpenOptions::new().read(true).custom_flags(quietly).open(path);
     let same = format!("/proc/self/fd/{}", named.as_raw_fd());
     match open(Path::new(&same)) {
-        // Without /proc the name has to do; what it means now is looked at again.
+        // Without /proc, open by name and check the file type again.
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => {
             let file = open(path)?;
             match file.metadata()?.is_file() {
@@ -165,13 +165,13 @@ pub fn real(path: &Path) -> PathBuf {
     path.to_path_buf()
 }
 
-/// Whether somebody may run a file.
+/// Returns true for a regular file with an execute bit.
 #[must_use]
 pub fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.mode() & 0o111 != 0)
 }
 
-/// What tells one version of a file from another without reading it.
+/// The metadata that distinguishes versions of a file without reading it.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Stamp {
     /// There is no such file.
@@ -205,8 +205,8 @@ impl crate::key_text::KeyText for Stamp {
 }
 
 impl Stamp {
-    /// The stamp of a file, unless it was written so lately that it could be written again and keep it
-    /// (what git calls racy: Documentation/technical/racy-git.txt).
+    /// Returns the stamp of a file, unless it is so recent that another write could leave it
+    /// unchanged (git's Documentation/technical/racy-git.txt).
     #[must_use]
     pub fn unless_racy(path: &Path) -> Option<Stamp> {
         let before =
@@ -246,7 +246,7 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
-/// Whether programs on the file system that holds `path` may not be run (mount(8), `noexec`).
+/// Returns true if the file system of `path` is mounted `noexec` (mount(8)).
 #[must_use]
 pub fn is_noexec(path: &Path) -> bool {
     rustix::fs::statvfs(path)

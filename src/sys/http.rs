@@ -1,5 +1,6 @@
 //! A small HTTP client over TCP, TLS and Unix sockets. A status is a value, a redirect is an answer
-//! like any other, every wait and every body has a bound. It never follows, retries or logs anything.
+//! like any other, every wait and every body has a bound. It never follows, retries or logs
+//! anything.
 
 mod cidr;
 mod client;

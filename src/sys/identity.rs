@@ -1,5 +1,6 @@
-//! Another user's identity, and how root takes it on. A program gets it from `exec::helper`; renew's own work on
-//! files gets it on a thread that ends with the work. No thread ever goes back to being root.
+//! Another user's identity, and how root takes it on. A program gets it from `exec::helper`;
+//! renew's own work on files gets it on a thread that ends with the work. No thread ever goes back
+//! to being root.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -20,7 +21,8 @@ impl Identity {
     /// The user that owns nothing (base-passwd of Debian).
     pub const NOBODY: Identity = Identity { uid: 65534, gid: 65534 };
 
-    /// The identity of a file's owner. A user without an account gets the file's group, but never root's.
+    /// The identity of a file's owner. A user without an account gets the file's group, but never
+    /// root's.
     #[must_use]
     pub fn of_owner(meta: &std::fs::Metadata) -> Identity {
         let gid = match (super::env::account(meta.uid()), meta.gid()) {
@@ -31,10 +33,12 @@ impl Identity {
         Identity { uid: meta.uid(), gid }
     }
 
-    /// Does some work with this user's rights and no others, so the kernel refuses whatever it would refuse them.
+    /// Does some work with this user's rights and no others, so the kernel refuses whatever it
+    /// would refuse them.
     ///
-    /// Linux keeps credentials for each thread (credentials(7)). Only the effective ids change: with root as its
-    /// real and saved user, the thread cannot be signalled or traced by the other (kill(2), ptrace(2)).
+    /// Linux keeps credentials for each thread (credentials(7)). Only the effective ids change:
+    /// with root as its real and saved user, the thread cannot be signalled or traced by the other
+    /// (kill(2), ptrace(2)).
     pub(super) fn work<T: Send>(
         self,
         work: impl FnOnce() -> io::Result<T> + Send,

@@ -16,12 +16,13 @@ pub struct OwnAddresses {
 }
 
 impl OwnAddresses {
-    /// Reads them now: interfaces come and go.
+    /// Reads the current addresses. Comparing a connected UDP socket's local address with its peer
+    /// would miss secondary addresses, such as a floating IP: their source is the primary address.
     ///
     /// # Errors
     /// The kernel's table of IPv4 routes cannot be read.
     pub fn read() -> io::Result<OwnAddresses> {
-        // Of the thread that asks: the network namespace it is in.
+        // `thread-self` shows the network namespace of the calling thread.
         let proc_net = Path::new("/proc/thread-self/net");
         let mut blocks = ipv4_blocks(&std::fs::read_to_string(proc_net.join("fib_trie"))?);
         match std::fs::read_to_string(proc_net.join("if_inet6")) {
@@ -39,9 +40,9 @@ impl OwnAddresses {
         OwnAddresses { blocks }
     }
 
-    /// Whether a connection to `address` stays on this host under its own name: an address of an
-    /// interface, 127.0.0.1, `::1`, or the unspecified address. Of 127.0.0.0/8, which the kernel
-    /// calls local as a whole, no other address counts: each can stand for another host.
+    /// Returns true for an address of an interface, 127.0.0.1, `::1` and the unspecified address.
+    /// The rest of 127.0.0.0/8 does not count, although the kernel calls it local: each such
+    /// address can stand for another host.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         match address.to_canonical() {

@@ -21,10 +21,10 @@ pub struct Lock {
     path: PathBuf,
 }
 
-/// Why a lock was not taken.
+/// The reason why a lock was not taken.
 #[derive(Debug)]
 pub enum LockError {
-    /// Somebody else holds it; the text says who, as far as the kernel tells.
+    /// The lock is taken. The text names the holder, if the kernel reports it.
     Busy(String),
     /// The lock file could not be opened or locked.
     Io(PathBuf, io::Error),
@@ -58,8 +58,8 @@ impl Lock {
         }
     }
 
-    /// Takes the lock at `path`, waiting at most `patience` for another holder. `files` says in whose
-    /// name its file is opened or made.
+    /// Takes the lock at `path`, waiting at most `patience` for another holder. The lock file is
+    /// opened or created with the rights of `files`.
     ///
     /// # Errors
     /// As [`Lock::try_take`]; [`LockError::Busy`] once `patience` is used up, or we are to stop.
@@ -90,12 +90,11 @@ impl Lock {
     }
 }
 
-/// Opens a lock file, or makes it. A link in its place is refused: where it leads, its maker may not
-/// be allowed to make anything.
+/// Opens or creates a lock file. Refuses a link, which could point to a place where its owner may
+/// not create files.
 fn open(path: &Path) -> io::Result<File> {
     match open_plain(OpenOptions::new().read(true).write(true).create(true).mode(0o600), path) {
-        // A lock is held on the file, not in it: a file system that went read-only under us does not keep us
-        // from healing.
+        // Locking needs no write access, so healing goes on if the file system turns read-only.
         Err(cause) if cause.kind() == io::ErrorKind::ReadOnlyFilesystem => {
             open_plain(OpenOptions::new().read(true), path).map_err(|_| cause)
         }
@@ -103,7 +102,7 @@ fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Who holds a lock: the kernel knows, so that nobody has to write it down (proc(5), `/proc/locks`).
+/// Names the holder of a lock, from `/proc/locks` (proc(5)).
 fn holder(file: &File) -> String {
     let inode = file.metadata().map(|meta| meta.ino()).unwrap_or_default();
     let locks = std::fs::read_to_string("/proc/locks").unwrap_or_default();

@@ -1,5 +1,4 @@
-//! What systemd is told of a service: that it is ready, how it is, and that it is alive (sd_notify(3)).
-//! Outside of systemd it does nothing.
+//! Reports readiness, status and liveness to systemd (sd_notify(3)). Does nothing outside systemd.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -7,14 +6,14 @@ use std::time::Duration;
 
 use super::env;
 
-/// The way to systemd, if there is one.
+/// The notification socket of systemd, if there is one.
 #[derive(Debug, Default)]
 pub struct SystemdNotifier {
     to: Option<(UnixDatagram, SocketAddr)>,
 }
 
 impl SystemdNotifier {
-    /// As the environment says: `NOTIFY_SOCKET` is a path, or with `@` a name of its own.
+    /// Reads `NOTIFY_SOCKET`: a path, or an abstract name after `@`.
     #[must_use]
     pub fn find() -> SystemdNotifier {
         let address = env::text("NOTIFY_SOCKET").and_then(|name| match name.strip_prefix('@') {
@@ -25,7 +24,7 @@ impl SystemdNotifier {
         SystemdNotifier { to: address.and_then(|address| Some((socket()?, address))) }
     }
 
-    /// Tells; lines such as `READY=1`. Whoever does not listen misses it.
+    /// Sends lines such as `READY=1`. A failure is only logged.
     pub fn send(&self, state: &str) {
         if let Some((socket, address)) = &self.to
             && let Err(cause) = socket.send_to_addr(state.as_bytes(), address)
@@ -34,7 +33,7 @@ impl SystemdNotifier {
         }
     }
 
-    /// How often it wants to hear that we are alive: half of what it waits (sd_watchdog_enabled(3)).
+    /// Returns the interval for watchdog pings: half of systemd's timeout (sd_watchdog_enabled(3)).
     #[must_use]
     pub fn watchdog(&self) -> Option<Duration> {
         self.to.as_ref()?;

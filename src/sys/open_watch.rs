@@ -1,5 +1,5 @@
-//! Which files a child opens: inotify(7) watches set before it starts and read after it ended. The
-//! kernel queues the events at open(2), so nothing is missed and nothing is waited for.
+//! Detects the files that a child opens, with inotify(7) watches that are set before it starts and
+//! read after it exits. The kernel queues events at open(2), so none is missed or waited for.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -20,20 +20,20 @@ pub struct OpenWatch {
 }
 
 impl OpenWatch {
-    /// Begins to watch nothing.
+    /// Creates an empty set of watches.
     ///
     /// # Errors
-    /// When the limit of inotify instances of this user is reached.
+    /// Fails if the limit of inotify instances of this user is reached.
     pub fn start() -> io::Result<OpenWatch> {
         let queue = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
         Ok(OpenWatch { queue, watched: Vec::new() })
     }
 
-    /// Watches a file, or the entries of one folder. Links are followed; the events are told by
-    /// the path given here.
+    /// Watches a file, or the entries of one folder. Follows links, but reports events under
+    /// `path`.
     ///
     /// # Errors
-    /// When the limit of watches is reached or the path cannot be read.
+    /// Fails if the limit of watches is reached or the path cannot be read.
     pub fn add(&mut self, path: &Path) -> io::Result<()> {
         let id = inotify::add_watch(&self.queue, path, WatchFlags::OPEN)?;
         self.watched.push((id, path.to_path_buf()));
@@ -43,12 +43,11 @@ impl OpenWatch {
     /// The paths that were opened since the start. Watches no longer.
     ///
     /// # Errors
-    /// When the queue overflowed or cannot be read: then nothing is known.
+    /// Fails if the queue overflowed or cannot be read: then nothing is known.
     pub fn opened(self) -> io::Result<BTreeSet<PathBuf>> {
         let opened = self.read();
-        // The kernel lets go of watches only once nobody can be looking at them any more, which takes
-        // it some 15 ms (`synchronize_srcu` in fs/notify/mark.c).
-        // Where there can be no other thread, it is waited for.
+        // Closing the watches takes the kernel some 15 ms (`synchronize_srcu` in fs/notify/mark.c),
+        // so another thread does it. If no thread can be started, they are closed here.
         let _ = thread::Builder::new().spawn(move || drop(self.queue));
         opened
     }

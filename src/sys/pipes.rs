@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// How much standard output a child may write before it counts as failed.
+/// The limit on a child's standard output. A child that writes more has failed.
 pub const STDOUT_BYTES_MAX: usize = 64 << 20;
-/// How much of the end of standard error is kept.
+/// The size of the tail of standard error that is kept.
 const STDERR_BYTES_KEPT: usize = 64 << 10;
 
 /// The three pipes to a child, served without threads.
@@ -18,9 +18,9 @@ pub struct Pipes {
     feed: Vec<u8>,
     out: Option<std::process::ChildStdout>,
     err: Option<std::process::ChildStderr>,
-    /// All that came on standard output.
+    /// The standard output so far.
     pub stdout: Vec<u8>,
-    /// The end of what came on standard error.
+    /// The tail of standard error.
     pub stderr: Vec<u8>,
     /// Turns since there was nothing left to poll.
     idle_turns: u32,
@@ -30,7 +30,7 @@ impl Pipes {
     /// Takes the pipes of a fresh child; `feed` is what it will read.
     ///
     /// # Errors
-    /// When standard input cannot be made non-blocking.
+    /// Fails if standard input cannot be made non-blocking.
     pub fn take(child: &mut Child, feed: Option<&[u8]>) -> io::Result<Pipes> {
         let pipes = Pipes {
             to: child.stdin.take(),
@@ -47,27 +47,27 @@ impl Pipes {
         Ok(pipes)
     }
 
-    /// Whether the child can say nothing more.
+    /// Returns true if both output pipes are closed.
     #[must_use]
     pub fn all_closed(&self) -> bool {
         self.out.is_none() && self.err.is_none()
     }
 
-    /// Lets go of all three.
+    /// Closes all three pipes.
     pub fn close(&mut self) {
         self.to = None;
         self.out = None;
         self.err = None;
     }
 
-    /// Waits until a pipe is ready or `pause` is over, and moves what can be moved.
+    /// Waits at most `pause` for a pipe to become ready, then reads and writes without blocking.
     ///
     /// # Errors
     /// `FileTooLarge` past [`STDOUT_BYTES_MAX`]; else what read(2), write(2) and poll(2) say.
     pub fn turn(&mut self, pause: Duration) -> io::Result<()> {
         if self.all_closed() && self.to.is_none() {
-            // Nothing left to poll: the exit itself is what is waited for. It mostly comes at once;
-            // a child that closed its output and works on is looked at every 32 ms.
+            // Only the exit is left to wait for, and it usually follows at once. A child that
+            // closed its output and keeps running is checked every 32 ms.
             let tv_nsec = 1_000_000 << self.idle_turns.min(5);
             self.idle_turns += 1;
             let _ = rustix::thread::nanosleep(&Timespec { tv_sec: 0, tv_nsec });
@@ -100,7 +100,7 @@ impl Pipes {
         Ok(())
     }
 
-    /// Which of stdin, stdout and stderr can be served now.
+    /// Polls stdin, stdout and stderr, and returns the readiness of each.
     fn wait_ready(&self, pause: Duration) -> io::Result<[bool; 3]> {
         let mut fds = Vec::with_capacity(3);
         let mut which = Vec::with_capacity(3);
@@ -132,8 +132,8 @@ impl Pipes {
         Ok(ready)
     }
 
-    /// Writes what the child takes now; a child that does not read its input is its own affair. After any
-    /// other failure the pipe stays open: a child that sees its end would take half of a list for all of it.
+    /// Writes as much input as the child accepts now. A broken pipe is not an error. After any
+    /// other failure the pipe stays open, or the child would take half of its input for all of it.
     fn write_some(&mut self) -> io::Result<()> {
         let Some(pipe) = &mut self.to else { return Ok(()) };
         match pipe.write(&self.feed) {

@@ -1,5 +1,5 @@
-//! Which ports of this host are taken, and by whom, read from the kernel's own tables. It keeps no
-//! port: one is bound for an instant at most, to be sure of a suspicion.
+//! Finds the process that occupies a port, from the kernel's socket tables. Binds a port only for
+//! an instant, to confirm a conflict.
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
@@ -8,7 +8,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 
-/// How a port is spoken to.
+/// The transport protocol of a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
     /// TCP.
@@ -27,13 +27,13 @@ impl Protocol {
         }
     }
 
-    /// From docker's name; none for one that is not looked at here, such as `sctp`.
+    /// Parses docker's name. Returns `None` for an unsupported protocol such as `sctp`.
     #[must_use]
     pub fn named(name: &str) -> Option<Protocol> {
         [Protocol::Tcp, Protocol::Udp].into_iter().find(|one| one.name() == name)
     }
 
-    /// The kernel's tables of it.
+    /// The names of its socket tables in `/proc/net`.
     fn tables(self) -> [&'static str; 2] {
         match self {
             Protocol::Tcp => ["tcp", "tcp6"],
@@ -41,8 +41,8 @@ impl Protocol {
         }
     }
 
-    /// The state of a socket that waits for strangers (linux `net/tcp_states.h`): a TCP one listens,
-    /// a UDP one is not connected.
+    /// The state code of a listening TCP socket or an unconnected UDP socket (linux
+    /// `net/tcp_states.h`).
     fn waiting(self) -> &'static str {
         match self {
             Protocol::Tcp => "0A",
@@ -54,7 +54,7 @@ impl Protocol {
 /// A port on one address of this host, or on all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Port {
-    /// None, or the unspecified one, stands for all.
+    /// The address. `None` and the unspecified address mean all addresses.
     pub address: Option<IpAddr>,
     /// Its number.
     pub number: u16,
@@ -62,12 +62,12 @@ pub struct Port {
     pub protocol: Protocol,
 }
 
-/// Docker takes one port out of such a range for each container; more are not looked at.
+/// The number of ports of a range that are checked. Docker takes one for each container.
 const RANGE_MAX: usize = 64;
 
 impl Port {
-    /// The ports of `8080` or of a range such as `8080-8089`, at most 64 of them. None for 0, which is
-    /// "any", and for what is no port.
+    /// The ports of `8080` or of a range such as `8080-8089`, at most 64 of them. None for 0, which
+    /// is "any", and for what is no port.
     #[must_use]
     pub fn numbers(published: &str) -> Option<impl Iterator<Item = u16>> {
         let (first, last) = published.split_once('-').unwrap_or((published, published));
@@ -75,7 +75,7 @@ impl Port {
         (first != 0 && first <= last).then(|| (first..=last).take(RANGE_MAX))
     }
 
-    /// Whether only one of two can be had at a time.
+    /// Returns true if the two ports cannot be bound at the same time.
     #[must_use]
     pub fn overlaps(&self, other: &Port) -> bool {
         let meet = match (self.address, other.address) {
@@ -97,16 +97,16 @@ impl Port {
     }
 }
 
-/// Who waits at a port.
+/// The process that listens on a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
-    /// Id and name of the process; unknown when it is not ours to see.
+    /// The id and name of the process, if renew may see them.
     pub process: Option<(u32, String)>,
 }
 
 impl Holder {
-    /// Whether it is a process of the container with this id, as its control group tells (cgroups(7)). One
-    /// that cannot be seen may be.
+    /// Returns true if the process's control group (cgroups(7)) belongs to the container with this
+    /// id, or if the process is unknown.
     #[must_use]
     pub fn is_in(&self, container: &str) -> bool {
         let Some((id, _)) = &self.process else { return true };
@@ -115,11 +115,11 @@ impl Holder {
     }
 }
 
-/// Who keeps a port from being bound. The tables do not tell whether a socket on all addresses of
-/// IPv6 takes those of IPv4 as well, so what they say is tried before it is believed.
+/// Finds the listener that keeps a port from being bound. The tables do not show if an IPv6
+/// wildcard socket also covers IPv4, so a conflict is confirmed by binding.
 #[must_use]
 pub fn holder(port: &Port) -> Option<Holder> {
-    // Of the thread that asks: the network namespace it is in.
+    // `thread-self` shows the network namespace of the calling thread.
     let net = Path::new("/proc/thread-self/net");
     let listed = port.protocol.tables().into_iter().flat_map(|table| {
         entries(&fs::read_to_string(net.join(table)).unwrap_or_default(), port.protocol)
@@ -136,7 +136,7 @@ fn is_in_use(port: &Port) -> bool {
         Protocol::Tcp => TcpListener::bind(address).err(),
         Protocol::Udp => UdpSocket::bind(address).err(),
     };
-    // A port that we are not allowed to try: the table is all there is.
+    // Without permission to bind the port, rely on the table.
     let believed = [io::ErrorKind::AddrInUse, io::ErrorKind::PermissionDenied];
     port.bound().into_iter().filter_map(fails).any(|cause| believed.contains(&cause.kind()))
 }
@@ -148,7 +148,7 @@ struct Entry {
     inode: u64,
 }
 
-/// The sockets of a table (`/proc/net/tcp`, proc(5)) that wait for strangers.
+/// Parses the listening sockets of a table such as `/proc/net/tcp` (proc(5)).
 fn entries(table: &str, protocol: Protocol) -> Vec<Entry> {
     let entry = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
@@ -164,7 +164,7 @@ fn entries(table: &str, protocol: Protocol) -> Vec<Entry> {
     table.lines().filter_map(entry).collect()
 }
 
-/// An address as the kernel prints it: words of 32 bits, each as a number of this machine.
+/// Parses an address as the kernel prints it: 32-bit words in native byte order.
 fn address_of(hex: &str) -> Option<IpAddr> {
     let mut bytes = Vec::new();
     for at in (0..hex.len()).step_by(8) {
@@ -177,7 +177,7 @@ fn address_of(hex: &str) -> Option<IpAddr> {
     }
 }
 
-/// The process that has a socket open. Those of others show theirs only to root.
+/// Finds the process that has a socket open. Only root sees the sockets of other users.
 fn process_of(inode: u64) -> Option<(u32, String)> {
     let wanted = format!("socket:[{inode}]");
     let processes = fs::read_dir("/proc").ok()?.flatten();

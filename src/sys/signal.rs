@@ -1,5 +1,5 @@
-//! Signals to a process that is known by its control group, as the first one of a container is. Only
-//! that process gets it: a process id alone may be somebody else's by now.
+//! Signals a process, such as a container's first one, after checking its control group. The
+//! process id alone may have been reused.
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
@@ -12,11 +12,12 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 /// its path.
 ///
 /// # Errors
-/// When there is no such process here, it is another one, or we may not: nothing was sent then.
+/// Fails, without sending, if the process is gone, is in another group or may not be signalled.
 pub fn send(pid: i32, cgroup: &str, signal: &str) -> Result<()> {
     let other = || Error::from(ErrorKind::NotFound);
     let signal = named(signal).ok_or(ErrorKind::InvalidInput)?;
-    // Held before it is looked at, so that it cannot become another one in between (pidfd_open(2)).
+    // Open the process before the check, so that its id cannot be reused in between
+    // (pidfd_open(2)).
     let process = pidfd_open(Pid::from_raw(pid).ok_or_else(other)?, PidfdFlags::empty())?;
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup"))?;
     if cgroup.is_empty() || !groups.contains(cgroup) {

@@ -1,5 +1,4 @@
-//! A request to stop that spares what must not be cut in two: who has begun to change something comes
-//! to an end, all else is cancelled at once.
+//! A graceful stop: a change that has begun may finish, and all other work is cancelled at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,13 +14,13 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// Set when nothing more may happen.
+    /// The flag that is set once the work must end.
     #[must_use]
     pub fn cancel(&self) -> &Cancel {
         &self.cancel
     }
 
-    /// Asks: what has not begun to change anything is cancelled. Answers whether it is.
+    /// Requests a stop. Cancels the work and returns true, unless a change is in progress.
     pub fn ask(&self) -> bool {
         self.asked.store(true, Ordering::SeqCst);
         let idle = !self.changing.load(Ordering::SeqCst);
@@ -31,13 +30,13 @@ impl Stop {
         idle
     }
 
-    /// Whether somebody asked.
+    /// Returns true if a stop was requested.
     #[must_use]
     pub fn is_asked(&self) -> bool {
         self.asked.load(Ordering::SeqCst)
     }
 
-    /// Whether a change may begin now; from then on asking does not cancel it.
+    /// Returns true if a change may begin. From then on a stop request does not cancel it.
     #[must_use]
     pub fn may_change(&self) -> bool {
         // Each side writes its own flag before it reads the other's: one of the two sees both.
@@ -49,7 +48,7 @@ impl Stop {
         !self.cancel.is_set()
     }
 
-    /// The change is over, and written down.
+    /// Marks the change as finished and recorded. A pending stop request takes effect now.
     pub fn changed(&self) {
         self.changing.store(false, Ordering::SeqCst);
         if self.asked.load(Ordering::SeqCst) {

@@ -1,5 +1,4 @@
-//! The end of a thread that waits without a limit: it wakes when the other side lets go, and costs
-//! nothing until then.
+//! A wait that another thread can end by dropping a handle. It uses no processor time meanwhile.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -9,42 +8,42 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// Held by whoever decides. Dropping it ends all waits.
+/// The controlling side. Dropping it ends all waits.
 #[derive(Debug)]
 pub struct WaitStopper {
     #[expect(dead_code, reason = "closing it is the message")]
     stream: UnixStream,
 }
 
-/// Held by whoever waits.
+/// The waiting side.
 #[derive(Debug, Clone)]
 pub struct StoppableWait(Arc<UnixStream>);
 
-/// Why a wait is over.
+/// The reason why a wait returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Woken {
-    /// It is to end.
+    /// The [`WaitStopper`] was dropped.
     End,
-    /// What it waited for can be read.
+    /// The other descriptor is readable.
     Ready,
     /// The time is up.
     Time,
 }
 
-/// The two sides.
+/// Creates the two sides.
 ///
 /// # Errors
-/// When the system has no descriptors for us.
+/// Fails if the system has no descriptors for us.
 pub fn ending() -> io::Result<(WaitStopper, StoppableWait)> {
     let (stream, other) = UnixStream::pair()?;
     Ok((WaitStopper { stream }, StoppableWait(Arc::new(other))))
 }
 
 impl StoppableWait {
-    /// Waits for the end, for `other` to have something, and at most `limit`.
+    /// Waits until the stopper is dropped, `other` is readable, or `limit` has passed.
     ///
     /// # Errors
-    /// When the system cannot wait.
+    /// Any failure of poll(2).
     pub fn wait(
         &self,
         other: Option<BorrowedFd<'_>>,

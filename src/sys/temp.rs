@@ -1,5 +1,5 @@
-//! Temporary folders. Each carries the id of its maker in its name, so that a later run can remove what a killed
-//! one left. Never removes anything of a process that lives.
+//! Temporary folders. Each name holds the id of the creating process, so that a later run can
+//! remove the folders of a killed one. Never removes those of a living process.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -17,9 +17,9 @@ use super::trust::{self, Owners, ReadError};
 #[derive(Debug)]
 pub struct TempDir {
     path: PathBuf,
-    /// In whose name it is made and removed.
+    /// The rights with which it is created and removed.
     files: Files,
-    /// The folder around it, if that is there for nothing else.
+    /// The parent folder, if it exists only for temporary folders.
     own_parent: Option<PathBuf>,
 }
 
@@ -32,7 +32,7 @@ impl TempDir {
         TempDir::create_as(Files::OWN, parent)
     }
 
-    /// As [`TempDir::create_in`], in the name of some user.
+    /// As [`TempDir::create_in`], with the rights of `files`.
     ///
     /// # Errors
     /// Any failure of mkdir(2).
@@ -49,8 +49,8 @@ impl TempDir {
         }
     }
 
-    /// As [`TempDir::create_as`], among other people's files: `parent` is made for it, cleared of what killed runs
-    /// left, and removed with it.
+    /// As [`TempDir::create_as`], among other people's files: `parent` is made for it, cleared of
+    /// what killed runs left, and removed with it.
     ///
     /// # Errors
     /// Any failure of mkdir(2); or root would work in a `parent` that somebody else made.
@@ -65,7 +65,7 @@ impl TempDir {
         Ok(temp)
     }
 
-    /// Where it is.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -83,10 +83,11 @@ impl Drop for TempDir {
     }
 }
 
-/// Removes what processes that are gone left in a folder of renew: unfinished replacements and temporary folders.
+/// Removes what processes that are gone left in a folder of renew: unfinished replacements and
+/// temporary folders.
 ///
 /// # Errors
-/// When the folder cannot be read. What cannot be removed is left for the next time.
+/// Fails if the folder cannot be read. What cannot be removed is left for the next time.
 pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
     for path in files.list(dir)? {
         if is_of_the_dead(&path) {
@@ -96,8 +97,8 @@ pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the folders that killed runs left among everybody's temporary files: they may hold secrets. Each is
-/// removed in the name of its owner.
+/// Removes the folders that killed runs left among everybody's temporary files: they may hold
+/// secrets. Each is removed in the name of its owner.
 pub fn sweep_shared() {
     for path in Files::OWN.list(&trust::temp_dir()).unwrap_or_default() {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -117,10 +118,10 @@ fn is_of_the_dead(path: &Path) -> bool {
     maker(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
 }
 
-/// How the name of every temporary folder begins.
+/// The prefix of every temporary folder's name.
 const TEMP_DIR: &str = "renew~";
 
-/// Whether a text has a path that leads into a temporary folder.
+/// Returns true if a text contains a path into a temporary folder.
 #[must_use]
 pub fn is_in_temp_dir(text: &str) -> bool {
     let mut names = text.split(['/', ':', ' ', ',', '=']);

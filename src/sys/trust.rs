@@ -1,6 +1,7 @@
-//! Root believes only what root owns. A path counts when the file, every folder above it and every link on the
-//! way belong to root and are closed to others. Each is judged by its open handle, so nothing can be swapped
-//! between the look and the use. Only root has something to lose: for any other user everything counts.
+//! Checks that root reads only files that root controls. A path is trusted if the file, every
+//! folder above it and every link on the way belong to root and are not writable by others. Each is
+//! checked through its open handle, so it cannot be swapped before use. For other users every path
+//! is trusted.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, Metadata};
@@ -31,22 +32,22 @@ pub enum Owners {
     Root,
     /// Root and the user with this id.
     RootAnd(u32),
-    /// Root and the user with this id, who may share their own folders with a group: for the way to a working
-    /// tree in which everything is done as that user.
+    /// Root and the user with this id, who may share their own folders with a group: for the way to
+    /// a working tree in which everything is done as that user.
     TreeOf(u32),
 }
 
-/// The reason why a path does not count.
+/// The reason why a path is not trusted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Distrust {
-    /// Who else could change it; reads on from the path.
+    /// The flaw, worded to follow the path in a sentence.
     pub why: String,
-    /// The command that mends it, if there is one.
+    /// The command that fixes it, if there is one.
     pub fix: Option<String>,
 }
 
 impl Distrust {
-    /// Says what to do about it.
+    /// Returns advice for the operator.
     #[must_use]
     pub fn way_out(&self) -> String {
         match &self.fix {
@@ -61,7 +62,7 @@ impl Distrust {
 pub enum ReadError {
     /// Somebody else could have written it.
     Distrusted(Distrust),
-    /// It is missing, too large, no regular file, or the disk says no.
+    /// It is missing, too large, not a regular file, or unreadable.
     Io(io::Error),
 }
 
@@ -93,7 +94,7 @@ impl From<ReadError> for Distrust {
     }
 }
 
-/// Reads a regular file of at most `limit` bytes, through the very handle that was judged.
+/// Reads a regular file of at most `limit` bytes, through the same handle that was checked.
 ///
 /// # Errors
 /// See [`ReadError`].
@@ -112,7 +113,7 @@ pub fn read(path: &Path, owners: Owners, limit: u64) -> Result<Vec<u8>, ReadErro
 /// Checks that nobody else can change a file or folder, replace it, or make it where there is none.
 ///
 /// # Errors
-/// Says who else could, and the command that mends it.
+/// Fails with the flaw, and the command that fixes it.
 pub fn check(path: &Path, owners: Owners) -> Result<(), Distrust> {
     if env::effective_uid() != 0 {
         return Ok(());
@@ -132,7 +133,8 @@ pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
             continue;
         }
         for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
-            // Nobody else can swap it in a folder that passed, so one look tells. A link has every bit of the mode.
+            // Nobody else can swap an entry of a trusted folder, so one stat is enough. A link has
+            // all mode bits set, and so gets the full check.
             let Ok(meta) = entry.metadata() else { continue };
             if meta.uid() != 0 || meta.mode() & GROUP_OR_OTHERS_WRITE != 0 {
                 check(&entry.path(), Owners::Root).map_err(|no| Distrust {
@@ -148,7 +150,7 @@ pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
     Ok(())
 }
 
-/// Whether nobody but its owner can enter a folder, or one above it.
+/// Returns true if only its owner can enter this folder, or one above it.
 #[must_use]
 pub fn is_private(dir: &Path) -> bool {
     fs::real(dir)
@@ -156,8 +158,8 @@ pub fn is_private(dir: &Path) -> bool {
         .any(|above| above.metadata().is_ok_and(|meta| meta.mode() & 0o011 == 0))
 }
 
-/// As [`check`], for a folder that root is about to make. It may be missing from a sticky folder such as `/tmp`,
-/// where somebody else could be faster: check again once it is made.
+/// As [`check`], for a folder that root is about to make. It may be missing from a sticky folder
+/// such as `/tmp`, where somebody else could be faster: check again once it is made.
 ///
 /// # Errors
 /// As [`check`].
@@ -169,8 +171,8 @@ pub fn check_before_making(dir: &Path) -> Result<(), Distrust> {
     if walk.missing.is_some() { Ok(()) } else { walk.judge_end() }
 }
 
-/// The home directory of renew's user. `HOME` counts only if it passes [`check`]: sudo may have kept somebody
-/// else's.
+/// The home directory of renew's user. `HOME` counts only if it passes [`check`]: sudo may have
+/// kept somebody else's.
 #[must_use]
 pub fn home() -> PathBuf {
     match env::var("HOME").map(PathBuf::from) {
@@ -179,7 +181,8 @@ pub fn home() -> PathBuf {
     }
 }
 
-/// The folder for temporary files: `TMPDIR`, unless somebody else could replace what root makes there.
+/// The folder for temporary files: `TMPDIR`, unless somebody else could replace what root makes
+/// there.
 #[must_use]
 pub fn temp_dir() -> PathBuf {
     let told = std::env::temp_dir();
@@ -195,12 +198,13 @@ struct Walk {
     at: PathBuf,
     handle: File,
     meta: Metadata,
-    /// Why the path goes no further, if it ends early.
+    /// The error at the first missing part, if there is one.
     missing: Option<Errno>,
 }
 
 impl Walk {
-    /// Walks and judges every step. A sticky folder may be open: nobody else can replace what is ours in it.
+    /// Walks a path and checks every step. A sticky folder may be writable by others, because they
+    /// cannot replace our entries in it.
     fn along(path: &Path, owners: Owners) -> Result<Walk, ReadError> {
         let whole = std::path::absolute(path)?;
         // The parts that are still to come, the next one last. The first is `/`.
@@ -280,7 +284,8 @@ impl Walk {
     }
 }
 
-/// Opens one name in a folder. It is asked for as a folder first, because only that sets off an automount.
+/// Opens one name in a folder. It is asked for as a folder first, because only that sets off an
+/// automount.
 fn open_part(folder: &File, name: &OsStr) -> Result<File, Errno> {
     let handle = match openat(folder, name, HANDLE | OFlags::DIRECTORY, Mode::empty()) {
         Err(Errno::NOTDIR) => openat(folder, name, HANDLE, Mode::empty()),

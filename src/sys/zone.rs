@@ -13,11 +13,11 @@ mod posix;
 
 use posix::Hours;
 
-/// Where zone data may be, in chrono's order.
+/// The folders that may hold zone data, in chrono's order.
 const DIRECTORIES: &[&str] =
     &["usr/share/zoneinfo", "share/zoneinfo", "etc/zoneinfo", "usr/share/lib/zoneinfo"];
 
-/// Why local time would not be local time.
+/// The reason why the configured time zone cannot be used.
 #[derive(Debug)]
 pub enum ZoneError {
     /// `TZ` is neither a zone that is installed nor a POSIX rule.
@@ -27,14 +27,14 @@ pub enum ZoneError {
     },
     /// The zone this host is set to has no data.
     Missing {
-        /// What names the zone: a path, or the name itself.
+        /// The name or path of the zone.
         name: String,
     },
     /// There is data, but it cannot be used.
     Unusable {
         /// The file with the data.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The flaw in the data.
         why: String,
     },
 }
@@ -64,12 +64,12 @@ impl fmt::Display for ZoneError {
 
 impl std::error::Error for ZoneError {}
 
-/// The name of the time zone in force: the value of `TZ`, else what `/etc/localtime` points to. A
-/// host with neither runs in UTC (localtime(5)).
+/// Returns the name of the local time zone: the value of `TZ`, else the target of `/etc/localtime`.
+/// A host with neither runs in UTC (localtime(5)).
 ///
 /// # Errors
-/// When chrono would fall back to UTC although something else was asked for, and when the data
-/// ends at some date instead of giving a rule for the time after it, which chrono does not survive.
+/// Fails if chrono would silently fall back to UTC, or if the data has no rule for the time after
+/// its last entry, which chrono cannot handle.
 #[expect(clippy::disallowed_methods, reason = "an empty TZ means UTC, unlike an unset one")]
 pub fn check() -> Result<String, ZoneError> {
     check_below(std::env::var_os("TZ"), Path::new("/"))
@@ -103,7 +103,7 @@ fn check_variable(text: &str, root: &Path) -> Result<String, ZoneError> {
     }
 }
 
-/// What the host is set to without `TZ`.
+/// Checks the zone of the host, which applies without `TZ`.
 fn check_host(root: &Path) -> Result<String, ZoneError> {
     let path = root.join("etc/localtime");
     let target = fs::read_link(&path).map(|target| target.to_string_lossy().into_owned());

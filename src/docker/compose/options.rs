@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// One compose invocation's view: a project, its files and how they are read.
+/// The global options of a compose invocation: a project, its files and their variables.
 #[derive(Debug, Clone, Default)]
 pub struct Scope {
-    /// `-p`; compose chooses when not said.
+    /// `-p`. With `None`, compose chooses the name.
     pub project: Option<String>,
     /// `--project-directory`.
     pub directory: PathBuf,
@@ -26,22 +26,22 @@ pub struct Scope {
 /// One `up` of some services, without pulling or building.
 #[derive(Debug, Clone, Copy)]
 pub struct Up<'u> {
-    /// Out of which files.
+    /// The project and its files.
     pub scope: &'u Scope,
-    /// Who is made.
+    /// The compose services to bring up.
     pub services: &'u [&'u str],
-    /// What becomes of containers that they have.
+    /// The treatment of their existing containers.
     pub existing: Existing,
-    /// How long it may take.
+    /// The time limit.
     pub deadline: Duration,
-    /// Where the process is written down.
+    /// The file in which the child process is recorded.
     pub record: &'u Path,
 }
 
-/// How many containers there are of each service that others depend on.
+/// The current number of containers of each dependency, by compose service.
 pub type DependencyScales = BTreeMap<String, usize>;
 
-/// How `up` treats containers that exist.
+/// The treatment of existing containers by `up`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Existing {
     /// None is touched; only missing ones are made.

@@ -1,4 +1,4 @@
-//! The `up` of compose: who is made, what becomes of what exists, and what is known of everybody else.
+//! The forms of `docker compose up` that renew runs. None of them pulls or builds.
 
 use super::Compose;
 use super::options::{DependencyScales, Existing, Up};
@@ -7,20 +7,19 @@ use crate::problem::foreign::compose::touches_only;
 use crate::sys::exec::{Done, Job};
 
 impl Compose<'_> {
-    /// `up -d --no-deps`: nothing is known or done of what the named services depend on.
+    /// Runs `up -d --no-deps`, which ignores the dependencies of the named services.
     ///
     /// # Errors
-    /// When compose cannot be run or is ended at the deadline. What it did is for the caller to
-    /// look at: the engine may have done part of it either way.
+    /// Fails if compose cannot be run or misses the deadline. The engine may have done part of the
+    /// work either way, so the caller must observe the containers.
     pub fn up(&self, up: &Up<'_>) -> Result<Done, Problem> {
         let job = self.scoped(up.scope, up.deadline).args(["up", "--detach", "--no-deps"]);
         self.run_up(job, up)
     }
 
-    /// `up --no-start`, which makes the containers of the named services, and starts nothing. It knows
-    /// of what they depend on, as an `up` by hand does: up to 2.26 that is a part of the hash by which
-    /// compose tells whether a container is as declared, and it is always in the labels. Of those
-    /// below, each keeps as many containers as it has.
+    /// Runs `up --no-start`, which creates containers without starting them. Like a manual `up`, it
+    /// includes dependencies: they always go into the labels, and up to compose 2.26 into the
+    /// configuration hash. Each dependency keeps its number of containers.
     ///
     /// # Errors
     /// As [`Compose::up`].
@@ -29,8 +28,8 @@ impl Compose<'_> {
         self.run_up(job.args(["up", "--no-start"]).args(scales(below)), up)
     }
 
-    /// Whether [`Compose::create`] would leave everybody else as they are, by its own foresight. `own` are
-    /// the names of the containers that the named services have, `others` of those that they depend on.
+    /// Returns true if a dry run shows that [`Compose::create`] would touch no other container.
+    /// `own` names the containers of the services, `others` those of their dependencies.
     ///
     /// # Errors
     /// As [`Compose::up`].
@@ -44,8 +43,9 @@ impl Compose<'_> {
         let job = self.scoped(up.scope, up.deadline);
         let job = job.args(["--dry-run", "up", "--no-start"]).args(scales(below));
         let done = self.run_up(job, up)?;
-        // It may fail in the end, since it does not put secrets into what it did not make (2.26). Then it has to
-        // have named all others; 2.40 says nothing of those that stand still.
+        // A dry run of 2.26 can fail at its end, when it copies secrets into a container that it
+        // did not create. It must then have named all others. 2.40 does not mention stopped
+        // containers.
         let must_name = if done.ok() { &[] } else { others };
         Ok(touches_only(&done.complaint(), own, must_name))
     }

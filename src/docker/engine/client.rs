@@ -13,7 +13,7 @@ use crate::sys::http::{
     Client, Http, HttpError, Method, OpenConnection, Request, Response, escape,
 };
 
-/// Where the engine listens unless somebody says otherwise.
+/// The default address of the engine.
 pub const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
 /// The newest API this was written against (engine 28).
 const API_NEWEST: (u32, u32) = (1, 51);
@@ -22,12 +22,12 @@ const API_OLDEST: (u32, u32) = (1, 41);
 /// A list of thousands of containers with long labels stays far below.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// How long requests may take.
+/// The time limits of requests.
 #[derive(Debug, Clone, Copy)]
 pub struct EngineTimeouts {
-    /// One that only reads.
+    /// The limit for a request that only reads.
     pub read: Duration,
-    /// One that changes something; for a stop, on top of the grace period.
+    /// The limit for a request that changes something. A stop gets its grace period on top.
     pub change: Duration,
 }
 
@@ -87,7 +87,7 @@ impl Engine {
         self.version.trim_start_matches('v')
     }
 
-    /// What the engine says about itself and its host.
+    /// Reads the description of the engine and its host.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -96,8 +96,8 @@ impl Engine {
         Ok(info.into())
     }
 
-    /// A line to this engine that breaks when it ends, and not before: what it tells of itself, of which
-    /// there is hardly ever anything.
+    /// Opens a connection that breaks exactly when the engine exits. It subscribes to daemon
+    /// events, which are rare.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -108,7 +108,7 @@ impl Engine {
             .map_err(|cause| EngineError::from_http(&self.socket, HttpError::Io(cause)))
     }
 
-    /// The request for a path below the version.
+    /// Builds a request for a path of the negotiated API version.
     pub(super) fn request(&self, method: Method, path: &str, timeout: Duration) -> Request {
         Request::new(method, format!("http://engine/{}{path}", self.version), timeout)
             .body_bytes_max(ANSWER_BYTES_MAX)
@@ -142,7 +142,7 @@ impl Engine {
         self.send(&self.request(Method::Get, path, self.limits.read))
     }
 
-    /// Changes something.
+    /// Sends a request that changes something, with `extra` added to its time limit.
     pub(super) fn change(
         &self,
         method: Method,
@@ -152,7 +152,7 @@ impl Engine {
         let limit = self.limits.change.saturating_add(extra);
         let answer = self.send(&self.request(method, path, limit))?;
         match answer.head.status {
-            // 304: it is already so.
+            // 304: already in the requested state.
             200..=299 | 304 => Ok(()),
             _ => Err(refusal(path, &answer)),
         }
@@ -163,7 +163,7 @@ impl Engine {
     }
 }
 
-/// What the engine said when it did not do as asked.
+/// Turns an unsuccessful response into an error with the engine's message.
 pub(super) fn refusal(path: &str, answer: &Response) -> EngineError {
     let message = wire::message_in(&answer.body);
     EngineError::Refused { path: path.to_owned(), status: answer.head.status, message }

@@ -1,4 +1,4 @@
-//! Containers: what there is, and the changes that compose does not make for us. Removing one
+//! Lists and inspects containers, and makes the changes that compose does not. Removing a container
 //! never removes its volumes.
 
 use std::collections::BTreeSet;
@@ -12,9 +12,9 @@ use crate::sys::http::{Method, escape};
 
 /// Set on every container of a compose project.
 pub(super) const PROJECT: &str = "com.docker.compose.project";
-/// `True` on what `compose run` made.
+/// `True` on containers of `compose run`.
 const ONE_OFF: &str = "com.docker.compose.oneoff";
-/// Set on what runs a lifecycle hook.
+/// Set on containers that run a lifecycle hook.
 const HOOK: &str = "com.docker.compose.hook";
 
 impl Engine {
@@ -27,7 +27,7 @@ impl Engine {
         self.list(&format!("{PROJECT}={project}"))
     }
 
-    /// The same for all compose projects of the host, in one request.
+    /// Like [`Engine::containers`], for all compose projects of the host in one request.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -53,8 +53,8 @@ impl Engine {
         self.with_ports(listed.into_iter().map(Container::from).collect())
     }
 
-    /// A list does not tell the ports of a container that is between two starts. It has them again in an
-    /// instant, and nobody else can have them.
+    /// Fills in the ports of restarting containers. A listing omits them, but they will be bound
+    /// again in a moment and so are not free.
     fn with_ports(&self, mut listed: Vec<Container>) -> Result<Vec<Container>, EngineError> {
         for container in listed.iter_mut().filter(|one| one.state == State::Restarting) {
             container.ports =
@@ -80,7 +80,7 @@ impl Engine {
         self.with_ports(containers)
     }
 
-    /// Everything about one container, by id or name; `None` if there is none.
+    /// Inspects a container by id or name. Returns `None` if it does not exist.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -106,8 +106,8 @@ impl Engine {
         self.post(id, &format!("stop?t={}", grace.as_secs()), grace)
     }
 
-    /// Stops a container if it runs, as [`Engine::stop`] does, and starts it. It joins anew what it
-    /// shares with others, by their ids: where one of them is gone it stays stopped.
+    /// Stops a container as [`Engine::stop`] does, and starts it. It rejoins shared namespaces by
+    /// container id, and stays stopped if such a container is gone.
     ///
     /// # Errors
     /// See [`EngineError`].

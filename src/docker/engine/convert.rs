@@ -1,5 +1,5 @@
-//! From the engine's JSON to our types: labels become fields, words become enums, and what only
-//! looks like a value (the year 1, `<none>`) is dropped. Nothing is asked of the engine here.
+//! Converts the engine's JSON to our types: labels become fields, strings become enums, and
+//! placeholders (the year 1, `<none>`) are dropped. Sends no request.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -68,14 +68,14 @@ impl From<Listed> for types::Container {
     }
 }
 
-/// A port of a container that is published; most are only exposed.
+/// Converts a published port. Returns `None` for a port that is only exposed.
 fn published(raw: &wire::Port) -> Option<Port> {
     let protocol = Protocol::named(&raw.r#type)?;
     let (address, number) = (raw.ip.parse().ok(), raw.public_port);
     (number != 0).then_some(Port { address, number, protocol })
 }
 
-/// The ports that a container is made with, by `PORT/PROTOCOL` in the container.
+/// Converts the port bindings of a container, which are keyed by `PORT/PROTOCOL`.
 fn bound(raw: &BTreeMap<String, Option<Vec<wire::PortBinding>>>) -> Vec<Port> {
     let mut ports = Vec::new();
     for (inside, bindings) in raw {
@@ -92,7 +92,7 @@ fn bound(raw: &BTreeMap<String, Option<Vec<wire::PortBinding>>>) -> Vec<Port> {
     ports
 }
 
-/// A link of another container adds names with two slashes; ours has one.
+/// Picks the container's own name, which has one slash. Links add names with two.
 fn own_name(names: &[String]) -> String {
     let own = names.iter().find(|name| name.matches('/').count() == 1).or(names.first());
     own.map(|name| name.trim_start_matches('/').to_owned()).unwrap_or_default()

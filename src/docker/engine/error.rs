@@ -1,4 +1,4 @@
-//! What can go wrong between us and the engine, in words a person can act on.
+//! Errors of requests to the engine, with their messages and resolutions.
 
 use std::fmt;
 use std::io;
@@ -8,10 +8,10 @@ use std::time::Duration;
 use crate::problem::foreign::hints::diagnose;
 use crate::sys::http::HttpError;
 
-/// For what the engine alone knows.
+/// The resolution for a refusal that has no known hint.
 const SEE_LOG: &str = "the engine's log has more: `journalctl -u docker`";
 
-/// Why the engine did not do what was asked.
+/// The reason why a request to the engine failed.
 #[derive(Debug)]
 pub enum EngineError {
     /// The host is not a Unix socket.
@@ -27,11 +27,11 @@ pub enum EngineError {
     },
     /// No answer in time.
     Timeout(PathBuf, Duration),
-    /// We were asked to stop.
+    /// The work was cancelled.
     Cancelled,
     /// The engine answered with an error of its own.
     Refused {
-        /// What was asked for.
+        /// The path of the request.
         path: String,
         /// The status: 404 not there, 409 in conflict, 500 failed.
         status: u16,
@@ -40,9 +40,9 @@ pub enum EngineError {
     },
     /// The answer is not what the API promises.
     Unexpected {
-        /// What was asked for.
+        /// The path of the request.
         path: String,
-        /// What is wrong with the answer.
+        /// The flaw in the answer.
         why: String,
     },
     /// The connection broke.
@@ -70,7 +70,7 @@ impl EngineError {
         EngineError::Unexpected { path: path.to_owned(), why: why.to_owned() }
     }
 
-    /// What to do about it.
+    /// Returns advice for the operator.
     #[must_use]
     pub fn way_out(&self) -> String {
         let way = match self {
@@ -95,7 +95,7 @@ impl EngineError {
         way.to_owned()
     }
 
-    /// Whether the engine says that the thing is not there.
+    /// Returns true if the engine answered 404.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         matches!(self, EngineError::Refused { status: 404, .. })

@@ -1,5 +1,5 @@
-//! When containers ended and started, as far as the engine remembers. It keeps its last 256 events
-//! (moby `daemon/events`), so what is not told may still have happened.
+//! Reads past exits, starts and stops of containers. The engine keeps only its last 256 events
+//! (moby `daemon/events`), so a missing event proves nothing.
 
 use chrono::{DateTime, Utc};
 
@@ -13,23 +13,23 @@ use crate::sys::http::escape;
 /// The label with the name of a compose service.
 const SERVICE: &str = "com.docker.compose.service";
 
-/// Something that happened to a container.
+/// An exit or a start of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerEvent {
     /// Its compose service.
     pub compose_service: String,
-    /// What.
+    /// The kind of event.
     pub kind: EventKind,
-    /// When.
+    /// The time of the event.
     pub at: DateTime<Utc>,
 }
 
-/// What happened.
+/// The kind of a [`ContainerEvent`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventKind {
-    /// It ended.
+    /// The container exited.
     Died,
-    /// It started.
+    /// The container started.
     Started,
 }
 
@@ -99,7 +99,7 @@ fn fetch(engine: &Engine, path: &str) -> Result<Vec<u8>, EngineError> {
     }
 }
 
-/// Seconds and nanoseconds since 1970, as the engine wants them.
+/// Formats a time as the engine expects it: seconds and nanoseconds since 1970.
 fn instant(at: DateTime<Utc>) -> String {
     format!("{}.{:09}", at.timestamp(), at.timestamp_subsec_nanos())
 }

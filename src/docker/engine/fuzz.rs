@@ -1,5 +1,5 @@
-//! The parsers of what an engine answers, for `tests/fuzz`: much of it was chosen by whoever made an image, a
-//! container or a label. Asks none.
+//! The parsers of what an engine answers, for `tests/fuzz`: much of it was chosen by whoever made
+//! an image, a container or a label. Asks none.
 
 use std::io::Cursor;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! What a container wrote last, and what its health check said. Raw text of others, secrets included:
-//! whoever keeps it makes it harmless first.
+//! Reads the last output of a container and of its health check. The text is raw and may hold
+//! secrets: the caller must sanitise it before storing it.
 
 use std::fmt;
 
@@ -14,16 +14,16 @@ use crate::sys::http::escape;
 /// container").
 const FRAME_HEAD_BYTES: usize = 8;
 
-/// What was last heard of a container. Its `Debug` form hides it: it may hold secrets.
+/// The last output of a container. The `Debug` form hides it, because it may hold secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct LogTail {
     /// The last lines of both streams.
     pub output: String,
-    /// The log driver, where it keeps nothing that can be read.
+    /// The name of the log driver, if its logs cannot be read.
     pub unreadable_driver: Option<String>,
-    /// What the health check printed the last time.
+    /// The output of the last health check.
     pub check: String,
-    /// What it was given, beside the environment of its image: values that it may have repeated.
+    /// The container's variables without those of its image. The output may repeat their values.
     pub given: Environment,
 }
 
@@ -33,8 +33,7 @@ impl fmt::Debug for LogTail {
     }
 }
 
-/// The part of an inspection that tells how to read the log. `null` is nothing. That of an image has the
-/// same shape.
+/// The fields of a container or image inspection that are needed to read the log.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct About {
@@ -81,8 +80,8 @@ struct Check {
     output: String,
 }
 
-/// The last lines that a container wrote, whatever its log driver is, and what its health check said
-/// last; nothing of a container that is gone.
+/// Reads the last `lines` of a container's log, and the last output of its health check. Returns
+/// `None` if the container is gone.
 ///
 /// # Errors
 /// See [`EngineError`].
@@ -119,8 +118,8 @@ pub fn log_tail(
     Ok(Some(words))
 }
 
-/// An environment without what it has from an image: paths and versions, which are no secrets and would
-/// be missed in a log.
+/// Removes the variables that come from the image. They are paths and versions, not secrets, and
+/// masking them would make a log hard to read.
 fn beside_image(
     engine: &Engine,
     mut env: Vec<String>,
@@ -135,7 +134,7 @@ fn beside_image(
     Ok(Environment(env))
 }
 
-/// What is in the frames of a log, one after the other. The last one may be cut off.
+/// Joins the payloads of a log's frames. The last frame may be truncated.
 pub(super) fn unframed(bytes: &[u8]) -> Vec<u8> {
     let (mut rest, mut text) = (bytes, Vec::with_capacity(bytes.len()));
     while let Some((head, tail)) = rest.split_at_checked(FRAME_HEAD_BYTES) {

@@ -1,5 +1,5 @@
-//! Pulling an image through the engine. The stream is read to its end, because an error may come
-//! inside an answer that began well. It never retries: that is for the run that asked.
+//! Pulls an image through the engine. Reads the stream to its end, because an error can follow a
+//! status of 200. Never retries.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, LineStream, Method, escape};
 
-/// How far a pull is, over all layers that were mentioned so far.
+/// The progress of a pull, summed over the layers reported so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PullProgress {
     /// Bytes downloaded.
@@ -25,20 +25,20 @@ pub struct PullProgress {
     pub bytes_total: u64,
     /// Layers that are ready.
     pub layers: usize,
-    /// Layers there are.
+    /// The number of layers.
     pub layers_total: usize,
 }
 
-/// Why a pull failed.
+/// A failed pull.
 #[derive(Debug)]
 pub struct PullError {
     /// The reference.
     pub reference: String,
-    /// What kind of failure it is.
+    /// The kind of failure.
     pub failure: PullFailure,
 }
 
-/// Kinds of failed pulls, told apart because they are answered differently.
+/// The kinds of failed pulls that need different handling.
 #[derive(Debug)]
 pub enum PullFailure {
     /// The registry has no such repository, tag or digest.
@@ -53,9 +53,9 @@ pub enum PullFailure {
     Network(String),
     /// The disk is full.
     NoSpace(String),
-    /// Nothing moved for this long.
+    /// There was no progress for this long.
     Stalled(Duration),
-    /// We were asked to stop.
+    /// The work was cancelled.
     Cancelled,
     /// The engine itself failed.
     Engine(EngineError),
@@ -89,17 +89,17 @@ impl fmt::Display for PullError {
 
 impl std::error::Error for PullError {}
 
-/// When a pull is given up.
+/// The conditions under which a pull is abandoned.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PullBounds<'a> {
-    /// Without any progress for this long.
+    /// The longest time without progress.
     pub(super) stall: Duration,
-    /// When this is set.
+    /// Ends the pull when set.
     pub(super) cancel: &'a Cancel,
 }
 
-/// Pulls an image; `progress` is told about every step. The engine goes on for a moment when
-/// we give up, and keeps the layers it has.
+/// Pulls an image and calls `progress` at every step. If the pull is abandoned, the engine
+/// continues for a moment and keeps the layers it has.
 ///
 /// # Errors
 /// See [`PullFailure`].
@@ -134,7 +134,7 @@ fn pull_stream(
         let value = auth.engine_header(reference.registry());
         request = request.header("X-Registry-Auth", value);
     }
-    // A client of its own: only this one ends when the pull is given up.
+    // A separate client, so that cancelling ends only this request.
     let fail = |cause| http_failure(engine, cause, patience.stall);
     let lines = Client::unix(&engine.socket, patience.cancel).open(&request).map_err(fail)?;
     if !lines.head.ok() {
@@ -157,10 +157,10 @@ fn http_failure(engine: &Engine, cause: HttpError, stall: Duration) -> PullFailu
     }
 }
 
-/// Why the stream is not read any further.
+/// The reason why a pull's stream was not read to its end.
 pub(super) enum PullAbort {
     Http(HttpError),
-    /// The engine said so.
+    /// The engine reported this error.
     Said(String),
     Failure(PullFailure),
 }
@@ -185,7 +185,7 @@ pub(super) fn follow(
         if let Some(message) = detail.filter(|m| !m.is_empty()).or(some(&line.error)) {
             return Err(PullAbort::Said(message.to_owned()));
         }
-        // The engine also counts down to its next attempt: that is talk, not progress.
+        // The engine's countdown to its next attempt is not progress.
         if layers.note(&line) {
             moved_at = clock.monotonic();
             progress(&layers.sum());
@@ -200,7 +200,7 @@ fn some(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// What is known of each layer.
+/// The state of each layer, by id.
 #[derive(Default)]
 struct Layers(BTreeMap<String, Layer>);
 
@@ -213,7 +213,7 @@ struct Layer {
 }
 
 impl Layers {
-    /// Takes a line in; whether it moved anything on.
+    /// Records a line of the stream. Returns true if it shows progress.
     fn note(&mut self, line: &wire::PullLine) -> bool {
         let status = LayerStatus::from_text(&line.status);
         if status == LayerStatus::Retrying {
@@ -241,7 +241,7 @@ impl Layers {
         let is_layer = |id: &str| id.len() == 12 && id.bytes().all(|b| b.is_ascii_hexdigit());
         let mut sum = PullProgress::default();
         for layer in self.0.iter().filter(|(id, _)| is_layer(id)).map(|(_, layer)| layer) {
-            // What a registry says of its layers need not be so.
+            // The sizes come from the registry and may be absurd.
             sum.bytes = sum.bytes.saturating_add(layer.downloaded);
             sum.bytes_total = sum.bytes_total.saturating_add(layer.total);
             sum.layers_total += 1;

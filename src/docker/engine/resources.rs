@@ -64,20 +64,20 @@ impl Engine {
         Ok(found)
     }
 
-    /// The manifests that are here of what an image id stands for, one for each platform that was
-    /// pulled. Only the containerd store has any, and only engine 28 and later tell.
+    /// Lists the local manifests of an image, one for each pulled platform. Only the containerd
+    /// store has them, and only engine 28 and later report them.
     ///
     /// # Errors
     /// See [`EngineError`].
     pub fn manifests(&self, id: &ImageId) -> Result<Vec<Digest>, EngineError> {
-        // Older ones do not know the parameter, and leave the list out.
+        // Older engines ignore the parameter and omit the list.
         let path = format!("/images/{}/json?manifests=1", escape_path(id.as_str()));
         let found = self.read_optional::<wire::Manifests>(&path)?.unwrap_or_default();
         let here = found.manifests.into_iter().filter(|manifest| manifest.available);
         Ok(here.filter_map(|manifest| Digest::parse(&manifest.descriptor.digest)).collect())
     }
 
-    /// The images of a repository that are here, by the digests it has them under.
+    /// Lists the local images of a repository as references with digests.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -118,14 +118,14 @@ impl Engine {
         Ok(listed.into_iter().map(Image::from).collect())
     }
 
-    /// Makes a container of an image that is never started: while it is there the image is in use. It
-    /// has no volumes and no network, and belongs to no compose project.
+    /// Protects an image from pruning by creating a container of it that is never started. The
+    /// container has no volumes, no network and no compose project.
     ///
     /// # Errors
     /// See [`EngineError`]; a name in use is a conflict.
     pub fn retain_image(&self, image: &Image, name: &str) -> Result<(), EngineError> {
         let path = format!("/containers/create?name={}", escape(name));
-        // What compose built is labelled with a project, and so would be its containers.
+        // An image built by compose has project labels, which its containers would inherit.
         let foreign = image.labels.keys().filter(|label| label.starts_with("com.docker.compose."));
         let mut labels: BTreeMap<&str, &str> = foreign.map(|label| (label.as_str(), "")).collect();
         labels.insert(HOLDER, "true");
@@ -145,8 +145,8 @@ impl Engine {
         }
     }
 
-    /// Removes one name of an image, and the image with its last name; by id, the image. What a
-    /// container uses is never removed by id, nor is anything by force.
+    /// Removes one name of an image, and the image with its last name or by its id. Never uses
+    /// force, so an image that a container uses stays.
     ///
     /// # Errors
     /// See [`EngineError`]; an image in use is a conflict.
@@ -166,7 +166,7 @@ impl Engine {
         Ok(found.filter(|network| network.name == name))
     }
 
-    /// All networks of the host, without those who are in them.
+    /// Lists all networks of the host, without their containers.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -175,9 +175,9 @@ impl Engine {
         Ok(found.into_iter().map(NetworkInspected::from).collect())
     }
 
-    /// When the engine began to run, by the network `bridge`, which it makes anew each time (moby
-    /// `daemon_unix.go`, `initBridgeDriver`). Not so where containers outlived the one before
-    /// (`live-restore`): then since when that one ran. None where there is no such network.
+    /// Returns the start time of the engine, read from the network `bridge`, which it recreates at
+    /// each start (moby `daemon_unix.go`, `initBridgeDriver`). If containers outlived the previous
+    /// engine (`live-restore`), this is that engine's start. `None` without such a network.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -190,7 +190,7 @@ impl Engine {
         Ok(self.read_optional::<Made>("/networks/bridge")?.map(|bridge| bridge.created))
     }
 
-    /// Whether there is a network of this name or id.
+    /// Returns true if a network has this name or id.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -200,7 +200,7 @@ impl Engine {
         Ok(found.is_some_and(|network| network.name == name || network.id == name))
     }
 
-    /// Whether there is a volume of this name.
+    /// Returns true if a volume has this name.
     ///
     /// # Errors
     /// See [`EngineError`].

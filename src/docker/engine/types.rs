@@ -1,4 +1,4 @@
-//! What the engine knows, in types of our own. No wire format here, and nothing that is not used.
+//! The engine's objects as renew uses them, independent of the wire format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,47 +25,48 @@ pub use network::{AddressPool, Network, NetworkInspected};
 pub struct Info {
     /// As in `28.5.2`.
     pub server_version: String,
-    /// Where images and volumes are kept.
+    /// The folder that holds images and volumes.
     pub root_dir: String,
-    /// With whom the engine talks without a trusted certificate.
+    /// The registries that need no trusted certificate.
     pub insecure_registries: InsecureRegistries,
-    /// Its mirrors of docker.io, by their URLs, in the order in which it asks them.
+    /// The URLs of the mirrors of docker.io, in the order in which the engine tries them.
     pub mirrors: Vec<String>,
-    /// What images must be made for.
+    /// The platform that images must be built for.
     pub platform: Platform,
     /// The name of the host.
     pub name: String,
-    /// Whether it is a node of a swarm: networks of one may be known to other nodes only.
+    /// True on a swarm node. Some networks of a swarm are known to other nodes only.
     pub in_a_swarm: bool,
-    /// What it starts containers with, by name.
+    /// The names of the container runtimes.
     pub runtimes: BTreeSet<String>,
-    /// Whether it hands out devices of the container device interface.
+    /// True if the container device interface (CDI) is enabled.
     pub has_cdi: bool,
-    /// The names of those devices, if the engine tells them (API 1.50).
+    /// The names of the CDI devices, if the engine reports them (API 1.50).
     pub cdi_devices: Option<BTreeSet<String>>,
-    /// Whether images live in containerd: then an image id is the digest of a manifest or an index.
+    /// True if images are stored in containerd. An image id is then the digest of a manifest or
+    /// index.
     pub containerd_store: bool,
 }
 
-/// The registries the engine was told to trust without a certificate.
+/// The registries that the engine is configured to trust without a certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InsecureRegistries {
-    /// By name, with port: whether the engine insists on a certificate.
+    /// Registries by `host:port`; true if a certificate is required.
     pub(super) named: BTreeMap<String, bool>,
-    /// By address.
+    /// Address blocks of insecure registries.
     pub(super) blocks: Vec<Cidr>,
 }
 
 impl InsecureRegistries {
-    /// By name with port, whether the engine insists on a certificate; and by block of addresses.
+    /// Creates the list. `named` maps `host:port` to true where a certificate is required.
     #[must_use]
     pub fn new(named: BTreeMap<String, bool>, blocks: Vec<Cidr>) -> InsecureRegistries {
         InsecureRegistries { named, blocks }
     }
 
-    /// Whether the engine talks to this registry (`host` or `host:port`) without insisting on a
-    /// certificate, or over plain http. This host is always among them, as in docker. Names are
-    /// compared, not resolved: a name whose address lies in a listed block must be listed itself.
+    /// Returns true if the engine accepts an unverified certificate or plain http from this
+    /// registry (`host` or `host:port`). As in docker, that always holds for loopback. Names are
+    /// not resolved: a name whose address lies in a listed block must be listed itself.
     #[must_use]
     pub fn contains(&self, registry: &str) -> bool {
         if let Some(secure) = self.named.get(registry) {
@@ -84,7 +85,7 @@ impl InsecureRegistries {
     }
 }
 
-/// An operating system and a processor, in the words of image manifests.
+/// An operating system and a processor, named as in image manifests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Platform {
     /// As in `linux`.
@@ -96,7 +97,7 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// From what `uname -m` calls the processor.
+    /// Converts from the processor name that `uname -m` prints.
     #[must_use]
     pub fn from_machine(os: &str, machine: &str) -> Platform {
         let (architecture, variant) = match machine {
@@ -115,8 +116,8 @@ impl Platform {
         }
     }
 
-    /// Whether its processor runs what is made for another one without being emulated: also the smaller one of
-    /// its family, as containerd has it (`platforms.Only`).
+    /// Returns true if this processor runs `architecture` without emulation. As in containerd
+    /// (`platforms.Only`), that includes the 32-bit member of its family.
     #[must_use]
     pub fn runs(&self, architecture: &str) -> bool {
         let smaller = match self.architecture.as_str() {
@@ -128,7 +129,7 @@ impl Platform {
     }
 }
 
-/// What a container is doing.
+/// The lifecycle state of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
     /// Made, never started.
@@ -139,13 +140,13 @@ pub enum State {
     Paused,
     /// Between two starts of the restart policy.
     Restarting,
-    /// On its way out.
+    /// Being removed.
     Removing,
     /// Ended, or stopped.
     Exited,
     /// Half removed.
     Dead,
-    /// Something newer than this code.
+    /// A value that this version of renew does not know.
     Unknown(String),
 }
 
@@ -160,34 +161,33 @@ pub struct Container {
     pub project: String,
     /// The compose service.
     pub compose_service: String,
-    /// Which of its replicas, from 1.
+    /// The replica number, from 1.
     pub number: Option<u32>,
-    /// What it is doing.
+    /// The lifecycle state.
     pub state: State,
-    /// The same in words, as in `Up 2 hours (healthy)`. A hint, not a format.
+    /// The state as text, such as `Up 2 hours (healthy)`. Not a stable format.
     pub status: String,
     /// The image it was made from.
     pub image_id: ImageId,
-    /// The name of that image when it was made; an id once the name moved on.
+    /// The name of that image at creation, or its id once the name points to another image.
     pub image_ref: String,
     /// The platform's manifest. Only with the containerd store and API 1.48.
     pub image_manifest_digest: Option<Digest>,
     /// compose's own hash of the service's configuration.
     pub config_hash: Option<String>,
-    /// Where compose ran.
+    /// The project directory of the compose call that created it.
     pub working_dir: Option<String>,
-    /// What compose read, separated by commas.
+    /// The files of that call, separated by commas.
     pub config_files: Option<String>,
-    /// When it was made.
+    /// The time of creation.
     pub created: Option<DateTime<Utc>>,
     /// All labels.
     pub labels: BTreeMap<String, String>,
-    /// What is mounted.
+    /// The mounts.
     pub mounts: Vec<ContainerMount>,
     /// The networks it is in.
     pub networks: Vec<Network>,
-    /// The ports of this host that lead to it, as long as it runs; those that it will have again if it
-    /// is between two starts.
+    /// The host ports that it publishes while it is running or restarting.
     pub ports: Vec<Port>,
 }
 
@@ -204,7 +204,7 @@ impl Container {
         self.project == key.project && self.compose_service == key.service
     }
 
-    /// Whether it runs, and was started less than two minutes ago, by the words of its status (docker/go-units
+    /// Returns true if the status text shows an uptime below two minutes (docker/go-units
     /// `HumanDuration`: from "Less than a second" over "59 seconds" to "About a minute").
     #[must_use]
     pub fn is_young(&self) -> bool {
@@ -212,22 +212,22 @@ impl Container {
     }
 }
 
-/// Something mounted into a container.
+/// A mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerMount {
     /// `bind`, `volume`, `tmpfs`, …
     pub kind: String,
     /// The name of the volume; empty for others.
     pub name: String,
-    /// Where it is on the host.
+    /// The path on the host.
     pub source: String,
-    /// Where it is in the container.
+    /// The path in the container.
     pub destination: String,
-    /// Whether the container can write it.
+    /// False for a read-only mount.
     pub writable: bool,
 }
 
-/// Everything about one container.
+/// A container as `docker inspect` shows it.
 #[derive(Debug, Clone)]
 pub struct Inspected {
     /// Its id.
@@ -236,49 +236,50 @@ pub struct Inspected {
     pub name: String,
     /// The image it was made from.
     pub image_id: ImageId,
-    /// What it was made from by name.
+    /// The name of that image.
     pub image_ref: String,
-    /// What it is doing.
+    /// The lifecycle state.
     pub state: State,
-    /// Its first process, as the engine's host counts them; 0 while it does not run.
+    /// The host's id of its first process; 0 while it is not running.
     pub pid: i32,
-    /// Of the last end; 0 while it never ended.
+    /// The last exit code; 0 if it never exited.
     pub exit_code: i64,
-    /// Whether the kernel ended it for want of memory.
+    /// True if the kernel killed it for lack of memory.
     pub oom_killed: bool,
-    /// Why it could not be started; empty if it could.
+    /// The error of a failed start; otherwise empty.
     pub error: String,
-    /// When it was made.
+    /// The time of creation.
     pub created: Option<DateTime<Utc>>,
-    /// Of the last start.
+    /// The time of the last start.
     pub started_at: Option<DateTime<Utc>>,
-    /// Of the last end.
+    /// The time of the last exit.
     pub finished_at: Option<DateTime<Utc>>,
     /// Starts by the restart policy since the container was made or started by hand.
     pub restart_count: u64,
-    /// What its health check says; none without a check.
+    /// The state of its health check, if it has one.
     pub health: Option<ContainerHealth>,
-    /// What its health check does; none without a check.
+    /// The settings of its health check, if it has one.
     pub healthcheck: Option<Healthcheck>,
-    /// What happens when it ends.
+    /// The restart policy.
     pub restart_policy: RestartPolicy,
     /// Its environment.
     pub env: Environment,
     /// All labels.
     pub labels: BTreeMap<String, String>,
-    /// What is mounted.
+    /// The mounts.
     pub mounts: Vec<ContainerMount>,
     /// The networks it is in.
     pub networks: Vec<Network>,
-    /// The ports of this host that lead to it whenever it runs: all of a range that it takes one of.
+    /// The host ports that it is configured to publish. A range is listed in full, although the
+    /// container takes only one port of it.
     pub ports: Vec<Port>,
-    /// Whose network it uses, as in `container:<id>`.
+    /// The network mode, such as `container:<id>`.
     pub network_mode: String,
-    /// Whose shared memory it uses.
+    /// The IPC namespace mode.
     pub ipc_mode: String,
-    /// Whose processes it sees.
+    /// The PID namespace mode.
     pub pid_mode: String,
-    /// Whose volumes it has, as `<id or name>` or `<id or name>:ro`.
+    /// The containers whose volumes it mounts, as `<id or name>` or `<id or name>:ro`.
     pub volumes_from: Vec<String>,
 }
 
@@ -292,10 +293,10 @@ impl fmt::Debug for Environment {
     }
 }
 
-/// What happens when a container ends.
+/// The engine's reaction to the exit of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RestartPolicy {
-    /// Nothing.
+    /// The container stays down.
     No,
     /// It is started again, also when the engine starts.
     Always,
@@ -303,7 +304,7 @@ pub enum RestartPolicy {
     UnlessStopped,
     /// It is started again after a failure, at most this often; 0 is without end.
     OnFailure(u64),
-    /// Something newer than this code.
+    /// A value that this version of renew does not know.
     Unknown(String),
 }
 
@@ -317,25 +318,24 @@ pub struct Image {
     /// Its names with registry digests, as in `nginx@sha256:…`. Empty for an image that was built
     /// here, except with the containerd store.
     pub repo_digests: Vec<String>,
-    /// When it was built.
+    /// The time of the build.
     pub created: Option<DateTime<Utc>>,
     /// Bytes on disk.
     pub size: u64,
-    /// Known when the image was asked for by itself, not from a list.
+    /// The processor. Set by an inspection, not by a listing.
     pub architecture: Option<String>,
-    /// Known when the image was asked for by itself, not from a list.
+    /// The operating system. Set by an inspection, not by a listing.
     pub os: Option<String>,
-    /// Paths that get a volume of their own unless something is mounted there. Known when the image
-    /// was asked for by itself, not from a list.
+    /// Paths that get an anonymous volume unless something is mounted there. Set by an inspection,
+    /// not by a listing.
     pub volumes: BTreeSet<String>,
-    /// What its containers are labelled with. Known when the image was asked for by itself, not from
-    /// a list.
+    /// The labels, which its containers inherit. Set by an inspection, not by a listing.
     pub labels: BTreeMap<String, String>,
 }
 
 impl Image {
-    /// Whether the image was pulled from, or pushed to, this repository under this digest. `name`
-    /// is [`crate::docker::reference::Named::familiar_name`].
+    /// Returns true if the image was pulled from, or pushed to, this repository under this digest.
+    /// `name` is [`crate::docker::reference::Named::familiar_name`].
     #[must_use]
     pub fn has_digest(&self, name: &str, digest: &Digest) -> bool {
         let wanted = format!("{name}@{digest}");

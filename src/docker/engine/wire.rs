@@ -244,7 +244,7 @@ pub(super) struct PullLine {
     pub error_detail: Option<ErrorDetail>,
 }
 
-/// How far one layer is.
+/// The progress of one layer, in bytes.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ProgressDetail {
@@ -252,7 +252,7 @@ pub(super) struct ProgressDetail {
     pub total: u64,
 }
 
-/// Why a pull failed.
+/// The error of a failed pull.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ErrorDetail {

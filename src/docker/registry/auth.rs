@@ -1,5 +1,5 @@
-//! Answering a registry that asks who we are. Credentials go to that registry or to its own token
-//! server, and to nobody else, whatever a realm says.
+//! Authentication with registries. Credentials go only to the registry or its own token server,
+//! whatever a realm says.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ const TOKEN_SERVERS: &[(&str, &str)] =
 #[derive(Clone)]
 pub(super) struct Authorization {
     header: String,
-    /// Whether it was given to nobody in particular, though there are credentials: the engine shows them.
+    /// True if the token was issued anonymously although credentials exist. The engine sends them.
     pub(super) anonymous: bool,
 }
 
@@ -39,7 +39,7 @@ impl fmt::Debug for Authorization {
     }
 }
 
-/// Gets what the registry at `site` wants to see, as the head of its 401 says.
+/// Obtains the authorization that an endpoint demands in the `head` of its 401.
 pub(super) fn authorize(
     routes: &Routes,
     keychain: &dyn Credentials,
@@ -49,7 +49,7 @@ pub(super) fn authorize(
 ) -> Result<Authorization, RegistryError> {
     let (registry, site) = (&endpoint.name, &endpoint.site);
     let credentials = keychain.find(registry).map_err(|cause| match cause {
-        // It costs as much as a registry that says nothing, and is left alone like one.
+        // A hanging helper costs as much time as a silent registry, so it gets the same back-off.
         CredentialsError::Helper(_, ExecError::Deadline(..)) => {
             let (registry, why) = (registry.clone(), cause.to_string());
             RegistryError::Unreachable { registry, why, silent: true }
@@ -88,9 +88,9 @@ pub(super) fn authorize(
 pub(super) struct TokenServer {
     pub(super) site: Site,
     path: String,
-    /// The place whose tokens it gives.
+    /// The endpoint for which it issues tokens.
     endpoint: Endpoint,
-    /// Whether it belongs to the registry, so that it may see credentials.
+    /// True if it belongs to the registry, and so may receive credentials.
     own: bool,
 }
 
@@ -120,9 +120,9 @@ impl TokenServer {
         Ok(TokenServer { site, path, endpoint: endpoint.clone(), own })
     }
 
-    /// Whether docker keeps the very same credentials for the token server: an operator's word that
-    /// both are one. Others that are kept for it stay where they are: the registry, which gets the
-    /// token and says what it is to be for, has no right to them.
+    /// Returns true if docker stores identical credentials for the token server, by which an
+    /// operator declares that it belongs to the registry. Different credentials are never sent: the
+    /// registry chooses the scope and receives the token, and has no right to them.
     fn has_the_same(&self, keychain: &dyn Credentials, credentials: Option<&RegistryAuth>) -> bool {
         let kept = || keychain.find(&self.site.authority).ok().flatten();
         credentials.is_some() && kept().as_ref() == credentials
@@ -206,10 +206,10 @@ impl TokenServer {
     }
 }
 
-/// Whether a token server belongs to a registry by its name: a known pair, or a domain above the
-/// registry (`gitlab.com` for `registry.gitlab.com`). Whoever has the domain above could take the
-/// registry itself over, name and certificate; who has a name beside it may be a stranger, as in
-/// `a.example-host.net` and `b.example-host.net`, and no rule on names can tell.
+/// Returns true if the names show that a token server belongs to a registry: a known pair, or a
+/// parent domain (`gitlab.com` for `registry.gitlab.com`), whose owner could take the registry over
+/// anyway. Siblings such as `a.example-host.net` and `b.example-host.net` may have different
+/// owners.
 fn is_own(registry: &str, server: &str) -> bool {
     if TOKEN_SERVERS.contains(&(registry, server)) {
         return true;

@@ -1,22 +1,21 @@
-//! `WWW-Authenticate`: how a registry says what it wants to see. It only reads; whom to believe is
-//! decided elsewhere.
+//! Parses a registry's `WWW-Authenticate` header. Makes no decision about trust.
 
 use std::collections::BTreeMap;
 
 use crate::sys::http::Head;
 
-/// What a registry wants.
+/// The authentication that a registry demands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Challenge {
     /// User and password with each request.
     Basic,
-    /// A token from another place.
+    /// A token from a token server.
     Bearer {
-        /// The URL of that place.
+        /// The URL of the token server.
         realm: String,
-        /// What the token is for.
+        /// The service for which the token is issued.
         service: Option<String>,
-        /// What it shall permit.
+        /// The permissions to request.
         scope: Option<String>,
     },
 }

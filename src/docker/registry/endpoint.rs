@@ -1,5 +1,5 @@
-//! Where the images of a registry come from: from its mirrors in their order, then from itself, which is
-//! how the engine goes (moby `registry/service_v2.go`, `lookupV2Endpoints`). Asks nobody.
+//! The endpoints of a registry in the engine's order: its mirrors, then the registry itself (moby
+//! `registry/service_v2.go`, `lookupV2Endpoints`).
 
 use super::error::RegistryError;
 use super::route::{Routes, Site, split_url};
@@ -9,14 +9,14 @@ use crate::sys::http::{Request, Response};
 /// The host behind the name docker.io.
 pub(super) const HUB_HOST: &str = "registry-1.docker.io";
 
-/// One place that is asked for an image.
+/// A registry or one of its mirrors.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Endpoint {
-    /// Where it is.
+    /// The host and scheme.
     pub site: Site,
-    /// What its paths begin with, before `/v2/`.
+    /// The part of its paths before `/v2/`.
     pub prefix: String,
-    /// As people know it. Docker keeps credentials under this name.
+    /// The name for messages. Docker stores credentials under it.
     pub name: String,
 }
 
@@ -32,7 +32,7 @@ impl Endpoint {
     }
 }
 
-/// All places for the images of a registry, the first to be asked first. Only docker.io has mirrors.
+/// Lists the endpoints of a registry in the order in which to try them. Only docker.io has mirrors.
 pub(super) fn endpoints(registry: &str, mirrors: &[String]) -> Vec<Endpoint> {
     let itself = |host: &str| Endpoint {
         site: Site::of(host),
@@ -47,7 +47,7 @@ pub(super) fn endpoints(registry: &str, mirrors: &[String]) -> Vec<Endpoint> {
     all
 }
 
-/// A mirror by its URL; https where that is left out.
+/// Parses the URL of a mirror. The scheme defaults to https.
 fn mirror(url: &str) -> Option<Endpoint> {
     let whole = if url.contains("://") { url.to_owned() } else { format!("https://{url}") };
     let (site, path) = split_url(&whole)?;

@@ -1,4 +1,4 @@
-//! What can go wrong between us and a registry, in words a person can act on.
+//! Errors of requests to registries, with their messages and resolutions.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,19 +9,19 @@ use crate::docker::credentials::CredentialsError;
 use crate::docker::reference::Named;
 use crate::sys::http::{Head, HttpError};
 
-/// Why a registry gave no answer.
+/// The reason why a request to a registry failed.
 #[derive(Debug)]
 pub enum RegistryError {
     /// It has no such repository, tag or digest.
     NotFound(String),
-    /// It does not let us.
+    /// It denies access.
     Denied {
         /// The image.
         image: String,
-        /// Why, and what to do.
+        /// The reason, with advice.
         why: String,
-        /// Whether the engine is refused as well. It shows credentials to servers that do not get them from
-        /// us.
+        /// True if the engine would be denied too. The engine sends credentials to some servers to
+        /// which renew does not.
         certain: bool,
     },
     /// It has the image, but not for this platform.
@@ -35,23 +35,23 @@ pub enum RegistryError {
     RateLimited {
         /// The registry.
         registry: String,
-        /// How long it asks us to wait, if it says so in seconds.
+        /// The delay that its `Retry-After` header asks for.
         retry_after: Option<Duration>,
     },
-    /// Nobody there, or nobody we trust, or in trouble: it may pass.
+    /// It is down, untrusted or failing. This may be temporary.
     Unreachable {
         /// The registry.
         registry: String,
-        /// Why.
+        /// The underlying error.
         why: String,
-        /// Whether we waited for an answer until our time was over.
+        /// True if the request timed out.
         silent: bool,
     },
     /// The answer is not what the distribution specification says.
     Unexpected {
         /// The image.
         image: String,
-        /// What is wrong with the answer.
+        /// The flaw in the answer.
         why: String,
     },
     /// Our own credentials could not be read.
@@ -67,7 +67,7 @@ impl RegistryError {
         RegistryError::Denied { image: name.to_string(), why: why.to_owned(), certain: true }
     }
 
-    /// The same where the engine may get it all the same.
+    /// Marks a denial as one that may not apply to the engine.
     pub(super) fn for_us_alone(self) -> RegistryError {
         match self {
             RegistryError::Denied { image, why, .. } => {
@@ -89,8 +89,8 @@ impl RegistryError {
         RegistryError::Unreachable { registry: registry.to_owned(), why, silent }
     }
 
-    /// What is said where no place had an answer: what the last one said, and where others are mirrors of
-    /// it that could not be reached, that too. The engine ends with the words of the last one as well.
+    /// Combines the errors of all endpoints. Like the engine, it reports the last one. If that
+    /// endpoint was unreachable, the unreachable mirrors are named too.
     pub(super) fn of_all(name: &Named, mut failed: Vec<RegistryError>) -> RegistryError {
         let Some(last) = failed.pop() else {
             return RegistryError::unexpected(name, "there is no place to ask");
@@ -109,7 +109,7 @@ impl RegistryError {
         }
     }
 
-    /// What a person can do about it.
+    /// Returns advice for the operator.
     #[must_use]
     pub fn way_out(&self) -> &'static str {
         match self {
@@ -154,8 +154,8 @@ pub(super) fn check(name: &Named, registry: &str, head: &Head) -> Result<(), Reg
     }
 }
 
-/// How long a registry wants to be left alone: in seconds, or until a time of its own clock (RFC 9110,
-/// sections 10.2.3 and 6.6.1).
+/// Parses `Retry-After`: seconds, or a time on the registry's clock (RFC 9110, sections 10.2.3 and
+/// 6.6.1).
 fn retry_after(head: &Head) -> Option<Duration> {
     let wanted = head.header("retry-after")?.trim();
     if let Ok(seconds) = wanted.parse() {

@@ -70,8 +70,8 @@ fn manifest(input: &[u8]) -> Option<u64> {
 /// Whom the registry `registry.git.example.com` may send our credentials to.
 const OWN: [&str; 3] = ["registry.git.example.com", "git.example.com", "example.com"];
 
-/// A status, and a header on each line: whatever they say, credentials go to the registry's own alone, and
-/// another place is asked by https.
+/// A status, and a header on each line: whatever they say, credentials go to the registry's own
+/// alone, and another place is asked by https.
 fn registry_head(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let (status, lines) = text.split_once('\n')?;

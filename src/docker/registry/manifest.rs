@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
 
-/// What we can read; the registry must not turn it into something older.
+/// The accepted media types. Without them a registry may convert a manifest to an older format.
 pub(super) const ACCEPTED: [&str; 4] = [
     "application/vnd.oci.image.index.v1+json",
     "application/vnd.oci.image.manifest.v1+json",
@@ -77,7 +77,7 @@ impl Manifest {
 }
 
 impl ImageManifest {
-    /// What a pull downloads where these others are already; a layer that occurs twice comes once.
+    /// Returns the download size without the blobs of `others`. A repeated layer counts once.
     pub(super) fn bytes_beside(&self, others: &[ImageManifest]) -> u64 {
         // A manifest may name a hundred thousand layers.
         let mut seen: BTreeSet<&str> = others.iter().flat_map(ImageManifest::digests).collect();
@@ -96,10 +96,10 @@ impl ImageManifest {
 }
 
 impl ImageIndex {
-    /// Whether an engine finds nothing in it that this platform can run.
+    /// Returns true if no entry can run on this platform.
     pub(super) fn suits_none(&self, wanted: &Platform) -> bool {
         self.manifests.iter().all(|choice| {
-            // Who does not say what it is for may be for everybody.
+            // An entry without a platform may run anywhere.
             choice.platform.as_ref().is_some_and(|platform| {
                 platform.os != wanted.os || !wanted.runs(&platform.architecture)
             })

@@ -1,5 +1,5 @@
-//! Registries: which digest is behind a tag, and how large a pull would be. It only reads manifests;
-//! it never fetches layers, and never asks twice what a HEAD request can answer.
+//! Asks registries for the digest of a tag and the size of a pull. Reads only manifests, never
+//! layers, and uses a HEAD request where that is enough.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,41 +28,41 @@ use endpoint::{Endpoint, endpoints};
 use manifest::{ACCEPTED, ImageManifest, Manifest};
 use route::{Routes, Site};
 
-/// Where docker keeps the certificates of private registries.
+/// The folder in which docker keeps the certificates of private registries.
 pub const CERTS_DIR: &str = "/etc/docker/certs.d";
-/// Some registries (registry.k8s.io) send on to another; nobody sends on twice.
+/// Some registries (registry.k8s.io) redirect once; none is known to redirect twice.
 const REDIRECTS_MAX: usize = 3;
 
-/// Asks registries. One value is one short conversation: it remembers how each registry is reached
-/// and the tokens it gave, and neither is ever refreshed by age, only when refused.
+/// A short-lived client for registries. It caches routes and tokens without expiry, and replaces a
+/// token only when it is refused.
 pub struct RegistryClient {
     routes: Routes,
     credentials: Arc<dyn Credentials>,
     tokens: Mutex<BTreeMap<(String, String), Authorization>>,
-    /// Registries that are not asked again in this conversation, and why.
+    /// The registries that this client does not ask again, with the reason.
     resting: Mutex<BTreeMap<String, Rest>>,
-    /// Who answered in this conversation, and who let us wait in vain.
+    /// The results of the requests since the last [`RegistryClient::take_contacts`].
     heard: Mutex<Vec<RegistryContact>>,
     mirrors: Vec<String>,
 }
 
-/// What became of a question.
+/// The result of one request, as far as it matters for back-off.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryContact {
     /// The registry, or the mirror.
     pub registry: String,
-    /// Why there was no answer, where we waited for one until our time was over.
+    /// The error, if the request timed out.
     pub silent: Option<String>,
-    /// For how long it wants to be left alone, where it said so.
+    /// The delay that the registry asked for, if any.
     pub rest: Option<Duration>,
 }
 
-/// Why a registry is left alone.
+/// The reason why a registry is not asked.
 #[derive(Clone)]
 enum Rest {
-    /// It asked for it, for so long if it said so.
+    /// It answered with a rate limit, and perhaps a delay.
     Wanted(Option<Duration>),
-    /// It did not answer: each further question would wait as long.
+    /// It was unreachable, and each further request would wait as long.
     Silent(String),
 }
 
@@ -80,8 +80,7 @@ impl RegistryClient {
         }
     }
 
-    /// The same for an engine with these mirrors of docker.io (`registry-mirrors`): their URLs, in their
-    /// order.
+    /// Sets the URLs of the engine's mirrors of docker.io (`registry-mirrors`), in their order.
     #[must_use]
     pub fn with_mirrors(mut self, urls: &[String]) -> RegistryClient {
         self.mirrors = urls.to_vec();
@@ -89,17 +88,17 @@ impl RegistryClient {
         self
     }
 
-    /// Has a registry left alone that was silent before, with what was said of it then.
+    /// Skips a registry that timed out earlier. Requests to it fail with `why`.
     pub fn leave_alone(&self, registry: &str, why: &str) {
         locked(&self.resting).insert(registry.to_owned(), Rest::Silent(why.to_owned()));
     }
 
-    /// Has a registry or a mirror left alone that wanted it for so long, as another conversation was told.
+    /// Skips a registry or mirror that asked another client to wait for `wanted`.
     pub fn let_rest(&self, registry: &str, wanted: Duration) {
         locked(&self.resting).insert(registry.to_owned(), Rest::Wanted(Some(wanted)));
     }
 
-    /// Who was asked since the last time that this was called.
+    /// Returns the results of the requests since the last call.
     pub fn heard(&self) -> Vec<RegistryContact> {
         std::mem::take(&mut locked(&self.heard))
     }
@@ -115,7 +114,7 @@ impl RegistryClient {
             Some(text) => Digest::parse(text.trim()).ok_or_else(|| {
                 RegistryError::unexpected(name, "its Docker-Content-Digest is not a sha256 digest")
             }),
-            // Old registries leave it out: then the content is what counts.
+            // Old registries omit the header, so hash the content.
             None => Ok(Digest::of(&self.manifest(Method::Get, name)?.body)),
         }
     }
@@ -129,8 +128,8 @@ impl RegistryClient {
         Ok(self.image(name, platform)?.bytes_beside(&[]))
     }
 
-    /// The same without what images that are on this host have already. One of those that the
-    /// registry does not know any more counts for nothing.
+    /// Like [`RegistryClient::pull_size`], without the layers of the local images `here`. A local
+    /// image that the registry no longer knows is ignored.
     ///
     /// # Errors
     /// As [`RegistryClient::pull_size`].
@@ -173,8 +172,8 @@ impl RegistryClient {
         Manifest::parse(&answer.body).map_err(|why| RegistryError::unexpected(name, &why))
     }
 
-    /// Asks for a manifest, wherever the engine would get it from: a mirror that does not have it, or
-    /// gives no answer, is followed by the next place (moby `distribution/pull_v2.go`, `continueOnError`).
+    /// Requests a manifest from each endpoint in turn until one delivers it, as the engine does
+    /// (moby `distribution/pull_v2.go`, `continueOnError`).
     fn manifest(&self, method: Method, name: &Named) -> Result<Response, RegistryError> {
         let mut failed = Vec::new();
         for endpoint in endpoints(name.registry(), &self.mirrors) {
@@ -186,7 +185,7 @@ impl RegistryClient {
         Err(RegistryError::of_all(name, failed))
     }
 
-    /// Asks one place for a manifest, unless it is to be left alone.
+    /// Requests a manifest from one endpoint, unless that endpoint is skipped.
     fn manifest_at(
         &self,
         method: Method,
@@ -194,7 +193,7 @@ impl RegistryClient {
         endpoint: &Endpoint,
     ) -> Result<Response, RegistryError> {
         let registry = endpoint.name.clone();
-        // Held while we ask: whoever else wants to know waits for this answer.
+        // Locked during the request, so that other threads wait for its result.
         let mut resting = locked(&self.resting);
         match resting.get(&registry).cloned() {
             Some(Rest::Wanted(retry_after)) => {
@@ -222,7 +221,7 @@ impl RegistryClient {
         answer
     }
 
-    /// Asks for a manifest, with what the registry wants to see first.
+    /// Requests a manifest, and authenticates if the registry answers 401.
     fn ask_for_manifest(
         &self,
         method: Method,
@@ -254,7 +253,7 @@ impl RegistryClient {
         }
     }
 
-    /// One request, sent on when the registry says so.
+    /// Sends one request and follows its redirects.
     fn ask(
         &self,
         method: Method,
@@ -274,7 +273,7 @@ impl RegistryClient {
         let mut answer = endpoint.send(&self.routes, site, &request)?;
         for _ in 0..REDIRECTS_MAX {
             let Some(target) = route::redirect_target(&answer.head) else { break };
-            // Whoever it is, credentials are not for them; and never from https to http.
+            // A redirect never carries credentials, and never leads to plain http.
             let mut onward = bare.clone();
             onward.url = target;
             answer = self

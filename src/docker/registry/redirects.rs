@@ -23,8 +23,8 @@ mod tests {
     const CERTIFICATE: &[u8] = include_bytes!("../../../tests/health/tls/server.der");
     const KEY: &[u8] = include_bytes!("../../../tests/health/tls/server.key.der");
 
-    /// A registry that wants credentials and then sends on to `other`, or to itself. Gives its address,
-    /// and the heads of the requests that were sent on to it, in lower case.
+    /// A registry that wants credentials and then sends on to `other`, or to itself. Gives its
+    /// address, and the heads of the requests that were sent on to it, in lower case.
     fn registry(other: Option<&str>) -> (String, Receiver<String>) {
         let certificate = CertificateDer::from(CERTIFICATE.to_vec());
         let key = PrivatePkcs8KeyDer::from(KEY.to_vec());

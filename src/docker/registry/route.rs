@@ -1,5 +1,5 @@
-//! How a registry is reached: https with certificates that docker would trust, and for this host and
-//! the engine's insecure list also without, or over plain http. It never falls back for others.
+//! Connects to registries over https, with the certificates that docker would trust. Falls back to
+//! unverified https or plain http only for this host and the engine's insecure registries.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,16 +18,16 @@ const CERTIFICATES_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The distribution specification asks registries to take manifests up to this size.
 const MANIFEST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// How registries are reached.
+/// The connection settings for registries.
 #[derive(Debug, Clone)]
 pub struct RegistryConfig {
-    /// From the engine, so that we trust whom it trusts.
+    /// The engine's insecure registries, so that renew trusts the same ones.
     pub insecure: InsecureRegistries,
     /// A folder with one folder per registry, each with `*.crt` files; usually `CERTS_DIR`.
     pub certs_dir: PathBuf,
     /// A file of certificate authorities; usually `SYSTEM_ROOTS`. It need not exist.
     pub system_roots: PathBuf,
-    /// For one request.
+    /// The time limit of one request.
     pub timeout: Duration,
 }
 
@@ -36,7 +36,7 @@ pub struct RegistryConfig {
 pub(super) struct Site {
     /// As in a URL.
     pub authority: String,
-    /// Only this way, if a URL said so.
+    /// The only permitted scheme, if a URL named one.
     pub scheme: Option<Scheme>,
 }
 
@@ -89,7 +89,7 @@ pub(super) fn split_url(url: &str) -> Option<(Site, String)> {
     Some((Site { authority: authority.to_owned(), scheme: Some(scheme) }, path))
 }
 
-/// Where an answer sends us, if it does. Only https will do.
+/// Returns the target of a redirect, provided that it is an https URL.
 pub(super) fn redirect_target(head: &Head) -> Option<String> {
     match head.status {
         301 | 302 | 307 | 308 => {}
@@ -102,21 +102,21 @@ pub(super) fn redirect_target(head: &Head) -> Option<String> {
     }
 }
 
-/// Whether a site has to prove who it is.
+/// The requirement on a site's certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Proof {
     Required,
     Waived,
 }
 
-/// One way to a site.
+/// A scheme and a client with which to reach a site.
 #[derive(Debug, Clone)]
 struct Route {
     scheme: Scheme,
     client: Client,
 }
 
-/// Ways to sites, remembered once they worked.
+/// Finds routes to sites, and caches those that worked.
 pub(super) struct Routes {
     config: RegistryConfig,
     known: Mutex<BTreeMap<String, Route>>,
@@ -128,7 +128,7 @@ impl Routes {
         Routes { config, known: Mutex::default(), mirrors: Vec::new() }
     }
 
-    /// The mirrors of the engine, by their URLs: what it is told to reach over plain http, so do we.
+    /// Sets the URLs of the engine's mirrors. Those with `http://` may be reached over plain http.
     pub(super) fn know_mirrors(&mut self, urls: &[String]) {
         self.mirrors = urls.iter().filter_map(|url| Some(split_url(url)?.0)).collect();
     }
@@ -138,13 +138,13 @@ impl Routes {
         Request::new(method, url, self.config.timeout).body_bytes_max(MANIFEST_BYTES_MAX)
     }
 
-    /// Whether credentials for this site may travel without a verified certificate.
+    /// Returns true if credentials may go to this site without a verified certificate.
     pub(super) fn is_insecure(&self, site: &Site) -> bool {
         self.config.insecure.contains(&site.authority)
     }
 
-    /// Sends a request whose URL is only a path, by the way that worked before, or by the first of
-    /// the permitted ones that leads to an answer.
+    /// Sends a request whose URL is only a path, over the cached route or the first permitted one
+    /// that works.
     pub(super) fn send(&self, site: &Site, request: &Request) -> Result<Response, HttpError> {
         self.send_with(site, self.proof_of(site), request)
     }
@@ -160,7 +160,7 @@ impl Routes {
         request: &Request,
     ) -> Result<Response, HttpError> {
         let insecure = proof == Proof::Waived;
-        // A way that worked without proof is none where proof is required.
+        // An unverified route must not be reused where verification is required.
         let key = format!("{proof:?} {:?} {}", site.scheme, site.authority);
         let known = self.known().get(&key).cloned();
         if let Some(route) = known {
@@ -179,8 +179,7 @@ impl Routes {
                 }
             };
             let route = Route { scheme, client: Client::tcp(&trust, Via::Environment)? };
-            // All ways share the time of the request. One that may hang while another would lead to an
-            // answer leaves it a third.
+            // All routes share the request's time. One that may hang leaves a third for the next.
             let left = request.timeout.saturating_sub(clock.monotonic().saturating_sub(began));
             let others = insecure && ways.peek().is_some();
             let timeout = if others { left * 2 / 3 } else { left };
@@ -203,8 +202,9 @@ impl Routes {
         Err(failure)
     }
 
-    /// Sends a request to a whole https URL that the registry at `from` named. Any other site needs a
-    /// verified certificate, also on this host or the insecure list: a registry must not steer us there.
+    /// Sends a request to a whole https URL that the registry at `from` named. Any other site needs
+    /// a verified certificate, also on this host or the insecure list: a registry must not steer us
+    /// there.
     pub(super) fn send_verified(
         &self,
         from: &Site,
@@ -231,7 +231,7 @@ impl Routes {
     fn ways(&self, site: &Site, proof: Proof) -> Vec<Result<(Scheme, TlsTrust), HttpError>> {
         let mut ways = Vec::new();
         if site.scheme == Some(Scheme::Http) && self.mirrors.contains(site) {
-            // So the engine was told.
+            // The engine is configured to use plain http for this mirror.
             ways.push(Ok((Scheme::Http, TlsTrust::Public)));
         } else if proof == Proof::Waived {
             ways.push(Ok((Scheme::Https, TlsTrust::Anyone)));
@@ -280,7 +280,7 @@ impl Routes {
     }
 }
 
-/// Of a time that was shared, the whole is told.
+/// Makes a timeout name the limit of the whole request instead of one route's share.
 fn whole(cause: HttpError, timeout: Duration) -> HttpError {
     if let HttpError::Timeout(_) = cause { HttpError::Timeout(timeout) } else { cause }
 }

@@ -1,6 +1,6 @@
-//! What the runs of one process share. A fetch: of several that are due at once only the first asks the
-//! remote, and when that hangs, the others do not wait for it one after the other. What registries said
-//! not long ago, and which of them want to be left alone.
+//! The cache that the passes of one process share: the last fetch, recent digests, and registries
+//! that must not be asked. Passes that are due together fetch once, so a hanging remote delays them
+//! only once.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,14 +11,13 @@ use crate::docker::digest::Digest;
 use crate::problem::Problem;
 use crate::state::Silences;
 
-/// What was not asked for in so long is forgotten: nobody declares it any more.
+/// The age at which a digest is dropped, because no stack seems to use its tag any more.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// However long a registry wants to be left alone, it is asked again after this.
+/// The longest `Retry-After` that is honoured.
 const REST_MAX: Duration = Duration::from_secs(3600);
 
-/// How the last fetch of this process ended, what registries said, and until when none is asked that
-/// wants rest.
+/// The results of fetches and registry requests that outlive a pass.
 #[derive(Debug, Default)]
 pub struct ProcessCache {
     last: Mutex<Option<Last>>,
@@ -50,21 +49,21 @@ struct Last {
 }
 
 impl ProcessCache {
-    /// A fetch of this configuration's remote has ended, at this monotonic time.
+    /// Records the result of a fetch that `ended` at this monotonic time.
     pub fn ended(&self, config: &Config, ended: Duration, outcome: Result<(), Problem>) {
         let last = Last { what: what(config), ended, outcome };
         *locked(&self.last) = Some(last);
     }
 
-    /// How one ended since a run `began`; nothing if none did: then the remote has to be asked.
+    /// Returns the result of a fetch of the same branch that ended after `began`, if there is one.
     pub fn since(&self, config: &Config, began: Duration) -> Option<Result<(), Problem>> {
         let last = locked(&self.last);
         let last = last.as_ref().filter(|last| last.ended >= began && last.what == what(config))?;
         Some(last.outcome.clone())
     }
 
-    /// What is behind a tag, if its registry was asked less than `every` ago. An answer is of no use
-    /// once the tag means another image on this host: somebody has pulled meanwhile.
+    /// Returns the digest of a tag, if it was requested less than `every` ago. `here` is the id of
+    /// the local image with that tag: if it has changed, somebody pulled, and the digest is stale.
     pub fn answer(
         &self,
         image: &str,
@@ -78,10 +77,10 @@ impl ProcessCache {
         (now.saturating_sub(answer.asked) < every).then(|| answer.digest.clone())
     }
 
-    /// A registry has just told what is behind a tag.
+    /// Stores the digest of a tag, from a request that began at `now`.
     pub fn answered(&self, image: String, here: Option<&str>, now: Duration, digest: Digest) {
         let mut answers = locked(&self.answers);
-        // One that was long on its way is older than another run's.
+        // A slow answer must not replace a newer one from another run.
         if answers.iter().any(|known| known.image == image && known.asked > now) {
             return;
         }
@@ -90,24 +89,24 @@ impl ProcessCache {
         answers.push(Answer { image, digest, here: here.map(str::to_owned), asked: now });
     }
 
-    /// A tag was pulled: whatever was told of it before may be about another image.
+    /// Drops the digest of a tag that was pulled, since it may belong to an older image.
     pub fn forget_answer(&self, image: &str) {
         locked(&self.answers).retain(|known| known.image != image);
     }
 
-    /// Looks at which registries let us wait in vain, or changes that.
+    /// Gives access to the list of registries that timed out.
     pub fn of_silences<T>(&self, look: impl FnOnce(&mut Silences) -> T) -> T {
         look(&mut locked(&self.silences))
     }
 
-    /// A registry or a mirror wants to be left alone for so long from this monotonic time on (`Retry-After`,
-    /// RFC 9110, section 10.2.3).
+    /// Records that a registry or mirror asked for a delay from the monotonic time `now`
+    /// (`Retry-After`, RFC 9110, section 10.2.3).
     pub fn rest(&self, registry: &str, now: Duration, wanted: Duration) {
         let until = now + wanted.min(REST_MAX);
         locked(&self.rests).insert(registry.to_owned(), Rest { until, wanted });
     }
 
-    /// The registries and mirrors that wanted to be left alone, and for how long, if that time is not over.
+    /// Lists the registries and mirrors whose delay is not over, with the delay they asked for.
     pub fn resting(&self, now: Duration) -> Vec<(String, Duration)> {
         let rests = locked(&self.rests);
         let lasting = rests.iter().filter(|(_, rest)| now < rest.until);
@@ -119,7 +118,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What is fetched from where to where.
+/// Identifies a fetch by working tree, remote and branch.
 fn what(config: &Config) -> String {
     let repo = &config.repo;
     format!("{}\n{}\n{}", repo.dir.display(), repo.remote, repo.branch)

@@ -1,5 +1,5 @@
-//! The registries as a pass sees them: each distinct image is asked for once, and not at all where
-//! another run of the same process was told not long ago.
+//! The registry requests of a pass. Each image is requested once, or not at all if the process
+//! cache has a recent answer.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use crate::problem::Problem;
 use crate::state::Silences;
 use crate::sys::http::SYSTEM_ROOTS;
 
-/// How long a registry has for an answer. A larger one would delay every service that is healed in the same
-/// run; who is slower than that is left alone for a while.
+/// The time limit of a registry request. A longer one would delay healing in the same run. A slower
+/// registry is skipped for a while.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why it is not known what a tag means.
+/// The reason why the digest of a tag is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LookupFailure {
-    /// What happened.
+    /// The error message.
     pub why: String,
-    /// What a person can do about it.
+    /// Advice for the operator.
     pub resolution: &'static str,
 }
 
@@ -35,16 +35,16 @@ impl From<RegistryError> for LookupFailure {
     }
 }
 
-/// So many images of one repository are looked at for layers that need not come again.
+/// The number of local images of a repository that are searched for reusable layers.
 const NEIGHBOURS_MAX: usize = 4;
 
 impl Clients<'_> {
-    /// The digest behind a tag, asked for once a pass, and among runs that share what they learn once
-    /// `every` so often, unless somebody asked for the run. `here` is the id of the image that has the
-    /// tag on this host.
+    /// Returns the digest of a tag, requested once in a pass. An answer in the process cache is
+    /// used if it is younger than `every`, unless an operator triggered the run. `here` is the id
+    /// of the local image with that tag.
     ///
     /// # Errors
-    /// Why it could not be learned, in words.
+    /// Fails if the registry gives no digest.
     pub fn registry_digest(
         &self,
         image: &Named,
@@ -69,8 +69,7 @@ impl Clients<'_> {
         answer
     }
 
-    /// An image was pulled. What is known of its tag may be from long before that, where runs share
-    /// what they learn.
+    /// Forgets the digest of a tag that was pulled. One from the process cache may be much older.
     pub fn note_pull(&self, image: &str) {
         let named = Reference::parse(image).ok().and_then(|image| image.named().cloned());
         if let (Some(named), Some((shared, _))) = (named, &self.shared) {
@@ -79,7 +78,7 @@ impl Clients<'_> {
         }
     }
 
-    /// Asks a registry and its mirrors, but for those that want to be left alone.
+    /// Asks a registry and its mirrors, and shares the answer.
     fn ask_for_digest(&self, image: &Named, here: Option<&str>) -> Result<Digest, RegistryError> {
         let now = self.clock.monotonic();
         let answer = self.registry().digest(image);
@@ -90,20 +89,20 @@ impl Clients<'_> {
         answer
     }
 
-    /// Why it is not known what an image means, if it was asked for in vain.
+    /// Returns the error of this pass's request for an image's digest, if it failed.
     #[must_use]
     pub fn lookup_failure(&self, image: &str) -> Option<LookupFailure> {
         let reference = Reference::parse(image).ok()?;
         self.digests.borrow().get(reference.named()?)?.clone().err()
     }
 
-    /// Takes over which registries were silent in earlier passes.
+    /// Sets the registries that timed out in earlier passes.
     pub fn remember_silence(&self, silences: Silences) {
         self.silences.replace(silences);
     }
 
-    /// Which registries are silent, for a later pass in another process. Runs that share what they learn
-    /// need nothing written down.
+    /// Returns the registries that timed out, to be stored for a later process. Returns `None` if
+    /// the process cache keeps them.
     #[must_use]
     pub fn silence(&self) -> Option<Silences> {
         self.shared.is_none().then(|| self.silences.borrow().clone())
@@ -116,7 +115,7 @@ impl Clients<'_> {
         }
     }
 
-    /// Takes down who was silent and who wants to be left alone, from questions that began at `asked`.
+    /// Records the timeouts and rate limits of requests that began at `asked`.
     fn take_down_heard(&self, asked: Duration) {
         let now = self.clock.now();
         for heard in self.registry().heard() {
@@ -127,8 +126,8 @@ impl Clients<'_> {
         }
     }
 
-    /// Why the registry of an image would not give it, as a pull would find out. Where it does not say so,
-    /// the pull has to be tried. Free of charge on docker.io.
+    /// Returns the problem that a pull is certain to meet: a missing image or denied access. With
+    /// `None` the pull may still fail. Does not count as a pull on docker.io.
     #[must_use]
     pub fn refusal(&self, image: &str) -> Option<Problem> {
         let reference = Reference::parse(image).ok()?;
@@ -147,8 +146,8 @@ impl Clients<'_> {
         Some(PullError { reference: named.to_string(), failure }.into())
     }
 
-    /// That an image is not made for this host's processor, as far as its registry tells. Asks for its size,
-    /// which counts as a pull on docker.io.
+    /// Returns a problem if the registry has the image only for other processors. Requests its
+    /// size, which counts as a pull on docker.io.
     #[must_use]
     pub fn other_platform(&self, image: &str) -> Option<Problem> {
         let None = self.pull_size(image) else { return None };
@@ -156,7 +155,8 @@ impl Clients<'_> {
         Some(PullError { reference: image.to_owned(), failure }.into())
     }
 
-    /// The compressed size of an image, if the registry tells; asked for once a pass.
+    /// Returns the compressed size of an image, if the registry reports it. Requested once in a
+    /// pass.
     #[must_use]
     pub fn pull_size(&self, image: &str) -> Option<u64> {
         if let Some(known) = self.sizes.borrow().get(image) {
@@ -173,7 +173,7 @@ impl Clients<'_> {
         size
     }
 
-    /// The same without the layers that images of the same repository have here already.
+    /// Like [`Clients::pull_size`], without the layers of local images of the same repository.
     #[must_use]
     pub fn missing_size(&self, image: &str) -> Option<u64> {
         let reference = Reference::parse(image).ok()?;
@@ -186,7 +186,7 @@ impl Clients<'_> {
     fn registry(&self) -> &RegistryClient {
         let client = self.registry.get_or_init(|| self.call_registries());
         if let Some((shared, _)) = &self.shared {
-            // Another run may have been told so a moment ago.
+            // Another run may have met a rate limit a moment ago.
             let resting = shared.resting(self.clock.monotonic()).into_iter();
             resting.for_each(|(registry, wanted)| client.let_rest(&registry, wanted));
         }
@@ -204,7 +204,7 @@ impl Clients<'_> {
         };
         let client = RegistryClient::new(config, Arc::new(self.keychain()));
         let client = client.with_mirrors(info.map_or(&[], |info| info.mirrors.as_slice()));
-        // Somebody who asks for a run wants to know.
+        // A run that an operator triggered tries silent registries again.
         if self.trigger != Trigger::Wanted.name() {
             let now = self.clock.now();
             self.of_silences(|all| {
@@ -223,10 +223,10 @@ impl Clients<'_> {
         }
     }
 
-    /// What the engine needs to pull from the registry of an image.
+    /// Returns the credentials with which the engine pulls an image.
     ///
     /// # Errors
-    /// When docker's own configuration or a credential helper fails.
+    /// Fails if docker's own configuration or a credential helper fails.
     pub fn pull_auth(&self, image: &Named) -> Result<Option<RegistryAuth>, Problem> {
         Ok(self.keychain().find(image.registry())?)
     }

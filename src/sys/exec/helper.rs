@@ -1,6 +1,7 @@
-//! The helper through which root starts a program as another user. It is renew itself, started again: it leaves
-//! root's session, takes on the identity, and becomes the program. Without a controlling terminal, nothing of that
-//! user can type into root's shell (ioctl_tty(2), `TIOCSTI`). It reads no configuration.
+//! The helper through which root starts a program as another user. It is renew itself, started
+//! again: it leaves root's session, takes on the identity, and becomes the program. Without a
+//! controlling terminal, nothing of that user can type into root's shell (ioctl_tty(2), `TIOCSTI`).
+//! It reads no configuration.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -23,11 +24,11 @@ pub(super) fn arguments(identity: Identity, program: &Path) -> [OsString; 4] {
     [FLAG.into(), identity.uid.to_string().into(), identity.gid.to_string().into(), program.into()]
 }
 
-/// Becomes the program that `args` (without the name of this one) ask for, if they are those of the helper.
-/// Returns at once if they are not.
+/// Replaces this process with the requested program if `args` (without the program name) are the
+/// helper's. Otherwise returns at once.
 ///
 /// # Errors
-/// When they are, and the program cannot be started as that user.
+/// Fails if the program cannot be started as the requested user.
 pub fn take_over(mut args: impl Iterator<Item = OsString>) -> io::Result<()> {
     if args.next().is_some_and(|first| first == FLAG) {
         become_program(args)?;
@@ -48,12 +49,13 @@ fn become_program(mut args: impl Iterator<Item = OsString>) -> io::Result<Infall
     Err(io::Error::other(format!("cannot run {} as user {uid}: {cause}", program.display())))
 }
 
-/// Closes what renew's caller left open beside the three standard streams: a lock, a log, or the terminal.
+/// Closes what renew's caller left open beside the three standard streams: a lock, a log, or the
+/// terminal.
 fn close_inherited() -> io::Result<()> {
     for path in Files::OWN.list(Path::new("/proc/self/fd"))? {
         let number = path.file_name().and_then(|name| name.to_str()?.parse::<i32>().ok());
         if let Some(descriptor @ 3..) = number {
-            // That of the listing itself is closed already.
+            // The descriptor of the listing itself is closed already.
             let _ = nix::unistd::close(descriptor);
         }
     }

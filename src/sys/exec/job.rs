@@ -1,4 +1,4 @@
-//! What a child process is to be: program, arguments, surroundings and limits. Starts nothing.
+//! The description of a child process: program, arguments, environment and limits. Starts nothing.
 
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use crate::sys::identity::Identity;
 
-/// Between TERM and KILL, if not said otherwise.
+/// The default time between TERM and KILL.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// What becomes of the two output streams of a child.
+/// The way in which a child's two output streams are captured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Output {
     /// Standard output is kept as a whole, of standard error the end.
@@ -27,24 +27,24 @@ pub struct Job {
     pub args: Vec<OsString>,
     /// Its whole environment; nothing is inherited.
     pub env: Vec<(OsString, OsString)>,
-    /// Where it runs; `/` if not said.
+    /// The working directory. Defaults to `/`.
     pub cwd: Option<PathBuf>,
-    /// What it reads on standard input; closed (`/dev/null`) if not said.
+    /// The standard input. Defaults to `/dev/null`.
     pub stdin: Option<Vec<u8>>,
-    /// Where what it says goes.
+    /// The way in which output is captured.
     pub output: Output,
-    /// Whose process it is; ours if not said. That of another user gets a session of its own.
+    /// The user to run as, if not renew's own. Such a child gets its own session.
     pub identity: Option<Identity>,
-    /// How long it may take.
+    /// The time limit.
     pub deadline: Duration,
-    /// How long it has to end after TERM before KILL comes.
+    /// The time between TERM and KILL.
     pub grace: Duration,
-    /// Where the child is written down while it runs, so that a later run can end it when we die.
+    /// The file that records the running child, so that a later run can end it if renew dies.
     pub record: Option<PathBuf>,
 }
 
 impl Job {
-    /// A job with the given deadline and nothing else said.
+    /// Creates a job with a deadline, no arguments and an empty environment.
     pub fn new(program: impl Into<PathBuf>, deadline: Duration) -> Job {
         Job {
             program: program.into(),

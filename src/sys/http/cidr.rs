@@ -12,7 +12,7 @@ pub struct Cidr {
 }
 
 impl Cidr {
-    /// Whether `address` lies in this block. IPv4 and IPv6 never match each other.
+    /// Returns true if `address` lies in this block. IPv4 and IPv6 never match each other.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         let other = Cidr { address, bits: self.bits };
@@ -34,7 +34,7 @@ impl Cidr {
         }
     }
 
-    /// The first address after it.
+    /// The address after [`Cidr::start`].
     #[must_use]
     pub fn first(&self) -> IpAddr {
         match self.start() {
@@ -43,7 +43,7 @@ impl Cidr {
         }
     }
 
-    /// Whether some address lies in both: then one has the other in it.
+    /// Returns true if the blocks share an address, in which case one contains the other.
     #[must_use]
     pub fn overlaps(&self, other: &Cidr) -> bool {
         self.contains(other.address) || other.contains(self.address)

@@ -20,8 +20,8 @@ use crate::sys::env;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::read_bounded;
 
-/// Where this host keeps all certificate authorities that it trusts, private ones included, on
-/// Debian, Alpine, Arch and their kin; docker reads it too.
+/// The system's bundle of certificate authorities, private ones included, on Debian, Alpine, Arch
+/// and their derivatives. Docker reads it too.
 pub const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 /// No bundle of certificate authorities comes near this.
 const ROOTS_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -34,7 +34,8 @@ pub trait Http: Send + Sync {
     /// See [`HttpError`].
     fn send(&self, request: &Request) -> Result<Response, HttpError>;
 
-    /// Sends one request and reads no more than the head of the answer; the connection ends with it.
+    /// Sends one request and reads no more than the head of the answer; the connection ends with
+    /// it.
     ///
     /// # Errors
     /// See [`HttpError`].
@@ -48,18 +49,18 @@ pub trait Http: Send + Sync {
     fn open(&self, request: &Request) -> Result<LineStream, HttpError>;
 }
 
-/// Whose certificate is good enough.
+/// The server certificates that a client accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TlsTrust {
-    /// What Mozilla's list of authorities signed; the list is built in.
+    /// Certificates signed by an authority in Mozilla's list, which is built in.
     Public,
-    /// What one of these authorities signed, and nobody else: PEM, each any number of certificates.
+    /// Only certificates signed by an authority in these PEM bundles.
     Only(Vec<Vec<u8>>),
-    /// Any certificate at all: encryption without knowing with whom.
+    /// Any certificate: encryption without authentication.
     Anyone,
 }
 
-/// Which way a request goes.
+/// The use of proxies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Via {
     /// Straight to the host.
@@ -87,8 +88,8 @@ impl Client {
         Ok(Client { agent, via })
     }
 
-    /// A client over TCP that trusts the authorities in the file `roots`, normally [`SYSTEM_ROOTS`],
-    /// or the built-in list if there are none in it.
+    /// A client over TCP that trusts the authorities in the file `roots`, normally
+    /// [`SYSTEM_ROOTS`], or the built-in list if there are none in it.
     ///
     /// # Errors
     /// None in practice; see [`Client::tcp`].
@@ -166,7 +167,7 @@ impl Client {
     }
 }
 
-/// What the timeout of a request bounds.
+/// The span that a request's timeout covers: the whole request, or each wait of a stream.
 #[derive(Clone, Copy)]
 enum Life {
     Whole,

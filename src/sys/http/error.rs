@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::unix_transport::is_cancelled;
 
-/// No part of a connection's making may take longer, whatever the request allows.
+/// The time limit for connecting, even if the request allows more.
 pub(super) const CONNECT_MAX: Duration = Duration::from_secs(10);
 
 /// The message for a request that needs TLS and does not get it.
@@ -16,7 +16,7 @@ const TLS_MISSING: &str = if cfg!(feature = "tls") {
     "this renew was built without TLS; use a build that has it"
 };
 
-/// Why there is no answer.
+/// The reason why a request has no response.
 #[derive(Debug)]
 pub enum HttpError {
     /// The connection could not be made, or broke.
@@ -29,9 +29,9 @@ pub enum HttpError {
     TooLarge(u64),
     /// TLS failed: not TLS at the other end, or a certificate nobody here trusts.
     Tls(String),
-    /// We were asked to stop.
+    /// The work was cancelled.
     Cancelled,
-    /// What came is not HTTP, or the request cannot be sent.
+    /// The answer is not HTTP, or the request cannot be sent.
     Protocol(String),
 }
 
@@ -53,7 +53,7 @@ impl fmt::Display for HttpError {
 
 impl std::error::Error for HttpError {}
 
-/// What an error of ureq means to us.
+/// Translates an error of ureq.
 pub(super) fn error_from(cause: ureq::Error, limit: Duration) -> HttpError {
     match cause {
         ureq::Error::Timeout(ureq::Timeout::Connect | ureq::Timeout::Resolve) => {

@@ -46,7 +46,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// What the server says to the next caller.
 static ANSWER: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
-/// Whatever is answered, it comes to an end, is no longer than it may be, and is the same line by line.
+/// Whatever is answered, it comes to an end, is no longer than it may be, and is the same line by
+/// line.
 fn answer(input: &[u8]) -> Option<u64> {
     static SERVER: OnceLock<thread::JoinHandle<()>> = OnceLock::new();
     let socket = folder().join("http");

@@ -1,5 +1,5 @@
-//! A question to a Unix socket whose answer never ends: as long as the connection stands, whoever was
-//! asked is still there. Nothing of the answer is used.
+//! A request to a Unix socket whose response never ends. While the connection is open, the server
+//! is alive. The response is discarded.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -15,10 +15,10 @@ pub struct OpenConnection {
 }
 
 impl OpenConnection {
-    /// Asks for `path` and leaves the answer where it is.
+    /// Requests `path` without reading the response.
     ///
     /// # Errors
-    /// When nobody listens, or takes the question within the limit.
+    /// Fails if the server does not accept the request within `limit`.
     pub fn open(socket: &Path, path: &str, limit: Duration) -> io::Result<OpenConnection> {
         let mut stream = connect(socket, limit)?;
         stream.set_write_timeout(Some(limit))?;
@@ -27,7 +27,7 @@ impl OpenConnection {
         Ok(OpenConnection { stream })
     }
 
-    /// Whether the other side has neither hung up nor died since.
+    /// Returns true if the server has neither closed the connection nor died.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         let mut answer = [0; 4096];

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// The largest answer that is read unless the request says otherwise.
 const BODY_BYTES_MAX: u64 = 1024 * 1024;
 
-/// What is asked of a resource.
+/// The method of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
     /// Read.
@@ -22,16 +22,16 @@ pub enum Method {
 /// One request. Its `Debug` form leaves headers and body out: they may hold credentials.
 #[derive(Clone)]
 pub struct Request {
-    /// What is asked.
+    /// The method.
     pub method: Method,
     /// `http://…` or `https://…`; over a Unix socket the host part means nothing.
     pub url: String,
     /// Names may repeat.
     pub headers: Vec<(String, String)>,
-    /// What is sent; only [`Method::Post`] sends it.
+    /// The body. Only [`Method::Post`] sends it.
     pub body: Vec<u8>,
-    /// How long everything may take: look-up, connection, answer and its body. For a stream:
-    /// how long nothing may arrive.
+    /// The time limit for look-up, connection and response together. For a stream, the longest time
+    /// without data.
     pub timeout: Duration,
     /// A longer answer is an error.
     pub body_bytes_max: u64,
@@ -90,7 +90,7 @@ pub struct Head {
 }
 
 impl Head {
-    /// Whether the status is 2xx.
+    /// Returns true for a 2xx status.
     #[must_use]
     pub fn ok(&self) -> bool {
         (200..300).contains(&self.status)

@@ -1,5 +1,5 @@
-//! Names of hosts, looked up once for some seconds. ureq asks before every request, also where the
-//! connection is there already, and starts a thread for each question.
+//! Caches name look-ups for some seconds. ureq resolves before every request, even on an open
+//! connection, and starts a thread each time.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -13,13 +13,13 @@ use ureq::unversioned::transport::NextTimeout;
 
 use crate::sys::clock::{Clock, SystemClock};
 
-/// Which host, on which port: that of the scheme, if no other is named.
+/// A host and port. The scheme supplies the default port.
 type Place = (Option<Scheme>, Option<Authority>);
 
-/// How long an answer is good: as long as ureq keeps a connection that nobody uses, about.
+/// The lifetime of a cached result: about as long as ureq keeps an idle connection.
 const GOOD_FOR: Duration = Duration::from_secs(10);
 
-/// What was found so far, and when. What was not found is asked for again.
+/// A resolver that caches successful look-ups with their time.
 #[derive(Debug, Default)]
 pub(super) struct CachingResolver {
     clock: SystemClock,

@@ -1,5 +1,5 @@
-//! Which proxy the environment asks for, by the rules docker itself follows: the variable of the
-//! scheme, `NO_PROXY`, and never for this host. It never connects to anything.
+//! Chooses a proxy from the environment by docker's rules: the variable of the scheme, `NO_PROXY`,
+//! and none for this host. ureq's own rules ignore the scheme and know no address blocks.
 
 use std::net::IpAddr;
 
@@ -37,7 +37,7 @@ fn is_this_host(host: &str) -> bool {
         || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// Whether one entry of `NO_PROXY` covers `host`: `*`, an address or block, a domain and all below.
+/// Matches `host` against one entry of `NO_PROXY`: `*`, an address, a block, or a domain.
 fn covers(entry: &str, host: &str) -> bool {
     if entry.is_empty() {
         return false;

@@ -22,7 +22,7 @@ use crate::sys::exec::Cancel;
 
 /// Enough for any head of the engine; a longer body passes through in pieces.
 pub(super) const BUFFER_BYTES: usize = 16 * 1024;
-/// How often a wait looks whether we were asked to stop.
+/// The interval at which a wait checks for cancellation.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// For a wait without a deadline of its own. No request of ours is without one.
 const WAIT_MAX: Duration = Duration::from_secs(3600);
@@ -171,8 +171,8 @@ fn is_passing(cause: &io::Error) -> bool {
     matches!(cause.kind(), io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock)
 }
 
-/// What is left of the time given. A budget that is spent is refused here: `NextTimeout::not_zero`
-/// would turn it into another second.
+/// Returns the remaining time, or fails if none is left. `NextTimeout::not_zero` would grant
+/// another second instead.
 fn budget(timeout: &NextTimeout) -> Result<Duration, Error> {
     if timeout.after.is_not_happening() {
         return Ok(WAIT_MAX);
@@ -183,7 +183,7 @@ fn budget(timeout: &NextTimeout) -> Result<Duration, Error> {
     Ok(*timeout.after)
 }
 
-/// The error that says "we were asked to stop" on its way through ureq.
+/// The error that carries a cancellation through ureq.
 #[derive(Debug)]
 struct Stopped;
 
@@ -199,7 +199,7 @@ fn cancelled() -> io::Error {
     io::Error::other(Stopped)
 }
 
-/// Whether this error is ours, because we were asked to stop.
+/// Returns true if the error stands for a cancellation.
 pub(super) fn is_cancelled(cause: &io::Error) -> bool {
     cause.get_ref().is_some_and(|inner| inner.is::<Stopped>())
 }

@@ -1,7 +1,7 @@
 //! POSIX time zone rules such as `EST5EDT,M3.2.0,M11.1.0`, read as strictly as chrono reads them.
 //! Never says what a rule means, only whether it is one.
 
-/// Which hours the time of a change may have.
+/// The range of hours allowed in the time of a transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Hours {
     /// 0 to 24, as POSIX has it and chrono wants it in `TZ`.
@@ -10,12 +10,12 @@ pub(super) enum Hours {
     OfOneWeek,
 }
 
-/// Whether `text` is a whole rule. Summer time without its two dates is none.
+/// Returns true if `text` is a complete rule. Summer time requires both of its dates.
 pub(super) fn is_rule(text: &str, hours: Hours) -> bool {
     read_rule(text, hours) == Some("")
 }
 
-/// What is left behind the rule.
+/// Reads a rule. Like all readers here, it returns the remaining text.
 fn read_rule(text: &str, hours: Hours) -> Option<&str> {
     let rest = read_offset(read_name(text)?)?;
     if rest.is_empty() {

@@ -1,8 +1,8 @@
-//! Health checks as the engine tells of them. Plain values: what a check printed is not among them.
+//! The state and settings of health checks, without their output.
 
 use std::time::Duration;
 
-/// The state of a health check. What the check printed is not kept: it may hold secrets.
+/// The state of a health check. Its output is left out, because it may hold secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerHealth {
     /// The verdict.
@@ -20,16 +20,16 @@ pub enum HealthStatus {
     Healthy,
     /// Bad.
     Unhealthy,
-    /// Something newer than this code.
+    /// A value that this version of renew does not know.
     Unknown(String),
 }
 
-/// When a health check is made and what it takes; docker's defaults filled in.
+/// The settings of a health check, with docker's defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Healthcheck {
-    /// Between two checks.
+    /// The time between two checks.
     pub interval: Duration,
-    /// For one check.
+    /// The time limit of one check.
     pub timeout: Duration,
     /// Failures in a row that make it unhealthy.
     pub retries: u32,

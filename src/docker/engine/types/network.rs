@@ -1,4 +1,4 @@
-//! Networks, and how a container is in one.
+//! Networks, their address pools, and the attachments of containers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,18 +13,18 @@ pub struct Network {
     pub name: String,
     /// Its id; empty before the first start.
     pub id: String,
-    /// Whether the container has an interface there now: only one that runs has.
+    /// True if the container has an interface in it now, which requires that it runs.
     pub is_connected: bool,
-    /// What it is reached by there.
+    /// The container's addresses in this network.
     pub addresses: Vec<IpAddr>,
-    /// Those addresses that were asked for; the engine gave it the others.
+    /// The addresses that were configured rather than assigned by the engine.
     pub chosen: Vec<IpAddr>,
     /// The address of its interface; empty without one.
     pub mac: String,
 }
 
 impl Network {
-    /// Whether a compose file means this one: by its name, or by its id.
+    /// Returns true if `name` is the name or the id of this network.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         self.name == name || self.id == name
@@ -38,12 +38,11 @@ pub struct NetworkInspected {
     pub id: String,
     /// Its name.
     pub name: String,
-    /// Whether its addresses come from the space that networks of this host share: no two of these can
-    /// have the same.
+    /// True if its subnets come from the host's common address space, in which they cannot overlap.
     pub has_shared_pools: bool,
     /// All labels.
     pub labels: BTreeMap<String, String>,
-    /// Where its addresses come from.
+    /// The address pools.
     pub pools: Vec<AddressPool>,
     /// The running containers in it, by id, with their names.
     pub containers: BTreeMap<ContainerId, String>,
@@ -52,15 +51,15 @@ pub struct NetworkInspected {
 /// A block of addresses of a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressPool {
-    /// Which addresses; none where the engine did not say.
+    /// The subnet, if the engine reports it.
     pub subnet: Option<Cidr>,
-    /// Those of them that no container gets: the gateway's, and what was set aside.
+    /// The addresses that no container gets: the gateway and the auxiliary addresses.
     pub reserved: Vec<IpAddr>,
 }
 
 impl AddressPool {
-    /// A block as it was declared, each in its own words. The gateway of a bridge that names none gets the
-    /// first address that the engine may give away, and the engine does not say so (libnetwork `ipam`).
+    /// Parses a declared pool. If a bridge names no gateway, the engine gives it the first
+    /// assignable address without reporting that (libnetwork `ipam`).
     #[must_use]
     pub fn declared<'t>(
         (subnet, range, gateway): (&str, &str, &'t str),

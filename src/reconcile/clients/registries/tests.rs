@@ -14,8 +14,8 @@ use crate::sys::exec::SystemExec;
 use crate::sys::http::fake::{self, Asked, answer};
 use crate::sys::stop::Stop;
 
-/// A host with its engine's socket and docker's configuration in a folder. `about` is what the engine says
-/// of itself.
+/// A host with its engine's socket and docker's configuration in a folder. `about` is what the
+/// engine says of itself.
 fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Clients<'c> {
     let socket = dir.join("docker.sock");
     let about = about.to_string();
@@ -56,8 +56,8 @@ fn mirrors_are_asked_while_the_hub_wants_rest() {
     assert_eq!(log.lines(), ["HEAD /v2/library/nginx/manifests/latest"]);
 }
 
-/// A registry that wants a password for `secret`, has `web:1` for another processor and `web:2` for this
-/// one, and nothing else.
+/// A registry that wants a password for `secret`, has `web:1` for another processor and `web:2` for
+/// this one, and nothing else.
 fn registry(asked: &Asked, out: &mut dyn Write) {
     let made_for = |processor: &str| {
         let digest = Digest::of(b"x");
