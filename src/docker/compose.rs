@@ -88,9 +88,9 @@ impl<'a> Compose<'a> {
     /// Fails if it cannot be run, or is not version 2 or later.
     pub fn version(&self) -> Result<String, Problem> {
         let job = self.job(Duration::from_secs(20)).args(["version", "--short"]);
-        let done = self.exec.run(&job).map_err(|error| self.trouble(&error))?;
-        let said = done.text();
-        let version = said.trim().trim_start_matches('v').to_owned();
+        let done = self.exec.run(&job).map_err(|error| self.exec_problem(&error))?;
+        let output = done.text();
+        let version = output.trim().trim_start_matches('v').to_owned();
         let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
         let program = self.program.display();
         let message = match major {
@@ -161,14 +161,14 @@ impl<'a> Compose<'a> {
     }
 
     fn run_config(&self, job: &Job, scope: &Scope) -> Result<Done, Problem> {
-        let done = self.exec.run(job).map_err(|error| self.trouble(&error))?;
+        let done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
         if done.ok() {
             return Ok(done);
         }
         Err(unresolved::why(scope, &without_warnings(&done.complaint())))
     }
 
-    fn trouble(&self, error: &ExecError) -> Problem {
+    fn exec_problem(&self, error: &ExecError) -> Problem {
         let program = self.program.display();
         match error {
             ExecError::Cancelled => Problem::interrupted(),
@@ -244,7 +244,7 @@ fn not_usable(found: Option<&PathBuf>, config_dir: &Path) -> Problem {
         return Problem::engine(
             Cause::ComposeMissing,
             format!("the docker compose plugin {path} is not executable"),
-            format!("`chmod +x {path}`, or install it anew"),
+            format!("`chmod +x {path}`, or reinstall it"),
         );
     }
     let old = sys::env::find_program("docker-compose").map_or_else(String::new, |path| {

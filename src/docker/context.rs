@@ -53,8 +53,8 @@ struct Endpoint {
 ///
 /// # Errors
 /// Fails if there is no such context, or it names no engine: the docker command would fail as well.
-pub fn current(config_dir: &Path, said: Option<String>) -> Result<Option<Context>, Problem> {
-    let (name, by) = match said.filter(|name| !name.is_empty()) {
+pub fn current(config_dir: &Path, from_env: Option<String>) -> Result<Option<Context>, Problem> {
+    let (name, by) = match from_env.filter(|name| !name.is_empty()) {
         Some(name) => (name, "DOCKER_CONTEXT"),
         None => {
             // As in docker, an unreadable file counts as empty.
@@ -125,7 +125,7 @@ mod tests {
         let context = |name: &str, host: &str| {
             Ok(Some(Context { name: name.to_owned(), host: host.to_owned() }))
         };
-        for (config, said, expected) in [
+        for (config, from_env, expected) in [
             ("", "", Ok(None)),
             ("{", "", Ok(None)),
             ("{\"auths\":{}}", "", Ok(None)),
@@ -142,14 +142,14 @@ mod tests {
             ("", "torn", Err("meta.json")),
         ] {
             at("config.json", config);
-            let said = Some(said.to_owned()).filter(|said| !said.is_empty());
-            match (current(dir.path(), said.clone()), expected) {
-                (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{config} {said:?}"),
+            let from_env = Some(from_env.to_owned()).filter(|from_env| !from_env.is_empty());
+            match (current(dir.path(), from_env.clone()), expected) {
+                (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{config} {from_env:?}"),
                 (Err(problem), Err(words)) => {
                     assert_eq!(problem.cause.key(), "docker_context");
                     assert!(problem.message.contains(words), "{problem}");
                 }
-                (found, _) => panic!("{config} {said:?}: {found:?}"),
+                (found, _) => panic!("{config} {from_env:?}: {found:?}"),
             }
         }
     }

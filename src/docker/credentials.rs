@@ -109,7 +109,7 @@ impl fmt::Display for CredentialsError {
                 write!(f, "cannot read {}: {cause}", path.display())
             }
             CredentialsError::Broken(what, why) => {
-                write!(f, "{what}: {why}; mend it or run `docker login` again")
+                write!(f, "{what}: {why}; fix it or run `docker login` again")
             }
             CredentialsError::BadHelper(name) => write!(
                 f,
@@ -187,8 +187,7 @@ impl Keychain {
         helper: &str,
         key: &str,
     ) -> Result<Option<RegistryAuth>, CredentialsError> {
-        let is_name = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-        if !helper.bytes().all(is_name) {
+        if !helper.bytes().all(|b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-') {
             return Err(CredentialsError::BadHelper(helper.to_owned()));
         }
         let program = format!("docker-credential-{helper}");
@@ -212,14 +211,17 @@ impl Keychain {
         };
         if !done.ok() {
             // Helpers complain on standard output. It holds no secret when they fail.
-            let said = format!("{} {}", done.text().trim(), done.complaint());
-            if has_no_credentials(&said) {
+            let message = format!("{} {}", done.text().trim(), done.complaint());
+            if has_no_credentials(&message) {
                 return Ok(None);
             }
-            return Err(CredentialsError::Refused(program, said.trim().to_owned()));
+            return Err(CredentialsError::Refused(program, message.trim().to_owned()));
         }
         let found: HelperAnswer = serde_json::from_slice(&done.stdout).map_err(|cause| {
-            CredentialsError::Refused(program, format!("its answer is not JSON ({})", at(&cause)))
+            CredentialsError::Refused(
+                program,
+                format!("its answer is not JSON ({})", position(&cause)),
+            )
         })?;
         Ok(match found.username.as_str() {
             "<token>" => Some(RegistryAuth::IdentityToken(found.secret)),
@@ -230,7 +232,7 @@ impl Keychain {
 }
 
 /// Formats the position of a JSON error. The message of serde would quote the value.
-fn at(cause: &serde_json::Error) -> String {
+fn position(cause: &serde_json::Error) -> String {
     format!("line {}, column {}", cause.line(), cause.column())
 }
 
@@ -272,7 +274,7 @@ impl ConfigFile {
             return Ok(ConfigFile::default());
         }
         serde_json::from_slice(text).map_err(|cause| {
-            let why = format!("not a docker configuration ({})", at(&cause));
+            let why = format!("not a docker configuration ({})", position(&cause));
             CredentialsError::Broken(name.to_owned(), why)
         })
     }

@@ -36,8 +36,7 @@ impl<'t> Reader<'t> {
         let line = self.line;
         let end = self.rest.find(['=', ':', '\n']).unwrap_or(self.rest.len());
         let (key, alone) = (self.rest[..end].trim(), !self.rest[end..].starts_with(['=', ':']));
-        let named = |c: char| c.is_alphanumeric() || "_.-[]".contains(c);
-        if !key.chars().all(named) {
+        if !key.chars().all(|c: char| c.is_alphanumeric() || "_.-[]".contains(c)) {
             return None;
         }
         self.advance((end + 1).min(self.rest.len()));

@@ -265,9 +265,10 @@ fn is_host_component(text: &str) -> bool {
 
 /// Runs of lower-case letters and digits, joined by one `.`, one or two `_`, or any number of `-`.
 fn is_path_component(text: &str) -> bool {
-    let is_word = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     let bytes = text.as_bytes();
-    if !bytes.first().is_some_and(|b| is_word(*b)) || !bytes.last().is_some_and(|b| is_word(*b)) {
+    if !bytes.first().is_some_and(|b| is_lower_alphanumeric(*b))
+        || !bytes.last().is_some_and(|b| is_lower_alphanumeric(*b))
+    {
         return false;
     }
     text.split(|c: char| c.is_ascii_lowercase() || c.is_ascii_digit())
@@ -279,6 +280,10 @@ fn is_tag(text: &str) -> bool {
     text.len() <= TAG_BYTES_MAX
         && text.bytes().next().is_some_and(is_word)
         && text.bytes().all(|b| is_word(b) || b == b'.' || b == b'-')
+}
+
+fn is_lower_alphanumeric(b: u8) -> bool {
+    b.is_ascii_lowercase() || b.is_ascii_digit()
 }
 
 #[cfg(test)]

@@ -89,24 +89,32 @@ impl Prober<'_> {
     ///
     /// # Errors
     /// The work was cancelled.
-    pub fn ask(&self, question: &GateQuery) -> Result<GateReport, Problem> {
-        if question.required == 0 {
-            let judgement = judge(question, Standing::Up, &[]);
+    pub fn ask(&self, query: &GateQuery) -> Result<GateReport, Problem> {
+        if query.required == 0 {
+            let judgement = decide_gate(query, Standing::Up, &[]);
             return Ok(GateReport { judgement, local: None, peers: None });
         }
         let mut local = None;
-        let mut stands = standing(question.stopping, &LocalUrl::NotSet);
-        if let (Standing::Up, Some(target)) = (&stands, question.local) {
-            let said = self.local(target, question.history, question.timeout)?;
-            stands = standing(question.stopping, &said);
-            local = Some(said);
+        let mut condition = standing(query.stopping, &LocalUrl::NotSet);
+        if let (Standing::Up, Some(target)) = (&condition, query.local) {
+            let observed = self.local(target, query.history, query.timeout)?;
+            condition = standing(query.stopping, &observed);
+            local = Some(observed);
         }
-        if matches!(stands, Standing::Down { .. }) {
-            return Ok(GateReport { judgement: judge(question, stands, &[]), local, peers: None });
+        if matches!(condition, Standing::Down { .. }) {
+            return Ok(GateReport {
+                judgement: decide_gate(query, condition, &[]),
+                local,
+                peers: None,
+            });
         }
-        let peers = self.peers(question.peers, question.timeout)?;
-        let said: Vec<Peer> = peers.probes.iter().map(Peer::from).collect();
-        Ok(GateReport { judgement: judge(question, stands, &said), local, peers: Some(peers) })
+        let peers = self.peers(query.peers, query.timeout)?;
+        let observed: Vec<Peer> = peers.probes.iter().map(Peer::from).collect();
+        Ok(GateReport {
+            judgement: decide_gate(query, condition, &observed),
+            local,
+            peers: Some(peers),
+        })
     }
 
     /// Probes the local URL. If it has answered before, only three failures in a row count.
@@ -124,7 +132,7 @@ impl Prober<'_> {
             if !failures.is_empty() {
                 self.clock.sleep(LOCAL_PAUSE);
             }
-            self.go_on()?;
+            self.check_cancelled()?;
             match (self.probe(target, timeout).verdict, history) {
                 (ProbeResult::Healthy(_), _) => return Ok(LocalUrl::Answers),
                 (ProbeResult::Unhealthy(_), UrlHistory::NeverAnswered) => {
@@ -135,7 +143,7 @@ impl Prober<'_> {
                 }
             }
         }
-        self.go_on()?;
+        self.check_cancelled()?;
         failures.dedup();
         let why = failures.join(", then ");
         Ok(LocalUrl::Fails(format!("{target} failed {LOCAL_PROBES} probes in a row: {why}")))
@@ -148,7 +156,7 @@ impl Prober<'_> {
         match self.names.addresses(target.host(), timeout) {
             Ok(_) => self.send(target, timeout, start),
             Err(cause) => {
-                self.seen(target, ProbeResult::Unhealthy(ProbeFailure::Name(cause)), start)
+                self.finish_probe(target, ProbeResult::Unhealthy(ProbeFailure::Name(cause)), start)
             }
         }
     }
@@ -157,7 +165,7 @@ impl Prober<'_> {
     fn send(&self, target: &HealthUrl, timeout: Duration, start: Duration) -> Probe {
         let left = timeout.saturating_sub(self.clock.monotonic().saturating_sub(start));
         if left.is_zero() {
-            return self.seen(
+            return self.finish_probe(
                 target,
                 ProbeResult::Unhealthy(ProbeFailure::Timeout(timeout)),
                 start,
@@ -169,20 +177,20 @@ impl Prober<'_> {
         if let Some(authorization) = target.authorization() {
             request = request.header("Authorization", authorization);
         }
-        let verdict = ProbeResult::of(self.http.head(&request), left, timeout);
-        self.seen(target, verdict, start)
+        let verdict = ProbeResult::from_answer(self.http.head(&request), left, timeout);
+        self.finish_probe(target, verdict, start)
     }
 
-    fn seen(&self, target: &HealthUrl, verdict: ProbeResult, start: Duration) -> Probe {
+    fn finish_probe(&self, target: &HealthUrl, verdict: ProbeResult, start: Duration) -> Probe {
         let elapsed = self.clock.monotonic().saturating_sub(start);
         Probe { url: target.to_string(), verdict, elapsed }
     }
 
-    fn go_on(&self) -> Result<(), Problem> {
+    fn check_cancelled(&self) -> Result<(), Problem> {
         if self.cancel.is_set() { Err(Problem::interrupted()) } else { Ok(()) }
     }
 }
 
-fn judge(question: &GateQuery, local: Standing, peers: &[Peer]) -> Judgement {
-    decide(&GateFacts { required: question.required, peers: peers.to_vec(), local })
+fn decide_gate(query: &GateQuery, local: Standing, peers: &[Peer]) -> Judgement {
+    decide(&GateFacts { required: query.required, peers: peers.to_vec(), local })
 }

@@ -15,7 +15,7 @@ use super::target::HealthUrl;
 pub(super) const PARALLEL_MAX: usize = 32;
 
 /// The result for one entry of the peer list.
-enum Seen {
+enum PeerResult {
     Own(Own),
     Asked(Probe),
 }
@@ -26,7 +26,7 @@ impl Prober<'_> {
     /// # Errors
     /// The work was cancelled.
     pub fn peers(&self, targets: &[HealthUrl], timeout: Duration) -> Result<Peers, Problem> {
-        self.go_on()?;
+        self.check_cancelled()?;
         let next = AtomicUsize::new(0);
         let mut seen = thread::scope(|scope| {
             let work = || self.work(targets, timeout, &next);
@@ -50,20 +50,25 @@ impl Prober<'_> {
             }
             seen
         });
-        self.go_on()?;
+        self.check_cancelled()?;
         seen.sort_by_key(|(number, _)| *number);
         let mut peers = Peers::default();
         for (_, seen) in seen {
             match seen {
-                Seen::Own(own) => peers.own.push(own),
-                Seen::Asked(probe) => peers.probes.push(probe),
+                PeerResult::Own(own) => peers.own.push(own),
+                PeerResult::Asked(probe) => peers.probes.push(probe),
             }
         }
         Ok(peers)
     }
 
     /// Takes entries until there are none left.
-    fn work(&self, all: &[HealthUrl], timeout: Duration, next: &AtomicUsize) -> Vec<(usize, Seen)> {
+    fn work(
+        &self,
+        all: &[HealthUrl],
+        timeout: Duration,
+        next: &AtomicUsize,
+    ) -> Vec<(usize, PeerResult)> {
         let mut seen = Vec::new();
         while !self.cancel.is_set() {
             let number = next.fetch_add(1, Ordering::Relaxed);
@@ -73,20 +78,21 @@ impl Prober<'_> {
         seen
     }
 
-    fn peer(&self, target: &HealthUrl, timeout: Duration) -> Seen {
+    fn peer(&self, target: &HealthUrl, timeout: Duration) -> PeerResult {
         if let Some(own) = self.identity.by_name(target) {
-            return Seen::Own(own);
+            return PeerResult::Own(own);
         }
         let start = self.clock.monotonic();
-        let unhealthy = |why| Seen::Asked(self.seen(target, ProbeResult::Unhealthy(why), start));
+        let unhealthy =
+            |why| PeerResult::Asked(self.finish_probe(target, ProbeResult::Unhealthy(why), start));
         let found = match self.names.addresses(target.host(), timeout) {
             Ok(found) => found,
             Err(cause) => return unhealthy(ProbeFailure::Name(cause)),
         };
         match self.identity.by_address(target, &found) {
-            PeerIdentity::Own(own) => Seen::Own(own),
+            PeerIdentity::Own(own) => PeerResult::Own(own),
             PeerIdentity::Unknown(why) => unhealthy(ProbeFailure::PerhapsOwn(why)),
-            PeerIdentity::Other => Seen::Asked(self.send(target, timeout, start)),
+            PeerIdentity::Other => PeerResult::Asked(self.send(target, timeout, start)),
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::docker::context::Context;
 use crate::docker::digest::Digest;
 use crate::docker::engine::{DEFAULT_HOST, Engine, Info};
 use crate::docker::reference::Named;
-use crate::docker::registry::RegistryClient;
+use crate::docker::registry::{RegistryClient, RegistryError};
 use crate::problem::Problem;
 use crate::state::Silences;
 use crate::sys::clock::Clock;
@@ -25,7 +25,6 @@ use crate::sys::exec::{Cancel, Exec};
 use crate::sys::stop::Stop;
 use process_cache::ProcessCache;
 
-pub use registries::LookupFailure;
 
 /// The location of docker, from the configuration and the environment.
 #[derive(Debug, Clone, Default)]
@@ -81,6 +80,21 @@ impl EngineAddress {
     }
 }
 
+/// The reason why the digest of a tag is unknown.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LookupFailure {
+    /// The error message.
+    pub why: String,
+    /// Advice for the operator.
+    pub resolution: &'static str,
+}
+
+impl From<RegistryError> for LookupFailure {
+    fn from(error: RegistryError) -> LookupFailure {
+        LookupFailure { why: error.to_string(), resolution: error.way_out() }
+    }
+}
+
 /// The connections of a pass to the outside world.
 pub struct Clients<'a> {
     /// Runs children.
@@ -103,9 +117,7 @@ pub struct Clients<'a> {
     /// The registries that timed out. Unused if there is a process cache, which has its own list.
     silences: RefCell<Silences>,
     digests: RefCell<BTreeMap<Named, Result<Digest, LookupFailure>>>,
-    sizes: RefCell<BTreeMap<String, Option<u64>>>,
-    /// Images that are not made for this host, as their registries say.
-    unfit: RefCell<BTreeMap<String, String>>,
+    sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
 }
 
 impl<'a> Clients<'a> {
@@ -131,7 +143,6 @@ impl<'a> Clients<'a> {
             silences: RefCell::default(),
             digests: RefCell::default(),
             sizes: RefCell::default(),
-            unfit: RefCell::default(),
         }
     }
 
@@ -193,13 +204,13 @@ impl<'a> Clients<'a> {
     /// Returns the result of another pass's fetch, if it ended after this pass began.
     pub fn fetched_meanwhile(&self, config: &Config) -> Option<Result<(), Problem>> {
         let (fetches, began) = self.shared.as_ref()?;
-        fetches.since(config, *began)
+        fetches.fetch_since(config, *began)
     }
 
     /// Shares the result of a fetch that has just ended.
     pub fn note_fetch(&self, config: &Config, outcome: Result<(), Problem>) {
         if let Some((fetches, _)) = &self.shared {
-            fetches.ended(config, self.clock.monotonic(), outcome);
+            fetches.note_fetch(config, self.clock.monotonic(), outcome);
         }
     }
 

@@ -14,7 +14,7 @@ struct Inner {
     set: AtomicBool,
     made: Instant,
     /// The time of the last check, in milliseconds since `made`.
-    looked_ms: AtomicU64,
+    checked_ms: AtomicU64,
 }
 
 impl Default for Cancel {
@@ -23,7 +23,7 @@ impl Default for Cancel {
         Cancel(Arc::new(Inner {
             set: AtomicBool::new(false),
             made: Instant::now(),
-            looked_ms: AtomicU64::new(0),
+            checked_ms: AtomicU64::new(0),
         }))
     }
 }
@@ -37,15 +37,15 @@ impl Cancel {
     /// Returns true if cancellation was requested, and notes the time of this check.
     #[must_use]
     pub fn is_set(&self) -> bool {
-        self.0.looked_ms.store(self.age_ms(), Ordering::Relaxed);
+        self.0.checked_ms.store(self.age_ms(), Ordering::Relaxed);
         self.0.set.load(Ordering::SeqCst)
     }
 
     /// Returns the time since the last check.
     #[must_use]
     pub fn unseen_for(&self) -> Duration {
-        let looked = self.0.looked_ms.load(Ordering::Relaxed);
-        Duration::from_millis(self.age_ms().saturating_sub(looked))
+        let checked = self.0.checked_ms.load(Ordering::Relaxed);
+        Duration::from_millis(self.age_ms().saturating_sub(checked))
     }
 
     fn age_ms(&self) -> u64 {

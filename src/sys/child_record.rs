@@ -111,7 +111,8 @@ fn marked(path: &Path) -> Vec<Pid> {
         .filter_map(|entry| {
             let pid = entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw)?;
             let environ = fs::read(entry.path().join("environ")).ok()?;
-            let is_ours = environ.split(|byte| *byte == 0).any(|one| one == mark.as_bytes());
+            let is_ours =
+                environ.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes());
             is_ours.then(|| getpgid(Some(pid)).ok())?
         })
         .collect();

@@ -169,11 +169,7 @@ fn now() -> Instant {
 /// `hostname -f` would find it in `/etc/hosts` or make it with the domain of `/etc/resolv.conf`.
 #[must_use]
 pub fn own_names() -> Vec<String> {
-    let read = |path: &str| {
-        let content = read_bounded(Path::new(path), HOSTS_BYTES_MAX).unwrap_or_default();
-        String::from_utf8_lossy(&content).into_owned()
-    };
-    names_of(&env::hostname(), &read("/etc/hosts"), &read("/etc/resolv.conf"))
+    names_of(&env::hostname(), &read_or_empty("/etc/hosts"), &read_or_empty("/etc/resolv.conf"))
 }
 
 fn names_of(hostname: &str, hosts: &str, resolv_conf: &str) -> Vec<String> {
@@ -217,6 +213,11 @@ fn settings(text: &str) -> impl Iterator<Item = Vec<&str>> {
         let meant = line.split(['#', ';']).next().unwrap_or_default();
         meant.split_whitespace().collect()
     })
+}
+
+fn read_or_empty(path: &str) -> String {
+    let content = read_bounded(Path::new(path), HOSTS_BYTES_MAX).unwrap_or_default();
+    String::from_utf8_lossy(&content).into_owned()
 }
 
 #[cfg(test)]

@@ -65,14 +65,16 @@ pub fn engine_finds(program: &str) -> Option<bool> {
             continue;
         }
         let environment = fs::read(process.join("environ")).ok()?;
-        let path =
-            environment.split(|byte| *byte == 0).find_map(|one| one.strip_prefix(b"PATH="))?;
+        let path = environment
+            .split(|byte| *byte == 0)
+            .find_map(|variable| variable.strip_prefix(b"PATH="))?;
         // The engine may have another root directory.
-        let below = |folder: PathBuf| {
-            process.join("root").join(folder.strip_prefix("/").unwrap_or(&folder)).join(program)
-        };
-        let mut folders = std::env::split_paths(OsStr::from_bytes(path)).map(below);
-        known = Some(known == Some(true) || folders.any(|file| file.exists()));
+        let root = process.join("root");
+        let mut folders = std::env::split_paths(OsStr::from_bytes(path));
+        let found = known == Some(true)
+            || folders
+                .any(|dir| root.join(dir.strip_prefix("/").unwrap_or(&dir)).join(program).exists());
+        known = Some(found);
     }
     known
 }

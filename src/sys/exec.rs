@@ -22,7 +22,7 @@ pub use crate::sys::identity::Identity;
 pub use job::{Job, Output};
 
 /// The interval for polling a quiet child. It may have exited while a grandchild holds its pipes.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The exit status of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -223,7 +223,7 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
     let mut exited_at: Option<Instant> = None;
     let mut sent = Sent::Nothing;
     let status = loop {
-        let waited = pipes.turn(LOOK_EVERY);
+        let waited = pipes.turn(POLL_INTERVAL);
         let instant = now();
         if let Err(cause) = waited {
             why_ended = Some(match cause.kind() {

@@ -16,7 +16,7 @@ use super::clock::{Clock, SystemClock};
 
 /// Precedes the process id in every temporary name. Service names, and so the names of permanent
 /// files, cannot contain it.
-pub(super) const MAKER: char = '~';
+pub(super) const PID_MARK: char = '~';
 
 /// No path is longer (`PATH_MAX` of limits.h).
 pub const PATH_BYTES_MAX: usize = 4096;
@@ -33,7 +33,7 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     // Two threads may write the same file at once: the last one wins, and both are whole.
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let count = COUNT.fetch_add(1, Ordering::Relaxed);
-    temp.push(format!("{MAKER}{}-{count}", std::process::id()));
+    temp.push(format!("{PID_MARK}{}-{count}", std::process::id()));
     let temp = PathBuf::from(temp);
     // A leftover of a dead process with our pid is ours to take.
     let _ = fs::remove_file(&temp);
@@ -104,7 +104,7 @@ fn flags(flags: OFlags) -> i32 {
 /// The magic numbers (statfs(2)) of the kernel's virtual file systems, where a read may block for
 /// ever or have effects: proc, sysfs, debugfs, tracefs, securityfs, configfs, pstore, cgroup,
 /// cgroup2.
-const OF_THE_KERNEL: [u64; 9] = [
+const VIRTUAL_FILE_SYSTEMS: [u64; 9] = [
     0x9fa0,
     0x6265_6572,
     0x6462_6720,
@@ -141,7 +141,7 @@ fn check_kind(named: &File) -> io::Result<()> {
         return Err(io::Error::other("not a regular file"));
     }
     let kind = rustix::fs::fstatfs(named)?.f_type;
-    if u64::try_from(kind).is_ok_and(|kind| OF_THE_KERNEL.contains(&kind)) {
+    if u64::try_from(kind).is_ok_and(|kind| VIRTUAL_FILE_SYSTEMS.contains(&kind)) {
         return Err(io::Error::other("not a file on a disk"));
     }
     Ok(())
@@ -154,9 +154,10 @@ fn check_size(bytes: u64, limit: u64) -> io::Result<()> {
 /// A path without symbolic links, as far as it exists.
 #[must_use]
 pub fn real(path: &Path) -> PathBuf {
-    let may_exist = |path: &Path| path.as_os_str().len() < PATH_BYTES_MAX;
-    for (rest, there) in path.ancestors().enumerate().filter(|(_, there)| may_exist(there)) {
-        if let Ok(mut found) = fs::canonicalize(there) {
+    for (rest, there) in path.ancestors().enumerate() {
+        if there.as_os_str().len() < PATH_BYTES_MAX
+            && let Ok(mut found) = fs::canonicalize(there)
+        {
             let missing: Vec<Component<'_>> = path.components().rev().take(rest).collect();
             found.extend(missing.into_iter().rev());
             return found;
@@ -224,7 +225,6 @@ impl Stamp {
     /// The stamp of what `path` names, links followed. Unreadable counts as absent.
     #[must_use]
     pub fn of(path: &Path) -> Stamp {
-        let nanoseconds = |s: i64, ns: i64| s.saturating_mul(1_000_000_000).saturating_add(ns);
         match fs::metadata(path) {
             Err(_) => Stamp::Absent,
             Ok(meta) => Stamp::Present {
@@ -251,6 +251,10 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
 pub fn is_noexec(path: &Path) -> bool {
     rustix::fs::statvfs(path)
         .is_ok_and(|stat| stat.f_flag.contains(rustix::fs::StatVfsMountFlags::NOEXEC))
+}
+
+fn nanoseconds(s: i64, ns: i64) -> i64 {
+    s.saturating_mul(1_000_000_000).saturating_add(ns)
 }
 
 #[cfg(test)]

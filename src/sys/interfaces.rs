@@ -36,7 +36,7 @@ impl OwnAddresses {
 
     /// Exactly these blocks, besides what [`OwnAddresses::contains`] knows by itself.
     #[must_use]
-    pub fn of(blocks: Vec<Cidr>) -> OwnAddresses {
+    pub fn from_blocks(blocks: Vec<Cidr>) -> OwnAddresses {
         OwnAddresses { blocks }
     }
 
@@ -137,7 +137,7 @@ fe8000000000000000fc00fffe000001 04 40 20 80     eth0
     fn what_is_this_host() {
         let mut blocks = ipv4_blocks(FIB_TRIE);
         blocks.extend(ipv6_blocks(IF_INET6));
-        let own = OwnAddresses::of(blocks);
+        let own = OwnAddresses::from_blocks(blocks);
         for (address, expected) in [
             ("127.0.0.1", true),
             ("127.0.0.2", false),

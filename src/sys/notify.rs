@@ -20,8 +20,9 @@ impl SystemdNotifier {
             Some(name) => SocketAddr::from_abstract_name(name).ok(),
             None => SocketAddr::from_pathname(name).ok(),
         });
-        let socket = || UnixDatagram::unbound().ok();
-        SystemdNotifier { to: address.and_then(|address| Some((socket()?, address))) }
+        SystemdNotifier {
+            to: address.and_then(|address| Some((UnixDatagram::unbound().ok()?, address))),
+        }
     }
 
     /// Sends lines such as `READY=1`. A failure is only logged.

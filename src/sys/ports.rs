@@ -30,7 +30,7 @@ impl Protocol {
     /// Parses docker's name. Returns `None` for an unsupported protocol such as `sctp`.
     #[must_use]
     pub fn named(name: &str) -> Option<Protocol> {
-        [Protocol::Tcp, Protocol::Udp].into_iter().find(|one| one.name() == name)
+        [Protocol::Tcp, Protocol::Udp].into_iter().find(|protocol| protocol.name() == name)
     }
 
     /// The names of its socket tables in `/proc/net`.
@@ -43,7 +43,7 @@ impl Protocol {
 
     /// The state code of a listening TCP socket or an unconnected UDP socket (linux
     /// `net/tcp_states.h`).
-    fn waiting(self) -> &'static str {
+    fn listening_state(self) -> &'static str {
         match self {
             Protocol::Tcp => "0A",
             Protocol::Udp => "07",
@@ -150,18 +150,19 @@ struct Entry {
 
 /// Parses the listening sockets of a table such as `/proc/net/tcp` (proc(5)).
 fn entries(table: &str, protocol: Protocol) -> Vec<Entry> {
-    let entry = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let (local, state, inode) = (fields.get(1)?, fields.get(3)?, fields.get(9)?);
-        if *state != protocol.waiting() {
-            return None;
-        }
-        let (address, number) = local.split_once(':')?;
-        let number = u16::from_str_radix(number, 16).ok()?;
-        let address = Some(address_of(address)?);
-        Some(Entry { port: Port { address, number, protocol }, inode: inode.parse().ok()? })
-    };
-    table.lines().filter_map(entry).collect()
+    table.lines().filter_map(|line| listener(line, protocol)).collect()
+}
+
+fn listener(line: &str, protocol: Protocol) -> Option<Entry> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let (local, state, inode) = (fields.get(1)?, fields.get(3)?, fields.get(9)?);
+    if *state != protocol.listening_state() {
+        return None;
+    }
+    let (address, number) = local.split_once(':')?;
+    let number = u16::from_str_radix(number, 16).ok()?;
+    let address = Some(address_of(address)?);
+    Some(Entry { port: Port { address, number, protocol }, inode: inode.parse().ok()? })
 }
 
 /// Parses an address as the kernel prints it: 32-bit words in native byte order.
@@ -220,7 +221,7 @@ mod tests {
 
     #[test]
     fn who_is_in_whose_way() {
-        for (one, other, meet) in [
+        for (protocol, other, meet) in [
             ("", "127.0.0.1", true),
             ("0.0.0.0", "127.0.0.1", true),
             ("127.0.0.1", "::", true),
@@ -228,10 +229,15 @@ mod tests {
             ("127.0.0.1", "127.0.0.2", false),
             ("127.0.0.1", "::1", false),
         ] {
-            let [one, other] = [one, other].map(|address| port(address, 80, Protocol::Tcp));
-            assert_eq!((one.overlaps(&other), other.overlaps(&one)), (meet, meet), "{one:?}");
-            assert!(!one.overlaps(&Port { number: 81, ..other }));
-            assert!(!one.overlaps(&Port { protocol: Protocol::Udp, ..other }));
+            let [protocol, other] =
+                [protocol, other].map(|address| port(address, 80, Protocol::Tcp));
+            assert_eq!(
+                (protocol.overlaps(&other), other.overlaps(&protocol)),
+                (meet, meet),
+                "{protocol:?}"
+            );
+            assert!(!protocol.overlaps(&Port { number: 81, ..other }));
+            assert!(!protocol.overlaps(&Port { protocol: Protocol::Udp, ..other }));
         }
     }
 

@@ -4,7 +4,7 @@
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
 use std::fs;
-use std::io::{Error, ErrorKind, Result};
+use std::io::{ErrorKind, Result};
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
@@ -14,14 +14,13 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 /// # Errors
 /// Fails, without sending, if the process is gone, is in another group or may not be signalled.
 pub fn send(pid: i32, cgroup: &str, signal: &str) -> Result<()> {
-    let other = || Error::from(ErrorKind::NotFound);
     let signal = named(signal).ok_or(ErrorKind::InvalidInput)?;
     // Open the process before the check, so that its id cannot be reused in between
     // (pidfd_open(2)).
-    let process = pidfd_open(Pid::from_raw(pid).ok_or_else(other)?, PidfdFlags::empty())?;
+    let process = pidfd_open(Pid::from_raw(pid).ok_or(ErrorKind::NotFound)?, PidfdFlags::empty())?;
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup"))?;
     if cgroup.is_empty() || !groups.contains(cgroup) {
-        return Err(other());
+        return Err(ErrorKind::NotFound.into());
     }
     Ok(pidfd_send_signal(process, signal)?)
 }

@@ -61,11 +61,10 @@ impl StoppableWait {
                 Err(cause) => return Err(cause.into()),
             }
         }
-        let told = |at: usize| fds.get(at).is_some_and(|fd| !fd.revents().is_empty());
-        Ok(match (told(0), told(1)) {
-            (true, _) => Woken::End,
-            (false, true) => Woken::Ready,
-            (false, false) => Woken::Time,
+        Ok(match fds.iter().position(|fd| !fd.revents().is_empty()) {
+            Some(0) => Woken::End,
+            Some(_) => Woken::Ready,
+            None => Woken::Time,
         })
     }
 }

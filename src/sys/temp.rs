@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rustix::fs::Mode;
 
 use super::files::Files;
-use super::fs::MAKER;
+use super::fs::PID_MARK;
 use super::identity::Identity;
 use super::trust::{self, Owners, ReadError};
 
@@ -90,7 +90,7 @@ impl Drop for TempDir {
 /// Fails if the folder cannot be read. What cannot be removed is left for the next time.
 pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
     for path in files.list(dir)? {
-        if is_of_the_dead(&path) {
+        if is_orphaned(&path) {
             let _ = files.remove_all(&path).or_else(|_| files.remove(&path));
         }
     }
@@ -103,7 +103,7 @@ pub fn sweep_shared() {
     for path in Files::OWN.list(&trust::temp_dir()).unwrap_or_default() {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if name.starts_with(TEMP_DIR)
-            && is_of_the_dead(&path)
+            && is_orphaned(&path)
             && let Ok(meta) = path.symlink_metadata()
         {
             let owner =
@@ -113,9 +113,9 @@ pub fn sweep_shared() {
     }
 }
 
-fn is_of_the_dead(path: &Path) -> bool {
+fn is_orphaned(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    maker(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
+    creator_pid(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
 }
 
 /// The prefix of every temporary folder's name.
@@ -125,13 +125,13 @@ const TEMP_DIR: &str = "renew~";
 #[must_use]
 pub fn is_in_temp_dir(text: &str) -> bool {
     let mut names = text.split(['/', ':', ' ', ',', '=']);
-    names.any(|name| name.starts_with(TEMP_DIR) && maker(name).is_some())
+    names.any(|name| name.starts_with(TEMP_DIR) && creator_pid(name).is_some())
 }
 
 /// The process that made a temporary name, if it is one.
-fn maker(name: &str) -> Option<u32> {
-    let (_, maker) = name.rsplit_once(MAKER)?;
-    let (pid, _) = maker.split_once('-').unwrap_or((maker, ""));
+fn creator_pid(name: &str) -> Option<u32> {
+    let (_, creator_pid) = name.rsplit_once(PID_MARK)?;
+    let (pid, _) = creator_pid.split_once('-').unwrap_or((creator_pid, ""));
     pid.parse().ok()
 }
 
@@ -139,7 +139,7 @@ fn maker(name: &str) -> Option<u32> {
 mod tests {
     use std::fs;
 
-    use super::{Files, TempDir, maker, sweep_dead};
+    use super::{Files, TempDir, creator_pid, sweep_dead};
     use crate::sys::fs::replace;
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
             ("a~", None),
         ];
         for (name, pid) in names {
-            assert_eq!(maker(name), pid, "{name}");
+            assert_eq!(creator_pid(name), pid, "{name}");
         }
     }
 

@@ -75,8 +75,8 @@ impl From<io::Error> for ReadError {
 impl From<ReadError> for io::Error {
     fn from(error: ReadError) -> io::Error {
         match error {
-            ReadError::Distrusted(no) => {
-                io::Error::other(format!("it {}; {}", no.why, no.way_out()))
+            ReadError::Distrusted(distrust) => {
+                io::Error::other(format!("it {}; {}", distrust.why, distrust.way_out()))
             }
             ReadError::Io(cause) => cause,
         }
@@ -106,7 +106,7 @@ pub fn read(path: &Path, owners: Owners, limit: u64) -> Result<Vec<u8>, ReadErro
     if let Some(cause) = walk.missing {
         return Err(ReadError::Io(cause.into()));
     }
-    walk.judge_end().map_err(ReadError::Distrusted)?;
+    walk.check_end().map_err(ReadError::Distrusted)?;
     Ok(fs::read_handle(&walk.handle, path, limit)?)
 }
 
@@ -118,7 +118,7 @@ pub fn check(path: &Path, owners: Owners) -> Result<(), Distrust> {
     if env::effective_uid() != 0 {
         return Ok(());
     }
-    Walk::along(path, owners)?.judge_end()
+    Walk::along(path, owners)?.check_end()
 }
 
 /// As [`check`] for root alone, and the same of what lies up to `levels` below the path.
@@ -137,9 +137,9 @@ pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
             // all mode bits set, and so gets the full check.
             let Ok(meta) = entry.metadata() else { continue };
             if meta.uid() != 0 || meta.mode() & GROUP_OR_OTHERS_WRITE != 0 {
-                check(&entry.path(), Owners::Root).map_err(|no| Distrust {
-                    why: format!("holds {}, which {}", entry.path().display(), no.why),
-                    ..no
+                check(&entry.path(), Owners::Root).map_err(|distrust| Distrust {
+                    why: format!("holds {}, which {}", entry.path().display(), distrust.why),
+                    ..distrust
                 })?;
             }
             if meta.is_dir() {
@@ -168,7 +168,7 @@ pub fn check_before_making(dir: &Path) -> Result<(), Distrust> {
         return Ok(());
     }
     let walk = Walk::along(dir, Owners::Root)?;
-    if walk.missing.is_some() { Ok(()) } else { walk.judge_end() }
+    if walk.missing.is_some() { Ok(()) } else { walk.check_end() }
 }
 
 /// The home directory of renew's user. `HOME` counts only if it passes [`check`]: sudo may have
@@ -176,7 +176,7 @@ pub fn check_before_making(dir: &Path) -> Result<(), Distrust> {
 #[must_use]
 pub fn home() -> PathBuf {
     match env::var("HOME").map(PathBuf::from) {
-        Some(told) if check(&told, Owners::Root).is_ok() => told,
+        Some(from_env) if check(&from_env, Owners::Root).is_ok() => from_env,
         _ => env::account(env::effective_uid()).map_or_else(|| "/".into(), |account| account.home),
     }
 }
@@ -185,9 +185,9 @@ pub fn home() -> PathBuf {
 /// there.
 #[must_use]
 pub fn temp_dir() -> PathBuf {
-    let told = std::env::temp_dir();
-    let counts = env::effective_uid() != 0 || Walk::along(&told, Owners::Root).is_ok();
-    if counts { told } else { PathBuf::from("/tmp") }
+    let from_env = std::env::temp_dir();
+    let is_trusted = env::effective_uid() != 0 || Walk::along(&from_env, Owners::Root).is_ok();
+    if is_trusted { from_env } else { PathBuf::from("/tmp") }
 }
 
 /// A walk along a path, one handle after the other, as far as the path exists.
@@ -227,7 +227,7 @@ impl Walk {
                 true => walk.at.parent().unwrap_or(&walk.at).to_path_buf(),
                 false => walk.at.join(&part),
             };
-            walk.judge_step(&meta, &at).map_err(ReadError::Distrusted)?;
+            walk.check_step(&meta, &at).map_err(ReadError::Distrusted)?;
             if !meta.is_symlink() {
                 walk = Walk { at, handle, meta, ..walk };
                 continue;
@@ -242,7 +242,7 @@ impl Walk {
         Ok(walk)
     }
 
-    fn judge_step(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
+    fn check_step(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
         let also = match self.owners {
             Owners::Root => 0,
             Owners::RootAnd(uid) | Owners::TreeOf(uid) => uid,
@@ -253,16 +253,16 @@ impl Walk {
             return Err(self.distrust(at, &format!("belongs to user {}", meta.uid()), fix));
         }
         let is_sticky = meta.is_dir() && meta.mode() & STICKY != 0;
-        if meta.is_symlink() || is_sticky { Ok(()) } else { self.judge_mode(meta, at) }
+        if meta.is_symlink() || is_sticky { Ok(()) } else { self.check_mode(meta, at) }
     }
 
     /// The last part must be closed even if it is sticky: else anybody could add to it.
-    fn judge_end(&self) -> Result<(), Distrust> {
+    fn check_end(&self) -> Result<(), Distrust> {
         // Only a sticky folder fails here, and nobody should be told to close `/tmp`.
-        self.judge_mode(&self.meta, &self.at).map_err(|no| Distrust { fix: None, ..no })
+        self.check_mode(&self.meta, &self.at).map_err(|distrust| Distrust { fix: None, ..distrust })
     }
 
-    fn judge_mode(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
+    fn check_mode(&self, meta: &Metadata, at: &Path) -> Result<(), Distrust> {
         let is_theirs = self.owners == Owners::TreeOf(meta.uid());
         let forbidden = if is_theirs { OTHERS_WRITE } else { GROUP_OR_OTHERS_WRITE };
         // Writing to /dev/null changes nothing that is read from it.

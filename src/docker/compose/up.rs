@@ -23,9 +23,9 @@ impl Compose<'_> {
     ///
     /// # Errors
     /// As [`Compose::up`].
-    pub fn create(&self, up: &Up<'_>, below: &DependencyScales) -> Result<Done, Problem> {
+    pub fn create(&self, up: &Up<'_>, dependencies: &DependencyScales) -> Result<Done, Problem> {
         let job = self.scoped(up.scope, up.deadline);
-        self.run_up(job.args(["up", "--no-start"]).args(scales(below)), up)
+        self.run_up(job.args(["up", "--no-start"]).args(scales(dependencies)), up)
     }
 
     /// Returns true if a dry run shows that [`Compose::create`] would touch no other container.
@@ -36,12 +36,12 @@ impl Compose<'_> {
     pub fn leaves_others_alone(
         &self,
         up: &Up<'_>,
-        below: &DependencyScales,
+        dependencies: &DependencyScales,
         own: &[&str],
         others: &[&str],
     ) -> Result<bool, Problem> {
         let job = self.scoped(up.scope, up.deadline);
-        let job = job.args(["--dry-run", "up", "--no-start"]).args(scales(below));
+        let job = job.args(["--dry-run", "up", "--no-start"]).args(scales(dependencies));
         let done = self.run_up(job, up)?;
         // A dry run of 2.26 can fail at its end, when it copies secrets into a container that it
         // did not create. It must then have named all others. 2.40 does not mention stopped
@@ -59,10 +59,13 @@ impl Compose<'_> {
         };
         job = job.args(up.services);
         job.record = Some(up.record.to_path_buf());
-        self.exec.run(&job).map_err(|error| self.trouble(&error))
+        self.exec.run(&job).map_err(|error| self.exec_problem(&error))
     }
 }
 
-fn scales(below: &DependencyScales) -> Vec<String> {
-    below.iter().flat_map(|(name, n)| ["--scale".to_owned(), format!("{name}={n}")]).collect()
+fn scales(dependencies: &DependencyScales) -> Vec<String> {
+    dependencies
+        .iter()
+        .flat_map(|(name, n)| ["--scale".to_owned(), format!("{name}={n}")])
+        .collect()
 }

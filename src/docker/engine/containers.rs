@@ -56,7 +56,8 @@ impl Engine {
     /// Fills in the ports of restarting containers. A listing omits them, but they will be bound
     /// again in a moment and so are not free.
     fn with_ports(&self, mut listed: Vec<Container>) -> Result<Vec<Container>, EngineError> {
-        for container in listed.iter_mut().filter(|one| one.state == State::Restarting) {
+        for container in listed.iter_mut().filter(|container| container.state == State::Restarting)
+        {
             container.ports =
                 self.inspect(&container.id)?.map(|seen| seen.ports).unwrap_or_default();
         }

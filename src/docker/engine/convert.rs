@@ -164,13 +164,9 @@ impl Healthcheck {
             None | Some("NONE") => return None,
             Some(_) => {}
         }
-        let or = |nanoseconds: u64, default: u64| match nanoseconds {
-            0 => Duration::from_secs(default),
-            given => Duration::from_nanos(given),
-        };
         Some(types::Healthcheck {
-            interval: or(self.interval, 30),
-            timeout: or(self.timeout, 30),
+            interval: duration_or_secs(self.interval, 30),
+            timeout: duration_or_secs(self.timeout, 30),
             retries: if self.retries == 0 { 3 } else { self.retries },
             start_period: Duration::from_nanos(self.start_period),
         })
@@ -225,8 +221,8 @@ impl From<Network> for types::NetworkInspected {
         let containers = raw.containers.into_iter();
         let pool = |pool: &wire::Pool| {
             let set_aside = pool.auxiliary_addresses.values().map(String::as_str);
-            let words = (&*pool.subnet, &*pool.ip_range, &*pool.gateway);
-            types::AddressPool::declared(words, set_aside, raw.driver == "bridge")
+            let declared = (&*pool.subnet, &*pool.ip_range, &*pool.gateway);
+            types::AddressPool::declared(declared, set_aside, raw.driver == "bridge")
         };
         types::NetworkInspected {
             id: raw.id,
@@ -242,18 +238,14 @@ impl From<Network> for types::NetworkInspected {
 
 impl From<Image> for types::Image {
     fn from(raw: Image) -> types::Image {
-        // Old engines write these for an image without a name.
-        let real = |names: Vec<String>| -> Vec<String> {
-            names.into_iter().filter(|name| !name.starts_with("<none>")).collect()
-        };
         let created = match &raw.created {
             serde_json::Value::String(text) => time(text),
             other => other.as_i64().and_then(seconds),
         };
         types::Image {
             id: ImageId(raw.id),
-            repo_tags: real(raw.repo_tags),
-            repo_digests: real(raw.repo_digests),
+            repo_tags: without_placeholders(raw.repo_tags),
+            repo_digests: without_placeholders(raw.repo_digests),
             created,
             size: raw.size,
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
@@ -273,4 +265,17 @@ fn seconds(since_1970: i64) -> Option<DateTime<Utc>> {
 fn time(text: &str) -> Option<DateTime<Utc>> {
     let time = DateTime::parse_from_rfc3339(text).ok()?.to_utc();
     (time.timestamp() > 0).then_some(time)
+}
+
+/// Converts a duration of the engine, in which 0 stands for the default.
+fn duration_or_secs(nanoseconds: u64, default: u64) -> Duration {
+    match nanoseconds {
+        0 => Duration::from_secs(default),
+        given => Duration::from_nanos(given),
+    }
+}
+
+/// Drops the `<none>` entries that old engines list for an image without a name.
+fn without_placeholders(names: Vec<String>) -> Vec<String> {
+    names.into_iter().filter(|name| !name.starts_with("<none>")).collect()
 }

@@ -90,7 +90,7 @@ fn stream(input: &[u8]) -> Option<u64> {
     let image = Reference::parse("registry.example/web:1").unwrap();
     let end = match end {
         Ok(()) => "the end".to_owned(),
-        Err(PullAbort::Said(message)) => {
+        Err(PullAbort::Reported(message)) => {
             format!("{:?}", classify(&message, image.named().unwrap()))
         }
         Err(PullAbort::Http(error)) => error.to_string(),

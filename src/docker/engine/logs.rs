@@ -36,7 +36,7 @@ impl fmt::Debug for LogTail {
 /// The fields of a container or image inspection that are needed to read the log.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-struct About {
+struct Inspection {
     image: String,
     config: Option<Config>,
     host_config: Option<HostConfig>,
@@ -91,45 +91,45 @@ pub fn log_tail(
     lines: usize,
 ) -> Result<Option<LogTail>, EngineError> {
     let path = format!("/containers/{}", escape(id.as_str()));
-    let Some(about) = engine.read_optional::<About>(&format!("{path}/json"))? else {
+    let Some(inspection) = engine.read_optional::<Inspection>(&format!("{path}/json"))? else {
         return Ok(None);
     };
-    let checks = about.state.and_then(|state| state.health).and_then(|health| health.log);
-    let check = checks.and_then(|mut log| log.pop()).map(|last| last.output);
-    let check = check.unwrap_or_default();
-    let config = about.config.unwrap_or_default();
-    let given = beside_image(engine, config.env.unwrap_or_default(), &about.image)?;
-    let mut words = LogTail { check, given, ..LogTail::default() };
+    let checks = inspection.state.and_then(|state| state.health?.log);
+    let check = checks.unwrap_or_default().pop().unwrap_or_default().output;
+    let config = inspection.config.unwrap_or_default();
+    let given = without_image_env(engine, config.env.unwrap_or_default(), &inspection.image)?;
+    let mut tail = LogTail { check, given, ..LogTail::default() };
     let path = format!("{path}/logs?stdout=1&stderr=1&tail={lines}");
     let answer = engine.get(&path)?;
     match answer.head.status {
         200 if config.tty => {
-            words.output = String::from_utf8_lossy(&answer.body).into_owned();
+            tail.output = String::from_utf8_lossy(&answer.body).into_owned();
         }
-        200 => words.output = String::from_utf8_lossy(&unframed(&answer.body)).into_owned(),
+        200 => tail.output = String::from_utf8_lossy(&unframed(&answer.body)).into_owned(),
         404 => return Ok(None),
         // "configured logging driver does not support reading" (moby `daemon/logs.go`).
         500 | 501 => {
-            let driver = about.host_config.and_then(|host| host.log_config);
-            words.unreadable_driver = Some(driver.unwrap_or_default().r#type);
+            let driver = inspection.host_config.and_then(|host| host.log_config);
+            tail.unreadable_driver = Some(driver.unwrap_or_default().r#type);
         }
         _ => return Err(refusal(&path, &answer)),
     }
-    Ok(Some(words))
+    Ok(Some(tail))
 }
 
 /// Removes the variables that come from the image. They are paths and versions, not secrets, and
 /// masking them would make a log hard to read.
-fn beside_image(
+fn without_image_env(
     engine: &Engine,
     mut env: Vec<String>,
     image: &str,
 ) -> Result<Environment, EngineError> {
     if !env.is_empty() && !image.is_empty() {
-        let about = engine.read_optional::<About>(&format!("/images/{}/json", escape(image)))?;
-        let config = about.and_then(|about| about.config).unwrap_or_default();
+        let inspection =
+            engine.read_optional::<Inspection>(&format!("/images/{}/json", escape(image)))?;
+        let config = inspection.and_then(|inspection| inspection.config).unwrap_or_default();
         let of_image = config.env.unwrap_or_default();
-        env.retain(|one| !of_image.contains(one));
+        env.retain(|variable| !of_image.contains(variable));
     }
     Ok(Environment(env))
 }
@@ -165,10 +165,10 @@ mod tests {
             };
             answer(out, 200, &[], body);
         });
-        let words =
+        let tail =
             super::log_tail(&engine.unwrap(), &ContainerId("c".to_owned()), 9).unwrap().unwrap();
-        assert_eq!(words.output, "no entry for old-password");
-        assert_eq!(words.given.0, ["PASS=old-password"]);
+        assert_eq!(tail.output, "no entry for old-password");
+        assert_eq!(tail.given.0, ["PASS=old-password"]);
     }
 
     #[test]

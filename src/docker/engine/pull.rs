@@ -67,22 +67,22 @@ impl fmt::Display for PullError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "cannot pull {}: ", self.reference)?;
         match &self.failure {
-            PullFailure::NotFound(said) => write!(f, "the registry does not have it ({said})"),
-            PullFailure::OtherPlatform(said) => {
-                write!(f, "the registry does not have it for this host's processor ({said})")
+            PullFailure::NotFound(detail) => write!(f, "the registry does not have it ({detail})"),
+            PullFailure::OtherPlatform(detail) => {
+                write!(f, "the registry does not have it for this host's processor ({detail})")
             }
-            PullFailure::Denied(said) => write!(f, "access denied ({said})"),
-            PullFailure::RateLimited(said) => {
-                write!(f, "the registry's rate limit is used up ({said})")
+            PullFailure::Denied(detail) => write!(f, "access denied ({detail})"),
+            PullFailure::RateLimited(detail) => {
+                write!(f, "the registry's rate limit is used up ({detail})")
             }
-            PullFailure::Network(said) => write!(f, "the registry cannot be reached ({said})"),
-            PullFailure::NoSpace(said) => write!(f, "docker's disk is full ({said})"),
+            PullFailure::Network(detail) => write!(f, "the registry cannot be reached ({detail})"),
+            PullFailure::NoSpace(detail) => write!(f, "docker's disk is full ({detail})"),
             PullFailure::Stalled(limit) => {
                 write!(f, "no progress for {} s", limit.as_secs_f64().ceil())
             }
             PullFailure::Cancelled => write!(f, "stopped on request"),
             PullFailure::Engine(cause) => cause.fmt(f),
-            PullFailure::Other(said) => f.write_str(said),
+            PullFailure::Other(detail) => f.write_str(detail),
         }
     }
 }
@@ -111,8 +111,8 @@ pub fn pull_image(
     cancel: &Cancel,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullError> {
-    let patience = PullBounds { stall, cancel };
-    pull_stream(engine, reference, auth, patience, progress)
+    let bounds = PullBounds { stall, cancel };
+    pull_stream(engine, reference, auth, bounds, progress)
         .map_err(|failure| PullError { reference: reference.to_string(), failure })
 }
 
@@ -120,7 +120,7 @@ fn pull_stream(
     engine: &Engine,
     reference: &Named,
     auth: Option<&RegistryAuth>,
-    patience: PullBounds<'_>,
+    bounds: PullBounds<'_>,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullFailure> {
     // Without a tag the engine would pull all tags there are.
@@ -129,22 +129,22 @@ fn pull_stream(
         escape(&reference.familiar_name()),
         escape(reference.target())
     );
-    let mut request = engine.request(Method::Post, &path, patience.stall);
+    let mut request = engine.request(Method::Post, &path, bounds.stall);
     if let Some(auth) = auth {
         let value = auth.engine_header(reference.registry());
         request = request.header("X-Registry-Auth", value);
     }
     // A separate client, so that cancelling ends only this request.
-    let fail = |cause| http_failure(engine, cause, patience.stall);
-    let lines = Client::unix(&engine.socket, patience.cancel).open(&request).map_err(fail)?;
+    let fail = |cause| http_failure(engine, cause, bounds.stall);
+    let lines = Client::unix(&engine.socket, bounds.cancel).open(&request).map_err(fail)?;
     if !lines.head.ok() {
         let status = lines.head.status;
-        let said = wire::message_in(&lines.rest().map_err(fail)?);
-        return Err(classify(&format!("{said} (status {status})"), reference));
+        let detail = wire::message_in(&lines.rest().map_err(fail)?);
+        return Err(classify(&format!("{detail} (status {status})"), reference));
     }
-    follow(lines, patience, progress).map_err(|end| match end {
+    follow(lines, bounds, progress).map_err(|end| match end {
         PullAbort::Http(cause) => fail(cause),
-        PullAbort::Said(message) => classify(&message, reference),
+        PullAbort::Reported(message) => classify(&message, reference),
         PullAbort::Failure(failure) => failure,
     })
 }
@@ -161,20 +161,20 @@ fn http_failure(engine: &Engine, cause: HttpError, stall: Duration) -> PullFailu
 pub(super) enum PullAbort {
     Http(HttpError),
     /// The engine reported this error.
-    Said(String),
+    Reported(String),
     Failure(PullFailure),
 }
 
 pub(super) fn follow(
     mut lines: LineStream,
-    patience: PullBounds<'_>,
+    bounds: PullBounds<'_>,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullAbort> {
     let clock = SystemClock::default();
     let mut layers = Layers::default();
     let mut moved_at = clock.monotonic();
     while let Some(text) = lines.next_line().map_err(PullAbort::Http)? {
-        if patience.cancel.is_set() {
+        if bounds.cancel.is_set() {
             return Err(PullAbort::Failure(PullFailure::Cancelled));
         }
         let line: wire::PullLine = serde_json::from_slice(&text).map_err(|cause| {
@@ -182,21 +182,21 @@ pub(super) fn follow(
             PullAbort::Failure(PullFailure::Engine(error))
         })?;
         let detail = line.error_detail.as_ref().map(|detail| detail.message.as_str());
-        if let Some(message) = detail.filter(|m| !m.is_empty()).or(some(&line.error)) {
-            return Err(PullAbort::Said(message.to_owned()));
+        if let Some(message) = detail.filter(|m| !m.is_empty()).or(non_empty(&line.error)) {
+            return Err(PullAbort::Reported(message.to_owned()));
         }
         // The engine's countdown to its next attempt is not progress.
         if layers.note(&line) {
             moved_at = clock.monotonic();
             progress(&layers.sum());
-        } else if clock.monotonic().saturating_sub(moved_at) > patience.stall {
-            return Err(PullAbort::Failure(PullFailure::Stalled(patience.stall)));
+        } else if clock.monotonic().saturating_sub(moved_at) > bounds.stall {
+            return Err(PullAbort::Failure(PullFailure::Stalled(bounds.stall)));
         }
     }
     Ok(())
 }
 
-fn some(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
@@ -237,8 +237,6 @@ impl Layers {
     }
 
     fn sum(&self) -> PullProgress {
-        // Lines about the whole pull have no id, or the tag; a layer's id is 12 hex digits.
-        let is_layer = |id: &str| id.len() == 12 && id.bytes().all(|b| b.is_ascii_hexdigit());
         let mut sum = PullProgress::default();
         for layer in self.0.iter().filter(|(id, _)| is_layer(id)).map(|(_, layer)| layer) {
             // The sizes come from the registry and may be absurd.
@@ -266,6 +264,11 @@ pub(super) fn classify(message: &str, image: &Named) -> PullFailure {
         _ => PullFailure::Other,
     };
     failure(message.to_owned())
+}
+
+/// Lines about the whole pull have no id, or the tag; a layer's id is 12 hex digits.
+fn is_layer(id: &str) -> bool {
+    id.len() == 12 && id.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

@@ -129,8 +129,11 @@ impl Engine {
         let foreign = image.labels.keys().filter(|label| label.starts_with("com.docker.compose."));
         let mut labels: BTreeMap<&str, &str> = foreign.map(|label| (label.as_str(), "")).collect();
         labels.insert(HOLDER, "true");
-        let empty = |path: &String| serde_json::json!({ "Type": "tmpfs", "Target": path });
-        let mounts: Vec<Value> = image.volumes.iter().map(empty).collect();
+        let mounts: Vec<Value> = image
+            .volumes
+            .iter()
+            .map(|path: &String| serde_json::json!({ "Type": "tmpfs", "Target": path }))
+            .collect();
         let body = serde_json::json!({
             "Image": image.id.as_str(),
             "Entrypoint": ["kept-for-an-undo-by-renew"],

@@ -57,7 +57,7 @@ pub(super) fn authorize(
         cause => RegistryError::Credentials(cause),
     })?;
     match Challenge::in_head(head) {
-        None => Err(RegistryError::denied(name, "the registry does not say what it wants to see")),
+        None => Err(RegistryError::denied(name, "the registry names no supported way to log in")),
         Some(Challenge::Basic)
             if site.scheme == Some(Scheme::Http) && !routes.is_insecure(site) =>
         {
@@ -65,7 +65,7 @@ pub(super) fn authorize(
                 name,
                 &format!("{registry} wants a password, which is not sent without encryption"),
             )
-            .for_us_alone())
+            .uncertain())
         }
         Some(Challenge::Basic) => match credentials.as_ref().and_then(RegistryAuth::basic) {
             Some(header) => Ok(Authorization { header, anonymous: false }),
@@ -75,11 +75,11 @@ pub(super) fn authorize(
             )),
         },
         Some(Challenge::Bearer { realm, service, scope }) => {
-            let mut desk = TokenServer::from_realm(routes, name, endpoint, &realm)?;
-            desk.own = desk.own || desk.has_the_same(keychain, credentials.as_ref());
+            let mut server = TokenServer::from_realm(routes, name, endpoint, &realm)?;
+            server.own = server.own || server.has_same_credentials(keychain, credentials.as_ref());
             let scope = scope.unwrap_or_else(|| format!("repository:{}:pull", name.repository()));
-            let request = desk.request(routes, credentials.as_ref(), service.as_deref(), &scope);
-            desk.token(routes, name, &request, credentials.is_some())
+            let request = server.request(routes, credentials.as_ref(), service.as_deref(), &scope);
+            server.token(routes, name, &request, credentials.is_some())
         }
     }
 }
@@ -106,7 +106,7 @@ impl TokenServer {
         let registry = &endpoint.site;
         let refuse = |why: &str| {
             let why = format!("its token server {realm:?} {why}");
-            Err(RegistryError::denied(name, &why).for_us_alone())
+            Err(RegistryError::denied(name, &why).uncertain())
         };
         let Some((site, path)) = split_url(realm) else { return refuse("is not a URL") };
         let insecure = routes.is_insecure(registry);
@@ -123,9 +123,13 @@ impl TokenServer {
     /// Returns true if docker stores identical credentials for the token server, by which an
     /// operator declares that it belongs to the registry. Different credentials are never sent: the
     /// registry chooses the scope and receives the token, and has no right to them.
-    fn has_the_same(&self, keychain: &dyn Credentials, credentials: Option<&RegistryAuth>) -> bool {
-        let kept = || keychain.find(&self.site.authority).ok().flatten();
-        credentials.is_some() && kept().as_ref() == credentials
+    fn has_same_credentials(
+        &self,
+        keychain: &dyn Credentials,
+        credentials: Option<&RegistryAuth>,
+    ) -> bool {
+        credentials.is_some()
+            && keychain.find(&self.site.authority).ok().flatten().as_ref() == credentials
     }
 
     pub(super) fn request(
@@ -174,14 +178,14 @@ impl TokenServer {
                 return Err(RegistryError::denied(
                     name,
                     &format!(
-                        "its token server {desk} may be a stranger's, so the credentials for {} \
-                         were not sent there; if it is yours, give {desk} the same entry in \
+                        "its token server {server} may be a stranger's, so the credentials for {} \
+                         were not sent there; if it is yours, give {server} the same entry in \
                          docker's config.json",
                         self.endpoint.name,
-                        desk = self.site.authority
+                        server = self.site.authority
                     ),
                 )
-                .for_us_alone());
+                .uncertain());
             }
             400 | 401 | 403 | 404 => {
                 return Err(RegistryError::denied(
@@ -214,9 +218,12 @@ fn is_own(registry: &str, server: &str) -> bool {
     if TOKEN_SERVERS.contains(&(registry, server)) {
         return true;
     }
-    let is_name = |host: &str| host.parse::<IpAddr>().is_err() && host.contains('.');
     let above = registry.strip_suffix(server).is_some_and(|front| front.ends_with('.'));
-    is_name(registry) && is_name(server) && above
+    is_domain(registry) && is_domain(server) && above
+}
+
+fn is_domain(host: &str) -> bool {
+    host.parse::<IpAddr>().is_err() && host.contains('.')
 }
 
 #[cfg(test)]

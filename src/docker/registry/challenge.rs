@@ -25,7 +25,7 @@ impl Challenge {
     pub(super) fn in_head(head: &Head) -> Option<Challenge> {
         let offered: Vec<Challenge> =
             head.all("www-authenticate").filter_map(Challenge::parse).collect();
-        let bearer = offered.iter().find(|one| matches!(one, Challenge::Bearer { .. }));
+        let bearer = offered.iter().find(|challenge| matches!(challenge, Challenge::Bearer { .. }));
         bearer.or(offered.first()).cloned()
     }
 

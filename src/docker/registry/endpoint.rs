@@ -34,16 +34,9 @@ impl Endpoint {
 
 /// Lists the endpoints of a registry in the order in which to try them. Only docker.io has mirrors.
 pub(super) fn endpoints(registry: &str, mirrors: &[String]) -> Vec<Endpoint> {
-    let itself = |host: &str| Endpoint {
-        site: Site::of(host),
-        prefix: String::new(),
-        name: registry.to_owned(),
-    };
-    if registry != HUB {
-        return vec![itself(registry)];
-    }
+    let (host, mirrors) = if registry == HUB { (HUB_HOST, mirrors) } else { (registry, &[][..]) };
     let mut all: Vec<Endpoint> = mirrors.iter().filter_map(|url| mirror(url)).collect();
-    all.push(itself(HUB_HOST));
+    all.push(Endpoint { site: Site::new(host), prefix: String::new(), name: registry.to_owned() });
     all
 }
 
@@ -137,21 +130,21 @@ mod tests {
         let mirrors = [tired, full].map(|port| format!("http://127.0.0.1:{port}"));
         let client = client_with_mirrors(&mirrors, Duration::from_secs(5));
         assert_eq!(client.digest(&name("nginx")).unwrap(), known);
-        let heard = client.heard();
+        let heard = client.take_contacts();
         let rests: Vec<_> = heard.iter().map(|one| (one.registry.as_str(), one.rest)).collect();
         let (tired, full) = (format!("127.0.0.1:{tired}"), format!("127.0.0.1:{full}"));
         let wanted = Duration::from_secs(300);
         assert_eq!(rests, [(tired.as_str(), Some(wanted)), (full.as_str(), None)]);
         // Another conversation is told of it.
         let later = client_with_mirrors(&mirrors, Duration::from_secs(5));
-        later.let_rest(&tired, wanted);
-        later.let_rest("docker.io", wanted);
+        later.skip_rate_limited(&tired, wanted);
+        later.skip_rate_limited("docker.io", wanted);
         assert_eq!(later.digest(&name("nginx")).unwrap(), known);
         assert_eq!(log.lines().len(), 1, "it is left alone");
         // Where the mirrors have nothing, it is the hub that is named.
         let alone = client_with_mirrors(&mirrors[..1], Duration::from_secs(5));
-        alone.let_rest(&tired, wanted);
-        alone.let_rest("docker.io", wanted);
+        alone.skip_rate_limited(&tired, wanted);
+        alone.skip_rate_limited("docker.io", wanted);
         let said = alone.digest(&name("nginx")).unwrap_err().to_string();
         assert!(said.starts_with("docker.io limits how often"), "{said}");
     }
@@ -166,13 +159,13 @@ mod tests {
             |client: &RegistryClient| client.digest(&name(&format!("{silent}/a:t"))).unwrap_err();
         let said = ask(&client).to_string();
         assert!(said.contains("no answer within 0.1 s") || said.contains("within 0.2 s"), "{said}");
-        let heard = client.heard();
+        let heard = client.take_contacts();
         assert_eq!((heard.len(), heard[0].registry.as_str()), (1, silent.as_str()));
         let why = heard[0].silent.clone().unwrap();
         // Another conversation is told of it, and says the same without a call.
         let later = client_with_mirrors(&[], Duration::from_secs(60));
-        later.leave_alone(&silent, &why);
+        later.skip_silent(&silent, &why);
         assert_eq!(ask(&later).to_string(), said);
-        assert_eq!(later.heard(), []);
+        assert_eq!(later.take_contacts(), []);
     }
 }

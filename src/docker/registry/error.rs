@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::DateTime;
+use chrono::{DateTime, FixedOffset};
 
 use crate::docker::credentials::CredentialsError;
 use crate::docker::reference::Named;
@@ -68,7 +68,7 @@ impl RegistryError {
     }
 
     /// Marks a denial as one that may not apply to the engine.
-    pub(super) fn for_us_alone(self) -> RegistryError {
+    pub(super) fn uncertain(self) -> RegistryError {
         match self {
             RegistryError::Denied { image, why, .. } => {
                 RegistryError::Denied { image, why, certain: false }
@@ -91,7 +91,7 @@ impl RegistryError {
 
     /// Combines the errors of all endpoints. Like the engine, it reports the last one. If that
     /// endpoint was unreachable, the unreachable mirrors are named too.
-    pub(super) fn of_all(name: &Named, mut failed: Vec<RegistryError>) -> RegistryError {
+    pub(super) fn combine(name: &Named, mut failed: Vec<RegistryError>) -> RegistryError {
         let Some(last) = failed.pop() else {
             return RegistryError::unexpected(name, "there is no place to ask");
         };
@@ -118,7 +118,7 @@ impl RegistryError {
                 "`docker login` as the user that renew runs as, with an account that may read it"
             }
             RegistryError::OtherPlatform { .. } => "push the image for this host's processor too",
-            RegistryError::RateLimited { .. } => "it passes; or log in for more",
+            RegistryError::RateLimited { .. } => "wait, or log in for a higher limit",
             RegistryError::Unreachable { .. } => "check the network, the registry and its mirrors",
             RegistryError::Unexpected { .. } => "check what answers in the place of the registry",
             RegistryError::Credentials(_) => {
@@ -130,7 +130,7 @@ impl RegistryError {
 
 /// Turns a status that is not success into an error.
 pub(super) fn check(name: &Named, registry: &str, head: &Head) -> Result<(), RegistryError> {
-    let registry = || registry.to_owned();
+    let registry = registry.to_owned();
     match head.status {
         200..=299 => Ok(()),
         401 | 403 => Err(RegistryError::denied(
@@ -139,14 +139,12 @@ pub(super) fn check(name: &Named, registry: &str, head: &Head) -> Result<(), Reg
              read it",
         )),
         404 => Err(RegistryError::NotFound(name.to_string())),
-        429 => {
-            Err(RegistryError::RateLimited { registry: registry(), retry_after: retry_after(head) })
-        }
+        429 => Err(RegistryError::RateLimited { registry, retry_after: retry_after(head) }),
         503 if retry_after(head).is_some() => {
-            Err(RegistryError::RateLimited { registry: registry(), retry_after: retry_after(head) })
+            Err(RegistryError::RateLimited { registry, retry_after: retry_after(head) })
         }
         status @ 500..=599 => Err(RegistryError::Unreachable {
-            registry: registry(),
+            registry,
             why: format!("it answers with status {status}"),
             silent: false,
         }),
@@ -161,9 +159,8 @@ fn retry_after(head: &Head) -> Option<Duration> {
     if let Ok(seconds) = wanted.parse() {
         return Some(Duration::from_secs(seconds));
     }
-    let time = |text: &str| DateTime::parse_from_rfc2822(text.trim()).ok();
-    let now = time(head.header("date")?)?;
-    (time(wanted)? - now).to_std().ok()
+    let now = http_date(head.header("date")?)?;
+    (http_date(wanted)? - now).to_std().ok()
 }
 
 impl fmt::Display for RegistryError {
@@ -179,7 +176,7 @@ impl fmt::Display for RegistryError {
             RegistryError::RateLimited { registry, retry_after } => {
                 write!(f, "{registry} limits how often it may be asked")?;
                 match retry_after {
-                    Some(pause) => write!(f, "; it wants {} s of rest", pause.as_secs()),
+                    Some(pause) => write!(f, "; it asks to wait {} s", pause.as_secs()),
                     None => Ok(()),
                 }
             }
@@ -195,3 +192,7 @@ impl fmt::Display for RegistryError {
 }
 
 impl std::error::Error for RegistryError {}
+
+fn http_date(text: &str) -> Option<DateTime<FixedOffset>> {
+    DateTime::parse_from_rfc2822(text.trim()).ok()
+}

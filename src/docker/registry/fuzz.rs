@@ -91,9 +91,9 @@ fn registry_head(input: &[u8]) -> Option<u64> {
     if let Some(Challenge::Bearer { realm, service, .. }) = &challenge {
         let (client, wallet) = (client(with_password()), with_password().0);
         let endpoint = &endpoints(name.registry(), &[])[0];
-        if let Ok(desk) = TokenServer::from_realm(&client.routes, &name, endpoint, realm) {
-            let request = desk.request(&client.routes, wallet.as_ref(), service.as_deref(), "x");
-            let address = format!("https://{}{}", desk.site.authority, request.url);
+        if let Ok(server) = TokenServer::from_realm(&client.routes, &name, endpoint, realm) {
+            let request = server.request(&client.routes, wallet.as_ref(), service.as_deref(), "x");
+            let address = format!("https://{}{}", server.site.authority, request.url);
             let uri: Option<Uri> = address.parse().ok();
             let host = uri.as_ref().and_then(Uri::host).unwrap_or_default().to_ascii_lowercase();
             let shown = request.headers.iter().any(|(name, _)| name == "Authorization");

@@ -40,9 +40,9 @@ pub struct RegistryClient {
     credentials: Arc<dyn Credentials>,
     tokens: Mutex<BTreeMap<(String, String), Authorization>>,
     /// The registries that this client does not ask again, with the reason.
-    resting: Mutex<BTreeMap<String, Rest>>,
+    skipped: Mutex<BTreeMap<String, SkipReason>>,
     /// The results of the requests since the last [`RegistryClient::take_contacts`].
-    heard: Mutex<Vec<RegistryContact>>,
+    contacts: Mutex<Vec<RegistryContact>>,
     mirrors: Vec<String>,
 }
 
@@ -54,14 +54,14 @@ pub struct RegistryContact {
     /// The error, if the request timed out.
     pub silent: Option<String>,
     /// The delay that the registry asked for, if any.
-    pub rest: Option<Duration>,
+    pub retry_after: Option<Duration>,
 }
 
 /// The reason why a registry is not asked.
 #[derive(Clone)]
-enum Rest {
+enum SkipReason {
     /// It answered with a rate limit, and perhaps a delay.
-    Wanted(Option<Duration>),
+    RateLimited(Option<Duration>),
     /// It was unreachable, and each further request would wait as long.
     Silent(String),
 }
@@ -75,8 +75,8 @@ impl RegistryClient {
             routes: Routes::new(config),
             credentials,
             tokens: Mutex::default(),
-            resting: Mutex::default(),
-            heard: Mutex::default(),
+            skipped: Mutex::default(),
+            contacts: Mutex::default(),
         }
     }
 
@@ -84,23 +84,23 @@ impl RegistryClient {
     #[must_use]
     pub fn with_mirrors(mut self, urls: &[String]) -> RegistryClient {
         self.mirrors = urls.to_vec();
-        self.routes.know_mirrors(urls);
+        self.routes.set_mirrors(urls);
         self
     }
 
     /// Skips a registry that timed out earlier. Requests to it fail with `why`.
-    pub fn leave_alone(&self, registry: &str, why: &str) {
-        locked(&self.resting).insert(registry.to_owned(), Rest::Silent(why.to_owned()));
+    pub fn skip_silent(&self, registry: &str, why: &str) {
+        locked(&self.skipped).insert(registry.to_owned(), SkipReason::Silent(why.to_owned()));
     }
 
     /// Skips a registry or mirror that asked another client to wait for `wanted`.
-    pub fn let_rest(&self, registry: &str, wanted: Duration) {
-        locked(&self.resting).insert(registry.to_owned(), Rest::Wanted(Some(wanted)));
+    pub fn skip_rate_limited(&self, registry: &str, wanted: Duration) {
+        locked(&self.skipped).insert(registry.to_owned(), SkipReason::RateLimited(Some(wanted)));
     }
 
     /// Returns the results of the requests since the last call.
-    pub fn heard(&self) -> Vec<RegistryContact> {
-        std::mem::take(&mut locked(&self.heard))
+    pub fn take_contacts(&self) -> Vec<RegistryContact> {
+        std::mem::take(&mut locked(&self.contacts))
     }
 
     /// The digest behind a name: of the index if there is one, else of the manifest. This is what
@@ -140,7 +140,8 @@ impl RegistryClient {
         here: &[Named],
     ) -> Result<u64, RegistryError> {
         let wanted = self.image(name, platform)?;
-        let here: Vec<_> = here.iter().filter_map(|one| self.image(one, platform).ok()).collect();
+        let here: Vec<_> =
+            here.iter().filter_map(|local| self.image(local, platform).ok()).collect();
         Ok(wanted.bytes_beside(&here))
     }
 
@@ -182,7 +183,7 @@ impl RegistryClient {
                 Err(error) => failed.push(error),
             }
         }
-        Err(RegistryError::of_all(name, failed))
+        Err(RegistryError::combine(name, failed))
     }
 
     /// Requests a manifest from one endpoint, unless that endpoint is skipped.
@@ -194,30 +195,31 @@ impl RegistryClient {
     ) -> Result<Response, RegistryError> {
         let registry = endpoint.name.clone();
         // Locked during the request, so that other threads wait for its result.
-        let mut resting = locked(&self.resting);
-        match resting.get(&registry).cloned() {
-            Some(Rest::Wanted(retry_after)) => {
+        let mut skipped = locked(&self.skipped);
+        match skipped.get(&registry).cloned() {
+            Some(SkipReason::RateLimited(retry_after)) => {
                 return Err(RegistryError::RateLimited { registry, retry_after });
             }
-            Some(Rest::Silent(why)) => {
+            Some(SkipReason::Silent(why)) => {
                 return Err(RegistryError::Unreachable { registry, why, silent: false });
             }
             None => {}
         }
         let answer = self.ask_for_manifest(method, name, endpoint);
-        let mut contact = RegistryContact { registry: registry.clone(), silent: None, rest: None };
+        let mut contact =
+            RegistryContact { registry: registry.clone(), silent: None, retry_after: None };
         match &answer {
             Err(RegistryError::RateLimited { retry_after, .. }) => {
-                contact.rest = *retry_after;
-                resting.insert(registry, Rest::Wanted(*retry_after));
+                contact.retry_after = *retry_after;
+                skipped.insert(registry, SkipReason::RateLimited(*retry_after));
             }
             Err(RegistryError::Unreachable { why, silent, .. }) => {
                 contact.silent = silent.then(|| why.clone());
-                resting.insert(registry, Rest::Silent(why.clone()));
+                skipped.insert(registry, SkipReason::Silent(why.clone()));
             }
             Ok(_) | Err(_) => {}
         }
-        locked(&self.heard).push(contact);
+        locked(&self.contacts).push(contact);
         answer
     }
 
@@ -234,22 +236,22 @@ impl RegistryClient {
         let key = (endpoint.name.clone(), name.repository().to_owned());
         let known = locked(&self.tokens).get(&key).cloned();
         let first = self.ask(method, endpoint, site, &path, known.as_ref())?;
-        let (answer, shown) = match first.head.status {
+        let (answer, authorization) = match first.head.status {
             401 => {
-                let shown =
+                let authorization =
                     auth::authorize(&self.routes, &*self.credentials, name, endpoint, &first.head)?;
-                let second = self.ask(method, endpoint, site, &path, Some(&shown))?;
+                let second = self.ask(method, endpoint, site, &path, Some(&authorization))?;
                 if second.head.ok() {
-                    locked(&self.tokens).insert(key, shown.clone());
+                    locked(&self.tokens).insert(key, authorization.clone());
                 }
-                (second, Some(shown))
+                (second, Some(authorization))
             }
             _ => (first, known),
         };
-        let anonymous = shown.is_some_and(|shown| shown.anonymous);
+        let anonymous = authorization.is_some_and(|authorization| authorization.anonymous);
         match error::check(name, &endpoint.name, &answer.head) {
             Ok(()) => Ok(answer),
-            Err(error) => Err(if anonymous { error.for_us_alone() } else { error }),
+            Err(error) => Err(if anonymous { error.uncertain() } else { error }),
         }
     }
 
@@ -260,15 +262,15 @@ impl RegistryClient {
         endpoint: &Endpoint,
         site: &Site,
         path: &str,
-        shown: Option<&Authorization>,
+        authorization: Option<&Authorization>,
     ) -> Result<Response, RegistryError> {
         let mut request = self.routes.request(method, path);
         for media_type in ACCEPTED {
             request = request.header("Accept", media_type);
         }
         let bare = request.clone();
-        if let Some(shown) = shown {
-            request = request.header("Authorization", shown.header());
+        if let Some(authorization) = authorization {
+            request = request.header("Authorization", authorization.header());
         }
         let mut answer = endpoint.send(&self.routes, site, &request)?;
         for _ in 0..REDIRECTS_MAX {

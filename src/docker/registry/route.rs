@@ -57,7 +57,7 @@ impl Scheme {
 }
 
 impl Site {
-    pub(super) fn of(authority: &str) -> Site {
+    pub(super) fn new(authority: &str) -> Site {
         Site { authority: authority.to_owned(), scheme: None }
     }
 
@@ -80,8 +80,9 @@ pub(super) fn split_url(url: &str) -> Option<(Site, String)> {
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b".-:[]_".contains(&b);
-    if authority.is_empty() || !authority.bytes().all(plain) {
+    if authority.is_empty()
+        || !authority.bytes().all(|b: u8| b.is_ascii_alphanumeric() || b".-:[]_".contains(&b))
+    {
         return None;
     }
     let path = path.split('#').next().unwrap_or_default();
@@ -104,7 +105,7 @@ pub(super) fn redirect_target(head: &Head) -> Option<String> {
 
 /// The requirement on a site's certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Proof {
+enum Verification {
     Required,
     Waived,
 }
@@ -129,7 +130,7 @@ impl Routes {
     }
 
     /// Sets the URLs of the engine's mirrors. Those with `http://` may be reached over plain http.
-    pub(super) fn know_mirrors(&mut self, urls: &[String]) {
+    pub(super) fn set_mirrors(&mut self, urls: &[String]) {
         self.mirrors = urls.iter().filter_map(|url| Some(split_url(url)?.0)).collect();
     }
 
@@ -146,22 +147,22 @@ impl Routes {
     /// Sends a request whose URL is only a path, over the cached route or the first permitted one
     /// that works.
     pub(super) fn send(&self, site: &Site, request: &Request) -> Result<Response, HttpError> {
-        self.send_with(site, self.proof_of(site), request)
+        self.send_with(site, self.verification_for(site), request)
     }
 
-    fn proof_of(&self, site: &Site) -> Proof {
-        if self.is_insecure(site) { Proof::Waived } else { Proof::Required }
+    fn verification_for(&self, site: &Site) -> Verification {
+        if self.is_insecure(site) { Verification::Waived } else { Verification::Required }
     }
 
     fn send_with(
         &self,
         site: &Site,
-        proof: Proof,
+        verification: Verification,
         request: &Request,
     ) -> Result<Response, HttpError> {
-        let insecure = proof == Proof::Waived;
+        let insecure = verification == Verification::Waived;
         // An unverified route must not be reused where verification is required.
-        let key = format!("{proof:?} {:?} {}", site.scheme, site.authority);
+        let key = format!("{verification:?} {:?} {}", site.scheme, site.authority);
         let known = self.known().get(&key).cloned();
         if let Some(route) = known {
             return route.send(site, request);
@@ -169,7 +170,7 @@ impl Routes {
         let mut failure = HttpError::Tls("there is no permitted way to it".to_owned());
         let clock = SystemClock::default();
         let began = clock.monotonic();
-        let mut ways = self.ways(site, proof).into_iter().peekable();
+        let mut ways = self.ways(site, verification).into_iter().peekable();
         while let Some(way) = ways.next() {
             let (scheme, trust) = match way {
                 Ok(way) => way,
@@ -218,7 +219,7 @@ impl Routes {
         if site.authority.eq_ignore_ascii_case(&from.authority) {
             return self.send(&site, &below);
         }
-        match self.send_with(&site, Proof::Required, &below) {
+        match self.send_with(&site, Verification::Required, &below) {
             Err(HttpError::Tls(why)) => {
                 Err(HttpError::Tls(format!("redirected to {}: {why}", site.authority)))
             }
@@ -228,12 +229,16 @@ impl Routes {
 
     /// The permitted ways, the best first. As docker does: with certificates from its own folder
     /// and the system's, and for insecure registries without any, then over plain http.
-    fn ways(&self, site: &Site, proof: Proof) -> Vec<Result<(Scheme, TlsTrust), HttpError>> {
+    fn ways(
+        &self,
+        site: &Site,
+        verification: Verification,
+    ) -> Vec<Result<(Scheme, TlsTrust), HttpError>> {
         let mut ways = Vec::new();
         if site.scheme == Some(Scheme::Http) && self.mirrors.contains(site) {
             // The engine is configured to use plain http for this mirror.
             ways.push(Ok((Scheme::Http, TlsTrust::Public)));
-        } else if proof == Proof::Waived {
+        } else if verification == Verification::Waived {
             ways.push(Ok((Scheme::Https, TlsTrust::Anyone)));
             ways.push(Ok((Scheme::Http, TlsTrust::Public)));
         } else {
@@ -309,8 +314,8 @@ mod tests {
         for name in
             ["localhost.example", "127.0.0.1.example:5000", "a.localhost", "127.1", "0.0.0.0"]
         {
-            let site = Site::of(name);
-            let ways = routes.ways(&site, routes.proof_of(&site));
+            let site = Site::new(name);
+            let ways = routes.ways(&site, routes.verification_for(&site));
             assert!(matches!(ways.as_slice(), [Ok((Scheme::Https, TlsTrust::Public))]), "{name}");
         }
     }

@@ -119,7 +119,7 @@ impl<'a> Host<'a> {
             cancel: Cancel::default(),
             identity: HostIdentity {
                 names: vec!["web1".into(), "web1.lan".into()],
-                addresses: Ok(OwnAddresses::of(vec![
+                addresses: Ok(OwnAddresses::from_blocks(vec![
                     "192.0.2.1".parse().unwrap(),
                     "2001:db8::1".parse().unwrap(),
                 ])),

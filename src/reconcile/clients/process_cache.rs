@@ -15,19 +15,19 @@ use crate::state::Silences;
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The longest `Retry-After` that is honoured.
-const REST_MAX: Duration = Duration::from_secs(3600);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
 /// The results of fetches and registry requests that outlive a pass.
 #[derive(Debug, Default)]
 pub struct ProcessCache {
-    last: Mutex<Option<Last>>,
-    rests: Mutex<BTreeMap<String, Rest>>,
-    answers: Mutex<Vec<Answer>>,
+    last: Mutex<Option<LastFetch>>,
+    rate_limits: Mutex<BTreeMap<String, RateLimit>>,
+    answers: Mutex<Vec<CachedDigest>>,
     silences: Mutex<Silences>,
 }
 
 #[derive(Debug)]
-struct Answer {
+struct CachedDigest {
     image: String,
     digest: Digest,
     /// The id of the image that had the tag on this host then.
@@ -36,35 +36,37 @@ struct Answer {
 }
 
 #[derive(Debug)]
-struct Rest {
+struct RateLimit {
     until: Duration,
     wanted: Duration,
 }
 
 #[derive(Debug)]
-struct Last {
-    what: String,
+struct LastFetch {
+    fetch_key: String,
     ended: Duration,
     outcome: Result<(), Problem>,
 }
 
 impl ProcessCache {
     /// Records the result of a fetch that `ended` at this monotonic time.
-    pub fn ended(&self, config: &Config, ended: Duration, outcome: Result<(), Problem>) {
-        let last = Last { what: what(config), ended, outcome };
+    pub fn note_fetch(&self, config: &Config, ended: Duration, outcome: Result<(), Problem>) {
+        let last = LastFetch { fetch_key: fetch_key(config), ended, outcome };
         *locked(&self.last) = Some(last);
     }
 
     /// Returns the result of a fetch of the same branch that ended after `began`, if there is one.
-    pub fn since(&self, config: &Config, began: Duration) -> Option<Result<(), Problem>> {
+    pub fn fetch_since(&self, config: &Config, began: Duration) -> Option<Result<(), Problem>> {
         let last = locked(&self.last);
-        let last = last.as_ref().filter(|last| last.ended >= began && last.what == what(config))?;
+        let last = last
+            .as_ref()
+            .filter(|last| last.ended >= began && last.fetch_key == fetch_key(config))?;
         Some(last.outcome.clone())
     }
 
     /// Returns the digest of a tag, if it was requested less than `every` ago. `here` is the id of
     /// the local image with that tag: if it has changed, somebody pulled, and the digest is stale.
-    pub fn answer(
+    pub fn digest(
         &self,
         image: &str,
         here: Option<&str>,
@@ -78,38 +80,38 @@ impl ProcessCache {
     }
 
     /// Stores the digest of a tag, from a request that began at `now`.
-    pub fn answered(&self, image: String, here: Option<&str>, now: Duration, digest: Digest) {
+    pub fn store_digest(&self, image: String, here: Option<&str>, now: Duration, digest: Digest) {
         let mut answers = locked(&self.answers);
         // A slow answer must not replace a newer one from another run.
         if answers.iter().any(|known| known.image == image && known.asked > now) {
             return;
         }
-        let old = |known: &Answer| now.saturating_sub(known.asked) >= ANSWER_AGE_MAX;
+        let old = |known: &CachedDigest| now.saturating_sub(known.asked) >= ANSWER_AGE_MAX;
         answers.retain(|known| known.image != image && !old(known));
-        answers.push(Answer { image, digest, here: here.map(str::to_owned), asked: now });
+        answers.push(CachedDigest { image, digest, here: here.map(str::to_owned), asked: now });
     }
 
     /// Drops the digest of a tag that was pulled, since it may belong to an older image.
-    pub fn forget_answer(&self, image: &str) {
+    pub fn forget_digest(&self, image: &str) {
         locked(&self.answers).retain(|known| known.image != image);
     }
 
     /// Gives access to the list of registries that timed out.
-    pub fn of_silences<T>(&self, look: impl FnOnce(&mut Silences) -> T) -> T {
-        look(&mut locked(&self.silences))
+    pub fn with_silences<T>(&self, access: impl FnOnce(&mut Silences) -> T) -> T {
+        access(&mut locked(&self.silences))
     }
 
     /// Records that a registry or mirror asked for a delay from the monotonic time `now`
     /// (`Retry-After`, RFC 9110, section 10.2.3).
-    pub fn rest(&self, registry: &str, now: Duration, wanted: Duration) {
-        let until = now + wanted.min(REST_MAX);
-        locked(&self.rests).insert(registry.to_owned(), Rest { until, wanted });
+    pub fn note_rate_limit(&self, registry: &str, now: Duration, wanted: Duration) {
+        let until = now + wanted.min(RETRY_AFTER_MAX);
+        locked(&self.rate_limits).insert(registry.to_owned(), RateLimit { until, wanted });
     }
 
     /// Lists the registries and mirrors whose delay is not over, with the delay they asked for.
-    pub fn resting(&self, now: Duration) -> Vec<(String, Duration)> {
-        let rests = locked(&self.rests);
-        let lasting = rests.iter().filter(|(_, rest)| now < rest.until);
+    pub fn rate_limited(&self, now: Duration) -> Vec<(String, Duration)> {
+        let rate_limits = locked(&self.rate_limits);
+        let lasting = rate_limits.iter().filter(|(_, rest)| now < rest.until);
         lasting.map(|(registry, rest)| (registry.clone(), rest.wanted)).collect()
     }
 }
@@ -119,7 +121,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Identifies a fetch by working tree, remote and branch.
-fn what(config: &Config) -> String {
+fn fetch_key(config: &Config) -> String {
     let repo = &config.repo;
     format!("{}\n{}\n{}", repo.dir.display(), repo.remote, repo.branch)
 }
@@ -146,13 +148,13 @@ mod tests {
     fn only_a_fetch_of_the_same_that_ended_after_a_run_began_is_shared() {
         let s = Duration::from_secs;
         let (shared, main, other) = (ProcessCache::default(), of("main"), of("other"));
-        assert_eq!(shared.since(&main, s(0)), None);
-        shared.ended(&main, s(10), Ok(()));
-        assert_eq!(shared.since(&main, s(9)), Some(Ok(())));
-        assert_eq!(shared.since(&main, s(11)), None, "it asks for itself");
-        assert_eq!(shared.since(&other, s(9)), None);
-        shared.ended(&main, s(20), Err(Problem::interrupted()));
-        assert_eq!(shared.since(&main, s(9)), Some(Err(Problem::interrupted())));
+        assert_eq!(shared.fetch_since(&main, s(0)), None);
+        shared.note_fetch(&main, s(10), Ok(()));
+        assert_eq!(shared.fetch_since(&main, s(9)), Some(Ok(())));
+        assert_eq!(shared.fetch_since(&main, s(11)), None, "it asks for itself");
+        assert_eq!(shared.fetch_since(&other, s(9)), None);
+        shared.note_fetch(&main, s(20), Err(Problem::interrupted()));
+        assert_eq!(shared.fetch_since(&main, s(9)), Some(Err(Problem::interrupted())));
     }
 
     #[test]
@@ -160,20 +162,20 @@ mod tests {
         let s = Duration::from_secs;
         let shared = ProcessCache::default();
         let digest = Digest::parse(&format!("sha256:{}", "a".repeat(64))).unwrap();
-        let ask = |here, now| shared.answer("r/web:1", here, s(now), s(600));
+        let ask = |here, now| shared.digest("r/web:1", here, s(now), s(600));
         assert_eq!(ask(Some("i1"), 0), None);
-        shared.answered("r/web:1".to_owned(), Some("i1"), s(10), digest.clone());
+        shared.store_digest("r/web:1".to_owned(), Some("i1"), s(10), digest.clone());
         assert_eq!(ask(Some("i1"), 609), Some(digest.clone()));
         assert_eq!(ask(Some("i1"), 610), None, "its time is over");
         assert_eq!(ask(Some("i2"), 11), None, "somebody has pulled");
         assert_eq!(ask(None, 11), None);
-        assert_eq!(shared.answer("r/web:1", Some("i1"), s(10), s(0)), None, "every time");
-        shared.answered("r/web:1".to_owned(), Some("i2"), s(9), digest.clone());
+        assert_eq!(shared.digest("r/web:1", Some("i1"), s(10), s(0)), None, "every time");
+        shared.store_digest("r/web:1".to_owned(), Some("i2"), s(9), digest.clone());
         assert_eq!(ask(Some("i1"), 11), Some(digest.clone()), "that one was long on its way");
-        shared.forget_answer("r/web:1");
+        shared.forget_digest("r/web:1");
         assert_eq!(ask(Some("i1"), 11), None);
-        shared.answered("r/web:1".to_owned(), Some("i1"), s(10), digest.clone());
-        shared.answered("r/db:1".to_owned(), None, s(10 + 24 * 3600), digest);
+        shared.store_digest("r/web:1".to_owned(), Some("i1"), s(10), digest.clone());
+        shared.store_digest("r/db:1".to_owned(), None, s(10 + 24 * 3600), digest);
         assert_eq!(ask(Some("i1"), 11), None, "forgotten");
     }
 
@@ -181,11 +183,11 @@ mod tests {
     fn a_registry_rests_as_long_as_it_wanted_and_no_longer_than_an_hour() {
         let s = Duration::from_secs;
         let shared = ProcessCache::default();
-        assert_eq!(shared.resting(s(0)), []);
-        shared.rest("r", s(10), s(300));
-        assert_eq!(shared.resting(s(309)), [("r".to_owned(), s(300))]);
-        assert_eq!(shared.resting(s(310)), []);
-        shared.rest("r", s(400), s(1 << 40));
-        assert_eq!(shared.resting(s(400 + 3600)), []);
+        assert_eq!(shared.rate_limited(s(0)), []);
+        shared.note_rate_limit("r", s(10), s(300));
+        assert_eq!(shared.rate_limited(s(309)), [("r".to_owned(), s(300))]);
+        assert_eq!(shared.rate_limited(s(310)), []);
+        shared.note_rate_limit("r", s(400), s(1 << 40));
+        assert_eq!(shared.rate_limited(s(400 + 3600)), []);
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Clients;
+use super::{Clients, LookupFailure};
 use crate::decide::scheduler::Trigger;
 use crate::docker::credentials::{Credentials, Keychain, RegistryAuth};
 use crate::docker::digest::Digest;
@@ -19,21 +19,6 @@ use crate::sys::http::SYSTEM_ROOTS;
 /// The time limit of a registry request. A longer one would delay healing in the same run. A slower
 /// registry is skipped for a while.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The reason why the digest of a tag is unknown.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LookupFailure {
-    /// The error message.
-    pub why: String,
-    /// Advice for the operator.
-    pub resolution: &'static str,
-}
-
-impl From<RegistryError> for LookupFailure {
-    fn from(error: RegistryError) -> LookupFailure {
-        LookupFailure { why: error.to_string(), resolution: error.way_out() }
-    }
-}
 
 /// The number of local images of a repository that are searched for reusable layers.
 const NEIGHBOURS_MAX: usize = 4;
@@ -57,7 +42,7 @@ impl Clients<'_> {
         let shared = self.shared.as_ref().filter(|_| self.trigger != Trigger::Wanted.name());
         let now = self.clock.monotonic();
         let known =
-            shared.and_then(|(shared, _)| shared.answer(&image.to_string(), here, now, every));
+            shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
         let answer = match known {
             Some(digest) => Ok(digest),
             None => self.ask_for_digest(image, here).map_err(LookupFailure::from),
@@ -73,7 +58,7 @@ impl Clients<'_> {
     pub fn note_pull(&self, image: &str) {
         let named = Reference::parse(image).ok().and_then(|image| image.named().cloned());
         if let (Some(named), Some((shared, _))) = (named, &self.shared) {
-            shared.forget_answer(&named.to_string());
+            shared.forget_digest(&named.to_string());
             self.digests.borrow_mut().remove(&named);
         }
     }
@@ -82,9 +67,9 @@ impl Clients<'_> {
     fn ask_for_digest(&self, image: &Named, here: Option<&str>) -> Result<Digest, RegistryError> {
         let now = self.clock.monotonic();
         let answer = self.registry().digest(image);
-        self.take_down_heard(now);
+        self.record_contacts(now);
         if let (Some((shared, _)), Ok(digest)) = (&self.shared, &answer) {
-            shared.answered(image.to_string(), here, now, digest.clone());
+            shared.store_digest(image.to_string(), here, now, digest.clone());
         }
         answer
     }
@@ -108,20 +93,20 @@ impl Clients<'_> {
         self.shared.is_none().then(|| self.silences.borrow().clone())
     }
 
-    fn of_silences<T>(&self, look: impl FnOnce(&mut Silences) -> T) -> T {
+    fn with_silences<T>(&self, access: impl FnOnce(&mut Silences) -> T) -> T {
         match &self.shared {
-            Some((shared, _)) => shared.of_silences(look),
-            None => look(&mut self.silences.borrow_mut()),
+            Some((shared, _)) => shared.with_silences(access),
+            None => access(&mut self.silences.borrow_mut()),
         }
     }
 
     /// Records the timeouts and rate limits of requests that began at `asked`.
-    fn take_down_heard(&self, asked: Duration) {
+    fn record_contacts(&self, asked: Duration) {
         let now = self.clock.now();
-        for heard in self.registry().heard() {
-            self.of_silences(|all| all.heard(&heard.registry, heard.silent.as_deref(), now));
-            if let (Some((shared, _)), Some(wanted)) = (&self.shared, heard.rest) {
-                shared.rest(&heard.registry, asked, wanted);
+        for contact in self.registry().take_contacts() {
+            self.with_silences(|all| all.heard(&contact.registry, contact.silent.as_deref(), now));
+            if let (Some((shared, _)), Some(wanted)) = (&self.shared, contact.retry_after) {
+                shared.note_rate_limit(&contact.registry, asked, wanted);
             }
         }
     }
@@ -137,7 +122,7 @@ impl Clients<'_> {
         }
         let asked = self.clock.monotonic();
         let answer = self.registry().digest(named);
-        self.take_down_heard(asked);
+        self.record_contacts(asked);
         let failure = match answer {
             Err(RegistryError::NotFound(_)) => PullFailure::NotFound("404".to_owned()),
             Err(RegistryError::Denied { why, certain: true, .. }) => PullFailure::Denied(why),
@@ -151,7 +136,12 @@ impl Clients<'_> {
     #[must_use]
     pub fn other_platform(&self, image: &str) -> Option<Problem> {
         let None = self.pull_size(image) else { return None };
-        let failure = PullFailure::OtherPlatform(self.unfit.borrow().get(image)?.clone());
+        let failure = match self.sizes.borrow().get(image)? {
+            Err(error @ RegistryError::OtherPlatform { .. }) => {
+                PullFailure::OtherPlatform(error.to_string())
+            }
+            Ok(_) | Err(_) => return None,
+        };
         Some(PullError { reference: image.to_owned(), failure }.into())
     }
 
@@ -160,17 +150,14 @@ impl Clients<'_> {
     #[must_use]
     pub fn pull_size(&self, image: &str) -> Option<u64> {
         if let Some(known) = self.sizes.borrow().get(image) {
-            return *known;
+            return known.as_ref().ok().copied();
         }
         let reference = Reference::parse(image).ok()?;
         let platform = &self.info()?.platform;
         let size = self.registry().pull_size(reference.named()?, platform);
-        if let Err(error @ RegistryError::OtherPlatform { .. }) = &size {
-            self.unfit.borrow_mut().insert(image.to_owned(), error.to_string());
-        }
-        let size = size.ok();
+        let bytes = size.as_ref().ok().copied();
         self.sizes.borrow_mut().insert(image.to_owned(), size);
-        size
+        bytes
     }
 
     /// Like [`Clients::pull_size`], without the layers of local images of the same repository.
@@ -184,16 +171,17 @@ impl Clients<'_> {
     }
 
     fn registry(&self) -> &RegistryClient {
-        let client = self.registry.get_or_init(|| self.call_registries());
+        let client = self.registry.get_or_init(|| self.new_registry_client());
         if let Some((shared, _)) = &self.shared {
             // Another run may have met a rate limit a moment ago.
-            let resting = shared.resting(self.clock.monotonic()).into_iter();
-            resting.for_each(|(registry, wanted)| client.let_rest(&registry, wanted));
+            for (registry, wanted) in shared.rate_limited(self.clock.monotonic()) {
+                client.skip_rate_limited(&registry, wanted);
+            }
         }
         client
     }
 
-    fn call_registries(&self) -> RegistryClient {
+    fn new_registry_client(&self) -> RegistryClient {
         let info = self.info();
         let insecure = info.map(|info| info.insecure_registries.clone());
         let config = RegistryConfig {
@@ -207,8 +195,10 @@ impl Clients<'_> {
         // A run that an operator triggered tries silent registries again.
         if self.trigger != Trigger::Wanted.name() {
             let now = self.clock.now();
-            self.of_silences(|all| {
-                all.resting(now).for_each(|one| client.leave_alone(&one.registry, &one.why));
+            self.with_silences(|all| {
+                for silent in all.resting(now) {
+                    client.skip_silent(&silent.registry, &silent.why);
+                }
             });
         }
         client

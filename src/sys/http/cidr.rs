@@ -23,13 +23,13 @@ impl Cidr {
     #[must_use]
     pub fn start(&self) -> IpAddr {
         match self.address {
-            IpAddr::V4(one) => {
+            IpAddr::V4(address) => {
                 let mask = u32::MAX.checked_shl(32 - u32::from(self.bits)).unwrap_or(0);
-                Ipv4Addr::from_bits(one.to_bits() & mask).into()
+                Ipv4Addr::from_bits(address.to_bits() & mask).into()
             }
-            IpAddr::V6(one) => {
+            IpAddr::V6(address) => {
                 let mask = u128::MAX.checked_shl(128 - u32::from(self.bits)).unwrap_or(0);
-                Ipv6Addr::from_bits(one.to_bits() & mask).into()
+                Ipv6Addr::from_bits(address.to_bits() & mask).into()
             }
         }
     }
@@ -91,7 +91,7 @@ mod tests {
             let cidr: Cidr = block.parse().unwrap();
             assert_eq!(cidr.contains(address.parse().unwrap()), inside, "{address} in {block}");
         }
-        for (one, other, expected) in [
+        for (address, other, expected) in [
             ("10.0.0.0/8", "10.9.8.0/24", true),
             ("10.9.8.7/24", "10.0.0.0/8", true),
             ("10.1.0.0/16", "10.2.0.0/16", false),
@@ -99,9 +99,9 @@ mod tests {
             ("fd00:1::/64", "fd00:2::/64", false),
             ("0.0.0.0/0", "::/0", false),
         ] {
-            let [one, other]: [Cidr; 2] = [one, other].map(|text| text.parse().unwrap());
-            assert_eq!(one.overlaps(&other), expected, "{one} and {other}");
-            assert_eq!(other.overlaps(&one), expected, "{other} and {one}");
+            let [address, other]: [Cidr; 2] = [address, other].map(|text| text.parse().unwrap());
+            assert_eq!(address.overlaps(&other), expected, "{address} and {other}");
+            assert_eq!(other.overlaps(&address), expected, "{other} and {address}");
         }
         for broken in ["", "10.0.0.0/33", "::/129", "host/8", "10.0.0.0/", "10.0.0/8"] {
             assert!(broken.parse::<Cidr>().is_err(), "{broken}");

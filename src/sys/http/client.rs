@@ -110,7 +110,7 @@ impl Client {
         Client { agent, via: Via::Direct }
     }
 
-    fn run(&self, request: &Request, life: Life) -> Result<http::Response<Body>, HttpError> {
+    fn run(&self, request: &Request, span: TimeoutSpan) -> Result<http::Response<Body>, HttpError> {
         let method = match request.method {
             Method::Get => http::Method::GET,
             Method::Head => http::Method::HEAD,
@@ -125,11 +125,11 @@ impl Client {
         let answer = match request.method {
             Method::Post => {
                 let asked = builder.body(request.body.clone()).map_err(malformed)?;
-                self.agent.run(self.bound(asked, request, life)?)
+                self.agent.run(self.bound(asked, request, span)?)
             }
             Method::Get | Method::Head | Method::Delete => {
                 let asked = builder.body(()).map_err(malformed)?;
-                self.agent.run(self.bound(asked, request, life)?)
+                self.agent.run(self.bound(asked, request, span)?)
             }
         };
         answer.map_err(|cause| error_from(cause, request.timeout))
@@ -139,16 +139,16 @@ impl Client {
         &self,
         asked: http::Request<S>,
         request: &Request,
-        life: Life,
+        span: TimeoutSpan,
     ) -> Result<http::Request<S>, HttpError> {
         let limit = Some(request.timeout);
         let mut config = self
             .agent
             .configure_request(asked)
             .timeout_connect(Some(request.timeout.min(CONNECT_MAX)));
-        config = match life {
-            Life::Whole => config.timeout_global(limit),
-            Life::Stream => config
+        config = match span {
+            TimeoutSpan::Whole => config.timeout_global(limit),
+            TimeoutSpan::Stream => config
                 .timeout_send_request(limit)
                 .timeout_send_body(limit)
                 .timeout_recv_response(limit)
@@ -169,14 +169,14 @@ impl Client {
 
 /// The span that a request's timeout covers: the whole request, or each wait of a stream.
 #[derive(Clone, Copy)]
-enum Life {
+enum TimeoutSpan {
     Whole,
     Stream,
 }
 
 impl Http for Client {
     fn send(&self, request: &Request) -> Result<Response, HttpError> {
-        let mut answer = self.run(request, Life::Whole)?;
+        let mut answer = self.run(request, TimeoutSpan::Whole)?;
         let head = head_of(&answer);
         let limit = request.body_bytes_max;
         // The limit of ureq refuses a body of exactly that size.
@@ -190,12 +190,12 @@ impl Http for Client {
     }
 
     fn head(&self, request: &Request) -> Result<Head, HttpError> {
-        let answer = self.run(request, Life::Whole)?;
+        let answer = self.run(request, TimeoutSpan::Whole)?;
         Ok(head_of(&answer))
     }
 
     fn open(&self, request: &Request) -> Result<LineStream, HttpError> {
-        let answer = self.run(request, Life::Stream)?;
+        let answer = self.run(request, TimeoutSpan::Stream)?;
         let head = head_of(&answer);
         let body = answer.into_body().into_reader();
         Ok(LineStream::new(head, Box::new(body), request.timeout))

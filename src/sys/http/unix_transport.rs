@@ -23,7 +23,7 @@ use crate::sys::exec::Cancel;
 /// Enough for any head of the engine; a longer body passes through in pieces.
 pub(super) const BUFFER_BYTES: usize = 16 * 1024;
 /// The interval at which a wait checks for cancellation.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// For a wait without a deadline of its own. No request of ours is without one.
 const WAIT_MAX: Duration = Duration::from_secs(3600);
 
@@ -107,7 +107,7 @@ impl UnixTransport {
             if left.is_zero() {
                 return Err(Error::Timeout(timeout.reason));
             }
-            if self.ready(flags, left.min(LOOK_EVERY))? {
+            if self.ready(flags, left.min(POLL_INTERVAL))? {
                 return Ok(());
             }
         }
@@ -139,7 +139,7 @@ impl Transport for UnixTransport {
             match written {
                 Ok(0) => return Err(Error::Io(io::ErrorKind::WriteZero.into())),
                 Ok(count) => sent += count,
-                Err(cause) if is_passing(&cause) => {}
+                Err(cause) if is_transient(&cause) => {}
                 Err(cause) => return Err(Error::Io(cause)),
             }
         }
@@ -155,7 +155,7 @@ impl Transport for UnixTransport {
                     self.buffers.input_appended(count);
                     return Ok(count > 0);
                 }
-                Err(cause) if is_passing(&cause) => {}
+                Err(cause) if is_transient(&cause) => {}
                 Err(cause) => return Err(Error::Io(cause)),
             }
         }
@@ -167,7 +167,7 @@ impl Transport for UnixTransport {
     }
 }
 
-fn is_passing(cause: &io::Error) -> bool {
+fn is_transient(cause: &io::Error) -> bool {
     matches!(cause.kind(), io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock)
 }
 

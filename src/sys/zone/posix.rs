@@ -36,8 +36,11 @@ fn read_name(text: &str) -> Option<&str> {
             text.split_at(end)
         }
     };
-    let legal = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'+' || byte == b'-';
-    ((3..=7).contains(&name.len()) && name.bytes().all(legal)).then_some(rest)
+    ((3..=7).contains(&name.len())
+        && name
+            .bytes()
+            .all(|byte: u8| byte.is_ascii_alphanumeric() || byte == b'+' || byte == b'-'))
+    .then_some(rest)
 }
 
 fn read_offset(text: &str) -> Option<&str> {

@@ -39,9 +39,9 @@ fn whose_token_server_it_is() {
 fn shown(at: &str, realm: &str, auth: &RegistryAuth) -> Result<String, String> {
     let client = client(Wallet(Some(auth.clone())));
     let name = name(&format!("{at}/a:t"));
-    let desk = TokenServer::from_realm(&client.routes, &name, &endpoints(at, &[])[0], realm)
+    let server = TokenServer::from_realm(&client.routes, &name, &endpoints(at, &[])[0], realm)
         .map_err(|error| error.to_string())?;
-    let request = desk.request(&client.routes, Some(auth), Some("s"), "x");
+    let request = server.request(&client.routes, Some(auth), Some("s"), "x");
     let authorization = request.headers.iter().any(|(name, _)| name == "Authorization");
     let secret = String::from_utf8(request.body).unwrap().contains("hunter2");
     Ok(match (authorization, secret) {
@@ -114,7 +114,7 @@ fn a_token_server_elsewhere_is_trusted_by_the_operators_word_only() {
         let client = client_with(Drawers(kept.clone()));
         let at = "r.example.com";
         let realm = "https://auth.example.com/token";
-        let desk = TokenServer::from_realm(
+        let server = TokenServer::from_realm(
             &client.routes,
             &name("r.example.com/a:t"),
             &endpoints(at, &[])[0],
@@ -122,9 +122,9 @@ fn a_token_server_elsewhere_is_trusted_by_the_operators_word_only() {
         )
         .unwrap();
         let credentials = client.credentials.find(at).unwrap();
-        assert!(!desk.own);
+        assert!(!server.own);
         assert_eq!(
-            desk.has_the_same(&*client.credentials, credentials.as_ref()),
+            server.has_same_credentials(&*client.credentials, credentials.as_ref()),
             trusted,
             "{kept:?}"
         );

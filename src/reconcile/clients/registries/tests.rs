@@ -50,7 +50,7 @@ fn mirrors_are_asked_while_the_hub_wants_rest() {
     let about = serde_json::json!({ "RegistryConfig": { "Mirrors": mirrors } });
     let shared = Arc::new(ProcessCache::default());
     let host = host(&clock, dir.path(), about).sharing(&shared);
-    shared.rest("docker.io", host.clock.monotonic(), Duration::from_secs(300));
+    shared.note_rate_limit("docker.io", host.clock.monotonic(), Duration::from_secs(300));
     let found = host.registry_digest(&name("nginx"), None, Duration::ZERO);
     assert_eq!(found, Ok(known));
     assert_eq!(log.lines(), ["HEAD /v2/library/nginx/manifests/latest"]);
