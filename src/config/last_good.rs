@@ -10,6 +10,7 @@ use crate::config::FILE_BYTES_MAX;
 use crate::config::value::path;
 use crate::sys::files::Files;
 use crate::sys::fs;
+use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners, ReadError};
 
 /// Read by later versions too: a change of meaning needs another number.
@@ -32,7 +33,7 @@ pub struct LastGood {
 /// When the state directory cannot be made or written.
 pub fn store(state_dir: &Path, path: &Path, text: &str) -> io::Result<()> {
     let path = std::path::absolute(path)?;
-    let copy = LastGood { version: VERSION, path: path::normal(&path), text: text.to_owned() };
+    let copy = LastGood { version: VERSION, path: normal(&path), text: text.to_owned() };
     if load(state_dir).as_ref() == Some(&copy) {
         return Ok(());
     }

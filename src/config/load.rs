@@ -5,9 +5,10 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::config::value::{Problem, path};
+use crate::config::value::Problem;
 use crate::config::{Diagnostic, FILE_BYTES_MAX, Loaded, last_good, parse};
 use crate::sys::env;
+use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name that is searched.
@@ -132,7 +133,7 @@ fn unreadable(path: &Path, cause: &io::Error) -> Problem {
 }
 
 fn stored(config_path: &Path, text: &[u8]) -> Option<Loaded> {
-    let absolute = path::normal(&std::path::absolute(config_path).ok()?);
+    let absolute = normal(&std::path::absolute(config_path).ok()?);
     let dirs = last_good::likely_state_dirs(text, &absolute);
     dirs.iter().find_map(|dir| {
         let copy = last_good::load(dir).filter(|copy| copy.path == absolute)?;

@@ -5,6 +5,7 @@
 //! `shape` holds a document against the table; `read` gives typed access; `host`, `service`,
 //! `policy` and `stack` are what comes out; `cross` judges services against each other.
 
+use crate::sys::path::normal;
 use std::path::{Path, PathBuf};
 
 use diagnostic::{Lines, Sink};
@@ -184,7 +185,7 @@ fn read_document(
     marks: &mut Vec<Mark>,
 ) -> Option<Config> {
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
-    let absolute = path::normal(&absolute);
+    let absolute = normal(&absolute);
     let dir = absolute.parent().unwrap_or(Path::new("/")).to_path_buf();
     let services = read_services(root, &dir, sink, marks);
     let mut reader = Reader::of_document(root, sink);

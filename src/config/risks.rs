@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::config::value::path::normal;
 use crate::config::{Config, HttpUrl};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::real;
+use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners};
 
 /// The way out of a mount that reaches a [`Sensitive`] directory.

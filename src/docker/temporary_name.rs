@@ -2,15 +2,15 @@
 
 use super::engine::Container;
 
-/// Whether compose gave this name to a replacement before the old container was gone: twelve hex
+/// Returns true for the name that a replacement has until the old container is gone: twelve hex
 /// digits of the old id, `_`, and the name it will have (docker/compose `recreateContainer`).
 #[must_use]
 pub fn is_temporary(name: &str) -> bool {
     real_name(name).is_some()
 }
 
-/// The name that compose would give to the replacement of a container. An old one that has it is out of
-/// the way of whoever gets its name, and found by whoever clears up.
+/// Returns the name that compose would give to the replacement of `old`. Renaming `old` to it frees
+/// its real name, and lets the cleanup of leftovers find it.
 #[must_use]
 pub fn temporary_name(old: &Container) -> String {
     let id: String = old.id.as_str().chars().take(12).collect();
@@ -21,8 +21,8 @@ pub fn temporary_name(old: &Container) -> String {
 #[must_use]
 pub fn real_name(name: &str) -> Option<&str> {
     let (prefix, rest) = name.split_once('_')?;
-    let hex = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
-    (prefix.len() == 12 && prefix.chars().all(hex) && !rest.is_empty()).then_some(rest)
+    let is_hex = prefix.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'));
+    (prefix.len() == 12 && is_hex && !rest.is_empty()).then_some(rest)
 }
 
 #[cfg(test)]

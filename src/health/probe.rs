@@ -71,7 +71,7 @@ pub enum ProbeFailure {
 
 impl ProbeResult {
     /// Classifies the answer to a request that had `left` of its probe's `limit`.
-    pub(super) fn of(
+    pub(super) fn from_answer(
         answer: Result<Head, HttpError>,
         left: Duration,
         limit: Duration,

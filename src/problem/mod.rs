@@ -63,8 +63,6 @@ impl Problem {
     /// A problem of the given parts, such as one that was kept. Its message is the same whenever the
     /// trouble is.
     #[must_use]
-    #[cold]
-    #[inline(never)]
     pub fn of(parts: Parts) -> Problem {
         Problem(Box::new(Parts { message: steady(parts.message), ..parts }))
     }

@@ -25,7 +25,6 @@ use crate::sys::exec::{Cancel, Exec};
 use crate::sys::stop::Stop;
 use process_cache::ProcessCache;
 
-
 /// The location of docker, from the configuration and the environment.
 #[derive(Debug, Clone, Default)]
 pub struct DockerPlace {

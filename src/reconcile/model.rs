@@ -10,13 +10,14 @@ pub mod privileges;
 pub mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
 use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
+use crate::sys::path::normal;
 use crate::sys::sha256::sha256;
 use variables::plain;
 
@@ -60,7 +61,7 @@ impl<'m> Model<'m> {
     #[must_use]
     pub fn real_name(&self, section: &str, name: &str) -> String {
         let declared = self.0[section][name]["name"].as_str();
-        let declared = declared.map(|name| name.replace("$$", "$"));
+        let declared = declared.map(plain);
         declared.unwrap_or_else(|| format!("{}_{name}", self.project()))
     }
 
@@ -343,16 +344,7 @@ fn container_name(service: &Value) -> Option<&str> {
 
 /// The repository path of an absolute path, if it lies inside.
 pub fn inside(path: &str, top: &Path) -> Option<String> {
-    let mut plain = PathBuf::new();
-    for part in Path::new(path).components() {
-        match part {
-            Component::ParentDir => {
-                plain.pop();
-            }
-            Component::CurDir => {}
-            other => plain.push(other),
-        }
-    }
+    let plain = normal(Path::new(path));
     let inside = plain.strip_prefix(top).ok()?.to_str()?;
     (!inside.is_empty()).then(|| inside.to_owned())
 }

@@ -16,6 +16,7 @@ pub mod interfaces;
 pub mod lock;
 pub mod notify;
 pub mod open_watch;
+pub mod path;
 pub mod pipes;
 pub mod ports;
 pub mod sha256;

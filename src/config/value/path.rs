@@ -1,32 +1,13 @@
 //! Paths: made absolute and normal without a look at the disk, and kept inside the repository
 //! where they must be.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use crate::config::value::{Problem, plain};
+use crate::sys::path::normal;
 
 /// Longest address of a Unix socket: `sun_path` of unix(7) less its final NUL.
 pub const SOCKET_BYTES_MAX: usize = 107;
-
-/// Removes `.` and resolves `..` by its letters alone; an absolute path cannot climb above `/`.
-#[must_use]
-pub fn normal(path: &Path) -> PathBuf {
-    let mut clean = PathBuf::new();
-    for component in path.components() {
-        match component {
-            Component::CurDir => {}
-            Component::ParentDir => match clean.components().next_back() {
-                Some(Component::Normal(_)) => {
-                    clean.pop();
-                }
-                Some(Component::RootDir) => {}
-                _ => clean.push(".."),
-            },
-            other => clean.push(other),
-        }
-    }
-    clean
-}
 
 /// A path of the host: absolute, or relative to `base`.
 ///
@@ -69,16 +50,7 @@ pub fn in_repository(text: &str) -> Result<PathBuf, Problem> {
 mod tests {
     use std::path::Path;
 
-    use super::{in_repository, normal, on_host};
-
-    #[test]
-    fn normal_paths() {
-        for (path, expected) in
-            [("/a/./b/../c", "/a/c"), ("/../a", "/a"), ("a/../../b", "../b"), ("./a//b/", "a/b")]
-        {
-            assert_eq!(normal(Path::new(path)), Path::new(expected), "{path}");
-        }
-    }
+    use super::{in_repository, on_host};
 
     #[test]
     fn host_paths_are_relative_to_the_config_file() {

@@ -5,8 +5,9 @@ use std::fmt;
 use std::path::Path;
 
 use super::choice::{Thing, Whole};
-use super::{Problem, path, plain};
+use super::{Problem, plain};
 use crate::nearest::nearest;
+use crate::sys::path::normal;
 
 /// The capabilities of capabilities(7), as compose files name them.
 const CAPABILITIES: &[&str] = &[
@@ -110,7 +111,7 @@ impl Ask {
                 Err(Problem::new(message, format!("write it like \"{}:/srv/media\"", thing.word())))
             }
             Thing::Path | Thing::Device => {
-                let clean = path::normal(Path::new(name));
+                let clean = normal(Path::new(name));
                 Ok(Ask::One(thing, clean.to_string_lossy().into_owned()))
             }
             _ => Ok(Ask::One(thing, name.to_owned())),

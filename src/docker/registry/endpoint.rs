@@ -131,7 +131,8 @@ mod tests {
         let client = client_with_mirrors(&mirrors, Duration::from_secs(5));
         assert_eq!(client.digest(&name("nginx")).unwrap(), known);
         let heard = client.take_contacts();
-        let rests: Vec<_> = heard.iter().map(|one| (one.registry.as_str(), one.rest)).collect();
+        let rests: Vec<_> =
+            heard.iter().map(|one| (one.registry.as_str(), one.retry_after)).collect();
         let (tired, full) = (format!("127.0.0.1:{tired}"), format!("127.0.0.1:{full}"));
         let wanted = Duration::from_secs(300);
         assert_eq!(rests, [(tired.as_str(), Some(wanted)), (full.as_str(), None)]);

@@ -12,6 +12,7 @@ use crate::git::objects::{Blob, SUBMODULE, is_id};
 use crate::git::{index, settings};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
+use crate::sys::path::normal;
 
 /// The git directory that a submodule's folder is connected to.
 pub(in crate::git) enum Store {
@@ -170,15 +171,7 @@ fn tree_of(files: Files, store: &Path) -> Option<PathBuf> {
         let value = line.trim().strip_prefix("worktree")?.trim_start().strip_prefix('=')?;
         Some(value.trim().trim_matches('"').to_owned())
     })?;
-    let mut tree = PathBuf::new();
-    for part in store.join(named).components() {
-        match part {
-            Component::ParentDir => drop(tree.pop()),
-            Component::CurDir => {}
-            part => tree.push(part),
-        }
-    }
-    Some(tree)
+    Some(normal(&store.join(named)))
 }
 
 /// Returns the path of `to` relative to the folder `from`.

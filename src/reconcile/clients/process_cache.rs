@@ -86,8 +86,9 @@ impl ProcessCache {
         if answers.iter().any(|known| known.image == image && known.asked > now) {
             return;
         }
-        let old = |known: &CachedDigest| now.saturating_sub(known.asked) >= ANSWER_AGE_MAX;
-        answers.retain(|known| known.image != image && !old(known));
+        answers.retain(|known| {
+            known.image != image && now.saturating_sub(known.asked) < ANSWER_AGE_MAX
+        });
         answers.push(CachedDigest { image, digest, here: here.map(str::to_owned), asked: now });
     }
 

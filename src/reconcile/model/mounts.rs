@@ -1,6 +1,6 @@
 //! The mounts that a model declares. Follows links on this host and reads no content.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -8,6 +8,7 @@ use super::Model;
 use super::variables::plain;
 use crate::decide::plan::{Mounts, Source};
 use crate::sys::fs::real;
+use crate::sys::path::normal;
 
 impl Model<'_> {
     /// What a service of a model mounts.
@@ -68,15 +69,7 @@ pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
 
 /// A path of a container as the engine tells it.
 pub fn clean(target: &str) -> String {
-    let mut plain = PathBuf::from("/");
-    for part in Path::new(target).components() {
-        match part {
-            Component::ParentDir => drop(plain.pop()),
-            Component::Normal(name) => plain.push(name),
-            Component::RootDir | Component::CurDir | Component::Prefix(_) => {}
-        }
-    }
-    plain.to_string_lossy().into_owned()
+    normal(&Path::new("/").join(target)).to_string_lossy().into_owned()
 }
 
 fn real_text(path: &str) -> String {

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::Model;
+use super::variables::plain;
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 use crate::sys::temp::is_in_temp_dir;
@@ -38,7 +39,7 @@ fn private(definition: &Value, state: &StateDir) -> Option<String> {
         Value::Array(items) => items.iter().find_map(|item| private(item, state)),
         Value::Object(fields) => {
             let source = ["source", "file", "device"].iter().filter_map(|key| {
-                let path = fields.get(*key)?.as_str()?.replace("$$", "$");
+                let path = plain(fields.get(*key)?.as_str()?);
                 state.keeps(Path::new(&path)).then_some(path)
             });
             source.into_iter().next().or_else(|| fields.values().find_map(|v| private(v, state)))

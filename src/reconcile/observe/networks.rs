@@ -11,6 +11,7 @@ use crate::docker::engine::{Container, Network, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
+use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
@@ -19,7 +20,6 @@ use crate::state::Record;
 #[must_use]
 pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
     let service = &definition["service"];
-    let plain = |text: &str| text.replace("$$", "$");
     match service["network_mode"].as_str() {
         Some("none" | "host") => return BTreeSet::new(),
         // The engine's own network, which has this name.

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::export::is_readable;
-use crate::config::value::path::normal;
 use crate::sys::fs::PATH_BYTES_MAX;
+use crate::sys::path::normal;
 
 /// Keys of compose files whose values are files that compose itself reads.
 const KEYS: &[&str] = &["env_file", "extends", "file", "include", "label_file", "path"];

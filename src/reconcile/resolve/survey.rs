@@ -13,13 +13,13 @@ use serde_json::Value;
 
 use super::referenced_files::{Variables, interpolated};
 use super::spec::DEADLINE;
-use crate::config::value::path::normal;
 use crate::docker::compose::{Compose, Scope, home};
 use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
 use crate::sys::fs::{read_bounded, real, replace};
+use crate::sys::path::normal;
 use crate::sys::temp::TempDir;
 use texts::{as_written, decode, documents};
 

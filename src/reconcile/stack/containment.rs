@@ -10,7 +10,6 @@ use super::Stack;
 use super::providers::containers_of;
 use crate::config::value::choice::{Thing, Whole};
 use crate::config::value::name::normalised_project;
-use crate::config::value::path::normal;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Service, tree_top};
 use crate::decide::plan::{Desired, ServiceKey};
@@ -26,6 +25,7 @@ use crate::reconcile::resolve::survey::{Authors, Reached, Reading};
 use crate::state::Record;
 use crate::sys;
 use crate::sys::fs::real;
+use crate::sys::path::normal;
 
 /// Where docker listens unless somebody says otherwise, links followed.
 const SOCKET: &str = "/run/docker.sock";

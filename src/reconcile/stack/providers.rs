@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Stack;
+use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
 
 /// So many containers of a compose service are known by their names; a file may ask for any number.
@@ -17,7 +18,7 @@ pub fn made_by(stack: &Stack) -> BTreeSet<String> {
 /// The containers of a stack, as `container NAME`.
 pub fn containers_of(model: Model<'_>) -> Vec<String> {
     let names = model.services().flat_map(|(name, service)| {
-        let fixed = service["container_name"].as_str().map(|fixed| fixed.replace("$$", "$"));
+        let fixed = service["container_name"].as_str().map(plain);
         let numbered = move |n| format!("{}-{name}-{n}", model.project());
         let count = model.replicas(service).min(NUMBERED_MAX);
         (1..=count).map(move |n| fixed.clone().unwrap_or_else(|| numbered(n)))

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{Asks, members, text, texts};
 use crate::config::value::choice::{Thing, Whole};
-use crate::config::value::path::normal;
 use crate::reconcile::model::Model;
+use crate::sys::path::normal;
 
 /// Keys that are about the image alone.
 const HARMLESS: &[&str] = &[

@@ -89,7 +89,7 @@ mod tests {
         fs::create_dir(&copy).unwrap();
         for (path, content) in [("../../../outside/app.env", "A=1"), ("../beside/x", "2")] {
             // As compose does: by the text, not by the folders.
-            let place = crate::config::value::path::normal(&copy.join(path));
+            let place = crate::sys::path::normal(&copy.join(path));
             assert_eq!(fs::read_to_string(&place).unwrap(), content, "{}", place.display());
             let told = around.real(&place.to_string_lossy());
             assert_eq!(fs::read_to_string(told).unwrap(), content);
