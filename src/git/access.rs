@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::handle::{Git, Means};
+use super::handle::{CredentialSettings, Git};
 use super::login::{helper_for, is_plain_host, quoted};
-use super::permissions::{self, Guard};
+use super::permissions::{self, Protection};
 use super::redact;
-use super::remote_url::{Way, is_loopback, way_of};
+use super::remote_url::{Transport, is_loopback, transport_of};
 use crate::problem::{Cause, Problem};
 use crate::secrets::{self, Secrets};
 use crate::sys::files::Files;
@@ -44,10 +44,10 @@ pub fn with_credentials<'a>(
     let mut url = String::new();
     if access.token_file.is_some() {
         // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
-        let told = git.check(&["ls-remote", "--get-url", "--", remote])?;
-        url = told.text().trim_end().to_owned();
+        let output = git.check(&["ls-remote", "--get-url", "--", remote])?;
+        url = output.text().trim_end().to_owned();
     }
-    git.means = credentials_for(&git, &url, access)?;
+    git.credentials = credentials_for(&git, &url, access)?;
     Ok(git)
 }
 
@@ -56,37 +56,35 @@ pub(super) fn credentials_for(
     git: &Git<'_>,
     url: &str,
     access: &CredentialFiles,
-) -> Result<Means, Problem> {
+) -> Result<CredentialSettings, Problem> {
     let reader = permissions::git_user(git);
-    let mut means = Means::default();
+    let mut credentials = CredentialSettings::default();
     if let Some(key) = &access.ssh_key_file {
-        permissions::check("repo.ssh_key_file", key, Guard::Secret, reader)?;
-        means.hint = Some(format!("let the server accept the key {}", key.display()));
+        permissions::check("repo.ssh_key_file", key, Protection::Secret, reader)?;
+        credentials.hint = Some(format!("let the server accept the key {}", key.display()));
     }
     if let Some(known) = &access.known_hosts_file {
-        permissions::check("repo.known_hosts_file", known, Guard::Public, reader)?;
+        permissions::check("repo.known_hosts_file", known, Protection::Public, reader)?;
     }
     if access.ssh_key_file.is_some() || access.known_hosts_file.is_some() {
-        means.ssh = Some(ssh_command(access)?);
+        credentials.ssh = Some(ssh_command(access)?);
     }
     if let Some(token) = &access.token_file {
-        permissions::check("repo.token_file", token, Guard::Secret, reader)?;
+        permissions::check("repo.token_file", token, Protection::Secret, reader)?;
         check_token(git.files(), token)?;
-        means.settings = token_settings(url, token)?;
-        means.hint = Some(format!(
+        credentials.settings = token_settings(url, token)?;
+        credentials.hint = Some(format!(
             "check that the token in {} is valid and may read the repository",
             token.display()
         ));
     }
-    Ok(means)
+    Ok(credentials)
 }
 
 /// Builds an ssh command that never prompts, reads no configuration and shares no connection
 /// (`ssh_config(5)`).
 fn ssh_command(access: &CredentialFiles) -> Result<String, Problem> {
-    let mut words: Vec<String> = ["ssh", "-F", "/dev/null"].map(str::to_owned).to_vec();
-    let mut option = |text: String| words.extend(["-o".to_owned(), quoted(&text)]);
-    for fixed in [
+    let mut options = [
         "BatchMode=yes",
         "ConnectTimeout=20",
         "ServerAliveInterval=5",
@@ -96,19 +94,20 @@ fn ssh_command(access: &CredentialFiles) -> Result<String, Problem> {
         "VerifyHostKeyDNS=no",
         "ControlPath=none",
         "ForwardAgent=no",
-    ] {
-        option(fixed.to_owned());
-    }
+    ]
+    .map(str::to_owned)
+    .to_vec();
     if let Some(known) = &access.known_hosts_file {
-        option(format!("UserKnownHostsFile=\"{}\"", ssh_path(known)?));
-        option("GlobalKnownHostsFile=/dev/null".to_owned());
+        options.push(format!("UserKnownHostsFile=\"{}\"", ssh_path(known)?));
+        options.push("GlobalKnownHostsFile=/dev/null".to_owned());
     }
     if let Some(key) = &access.ssh_key_file {
-        option("IdentitiesOnly=yes".to_owned());
-        option("IdentityAgent=none".to_owned());
-        option(format!("IdentityFile=\"{}\"", ssh_path(key)?));
+        options.push("IdentitiesOnly=yes".to_owned());
+        options.push("IdentityAgent=none".to_owned());
+        options.push(format!("IdentityFile=\"{}\"", ssh_path(key)?));
     }
-    Ok(words.join(" "))
+    let options: Vec<String> = options.iter().map(|option| quoted(option)).collect();
+    Ok(format!("ssh -F /dev/null -o {}", options.join(" -o ")))
 }
 
 /// Escapes a path for an ssh option: ssh expands `%` and `${}`, and a quote ends the path.
@@ -119,7 +118,7 @@ fn ssh_path(path: &Path) -> Result<String, Problem> {
         }
         _ => Err(Problem::setup(
             Cause::GitCredentials,
-            format!("ssh cannot be told the path {}", path.display()),
+            format!("ssh cannot use the path {}", path.display()),
             "use a path without quotes, backslashes and dollar signs",
         )),
     }
@@ -153,10 +152,10 @@ fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
 /// Builds the settings that make git read the token from its file, for the host of `url` only.
 fn token_settings(url: &str, token: &Path) -> Result<Vec<String>, Problem> {
     let refused = |why: String| {
-        let way_out = "use an https address, or remove repo.token_file";
-        Err(Problem::setup(Cause::GitCredentials, why, way_out))
+        let resolution = "use an https address, or remove repo.token_file";
+        Err(Problem::setup(Cause::GitCredentials, why, resolution))
     };
-    let Way::Http { protocol, host } = way_of(url) else {
+    let Transport::Http { protocol, host } = transport_of(url) else {
         return refused(format!("repo.token_file is for https, and the remote is {}", redact(url)));
     };
     if protocol != "https" && !is_loopback(&host) {

@@ -6,15 +6,15 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::filtered::{self, Storage};
+use super::filtered::{self, LfsFilter};
 use super::handle::Git;
-use super::index::enter;
+use super::index::{self, push_entry};
 use super::moves::{Move, Moves, movable};
 use super::objects::{Blob, Commit, SUBMODULE};
 use super::stash::{self, SavedWork};
-use super::submodules::connected::{self, Store};
+use super::submodules::connected::{self, StoreLink};
 use super::submodules::gitmodules;
-use super::submodules::updates::{self, Going};
+use super::submodules::updates::{self, SubmoduleUpdate};
 use super::{differences, in_the_way, partial_checkout};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
@@ -30,14 +30,14 @@ const EMPTY_TREES: [&str; 2] = [
 /// # Errors
 /// When an untracked file is in the way (nothing was moved then), or git fails.
 pub fn follow(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Problem> {
-    let (moving, mut stuck) = split_by_filter(git, moves)?;
+    let (moving, mut failing) = split_by_filter(git, moves)?;
     in_the_way::check(git, &moving, moves.target)?;
     let saved = stash::save_local_work(git, moves, &moving)?;
-    stuck.extend(write_paths(git, moves, &moving)?);
+    failing.extend(write_paths(git, moves, &moving)?);
     let leaves = moving.iter().any(|change| change.to.is_none());
-    let stays = !moves.staying.is_empty() || !stuck.is_empty();
+    let stays = !moves.staying.is_empty() || !failing.is_empty();
     if moves.from.head.id != moves.target.id || leaves || stays {
-        update_index(git, moves, &stuck)?;
+        update_index(git, moves, &failing)?;
     }
     if moves.from.head.id != moves.target.id {
         let [to, from] = [&moves.target.id, &moves.from.head.id];
@@ -57,11 +57,11 @@ pub fn go_back(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Pr
 
 /// Like [`go_back`], and also returns whether every path was written.
 fn restore_paths(git: &Git<'_>, moves: &Moves<'_>) -> Result<(Option<SavedWork>, bool), Problem> {
-    let (moving, mut stuck) = split_by_filter(git, moves)?;
+    let (moving, mut failing) = split_by_filter(git, moves)?;
     in_the_way::check(git, &moving, moves.target)?;
     let saved = stash::save_edits(git, moves, &moving)?;
-    stuck.extend(write_paths(git, moves, &moving)?);
-    Ok((saved, stuck.is_empty()))
+    failing.extend(write_paths(git, moves, &moving)?);
+    Ok((saved, failing.is_empty()))
 }
 
 /// Splits the movable paths into those that can be written and those whose filter is known to fail.
@@ -71,9 +71,9 @@ fn split_by_filter<'m>(
     moves: &Moves<'m>,
 ) -> Result<(Vec<&'m Move>, Vec<&'m Move>), Problem> {
     let moving = movable(moves);
-    let stuck = filtered::failing_if_declared(git, moves.target, &moving)?;
-    stuck.iter().for_each(|change| tell_stuck(change));
-    Ok((moving.into_iter().filter(|change| !stuck.contains(change)).collect(), stuck))
+    let failing = filtered::failing_if_declared(git, moves.target, &moving)?;
+    log_failing(&failing);
+    Ok((moving.into_iter().filter(|change| !failing.contains(change)).collect(), failing))
 }
 
 /// Writes the target's version of these paths, including the content of submodules. Returns the
@@ -84,22 +84,22 @@ fn write_paths<'m>(
     moving: &[&'m Move],
 ) -> Result<Vec<&'m Move>, Problem> {
     clear_submodules(git, moving, moves.save_as)?;
-    let (mut free, mut stuck) = (moving.to_vec(), Vec::new());
+    let (mut free, mut failing) = (moving.to_vec(), Vec::new());
     if let Err(problem) = check_out(git, &free, moves.target) {
         let may_be_filter =
             problem.cause == Cause::GitTimeout || GitMessage::SmudgeFailed.is_in(&problem.message);
         if may_be_filter {
-            stuck = filtered::failing(git, moves.target, &free, Storage::Asked)?;
+            failing = filtered::failing(git, moves.target, &free, LfsFilter::Tried)?;
         }
-        if stuck.is_empty() {
+        if failing.is_empty() {
             return Err(problem);
         }
-        stuck.iter().for_each(|change| tell_stuck(change));
-        free.retain(|change| !stuck.contains(change));
+        log_failing(&failing);
+        free.retain(|change| !failing.contains(change));
         check_out(git, &free, moves.target)?;
     }
     move_submodules(git, &free, moves.target, moves.save_as)?;
-    Ok(stuck)
+    Ok(failing)
 }
 
 /// Brings files and index to the target in these paths, and only in these.
@@ -121,7 +121,7 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
                 Some(to) if to.mode == SUBMODULE => (&*to.mode, to.oid.clone()),
                 Some(_) | None => ("0", "0".repeat(target.id.len())),
             };
-            enter(&mut linked, (mode, &oid), &change.name);
+            push_entry(&mut linked, mode, &oid, &change.name);
             if change.to.as_ref().is_none_or(|to| to.mode == SUBMODULE) {
                 continue;
             }
@@ -142,12 +142,10 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
         "--pathspec-file-nul",
         &target.id,
     ];
-    if !linked.is_empty() {
-        git.check_fed(&["update-index", "-z", "--index-info"], Some(linked))?;
-    }
+    index::update(git, linked)?;
     if !feed.is_empty() {
         partial_checkout::mark_started(git, target);
-        git.check_fed(&args, Some(feed))?;
+        git.check_with_input(&args, Some(feed))?;
         partial_checkout::mark_finished(git);
     }
     Ok(())
@@ -156,25 +154,21 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
 /// Sets the index entries of staying files to the target, so that the files show as modified, and
 /// drops entries that are neither in the target nor on disk. Paths that are added or removed later
 /// keep their state: a file without an entry would never move again.
-fn update_index(git: &Git<'_>, moves: &Moves<'_>, stuck: &[&Move]) -> Result<(), Problem> {
+fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(), Problem> {
     let mut feed = Vec::new();
-    for change in moves.staying.iter().chain(stuck) {
+    for change in moves.staying.iter().chain(failing) {
         let (Some(to), Some(indexed)) = (&change.to, &change.indexed) else { continue };
         if to != indexed {
-            enter(&mut feed, (&to.mode, &to.oid), &change.name);
+            push_entry(&mut feed, &to.mode, &to.oid, &change.name);
         }
     }
     let nothing = "0".repeat(moves.target.id.len());
     for line in differences::raw_diff(git, &["--cached", &moves.target.id])? {
         if line.old.is_none() && git.top.join(&line.name).symlink_metadata().is_err() {
-            enter(&mut feed, ("0", &nothing), &line.name);
+            push_entry(&mut feed, "0", &nothing, &line.name);
         }
     }
-    if feed.is_empty() {
-        return Ok(());
-    }
-    git.check_fed(&["update-index", "-z", "--index-info"], Some(feed))?;
-    Ok(())
+    index::update(git, feed)
 }
 
 /// Deletes the tracked files of removed submodules. Untracked files and commits are kept.
@@ -201,7 +195,7 @@ fn clear_submodule(
         // A move to its own head saves local edits.
         move_submodule(&module, &head, None, save_as)?;
         for path in gitmodules::followed_paths(&module) {
-            if let Store::Own(store) = connected::connection(&module, &path) {
+            if let StoreLink::Own(store) = connected::connection(&module, &path) {
                 clear_submodule(&module, &path, &store, save_as)?;
             }
         }
@@ -218,15 +212,17 @@ fn move_submodules(
     target: &Commit,
     save_as: &str,
 ) -> Result<(), Problem> {
-    for Going { change, commit, module, address, name } in updates::list(git, moving, target)? {
+    for SubmoduleUpdate { change, commit, module, address, name } in
+        updates::list(git, moving, target)?
+    {
         let before = connected::connection(git, &change.name);
         match &before {
-            Store::Own(store) if *store == module.git_dir => {
+            StoreLink::Own(store) if *store == module.git_dir => {
                 connected::write_git_file(git, &change.name, store)?;
             }
-            Store::Foreign => continue,
-            Store::Own(_) | Store::Nothing => {
-                if let Store::Own(store) = &before {
+            StoreLink::Foreign => continue,
+            StoreLink::Own(_) | StoreLink::Nothing => {
+                if let StoreLink::Own(store) = &before {
                     clear_submodule(git, &change.name, store, save_as)?;
                 }
                 if let Some(head) = connected::checked_out_id(&module) {
@@ -252,9 +248,9 @@ fn move_submodule(
     let (from, changes) = (updates::position(git, target)?, differences::list(git, target)?);
     let (moving, staying) = (changes.iter().collect(), Vec::new());
     let moves = Moves { from: &from, target, moving, staying, save_as };
-    let (put_aside, is_whole) = restore_paths(git, &moves)?;
-    match put_aside {
-        Some(put_aside) => stash::log_saved(git, &put_aside.reference),
+    let (saved, is_whole) = restore_paths(git, &moves)?;
+    match saved {
+        Some(saved) => stash::log_saved(git, &saved.reference),
         None => stash::save_submodule_commits(git, &from.head.id, known, save_as)?,
     }
     // HEAD moves only once every file is written.
@@ -264,6 +260,8 @@ fn move_submodule(
     Ok(())
 }
 
-fn tell_stuck(change: &Move) {
-    log::info!("{} stays as it is: its filter fails", change.path);
+fn log_failing(failing: &[&Move]) {
+    for change in failing {
+        log::info!("{} stays as it is: its filter fails", change.path);
+    }
 }

@@ -7,12 +7,12 @@ use std::{fs, io};
 
 use super::access::{self, CredentialFiles};
 use super::discovery::{find, owner_of};
-use super::handle::{Git, Means};
+use super::handle::Git;
 use super::listing::Listing;
 use super::moves::{Move, Moves};
 use super::open::open;
 use super::remote_url::check_url;
-use super::settings::check_way_to_tree;
+use super::settings::check_tree_path;
 use super::unreachable::{self, no_such_branch};
 use super::{checkout, differences, position, redact, tree};
 use crate::problem::foreign::git::{GitMessage, lacks_branch};
@@ -47,48 +47,34 @@ pub fn create<'a>(
     source: &CloneSource<'_>,
     dir: &Path,
     access: &CredentialFiles,
-    may_come: &dyn Fn(&Listing) -> Result<(), Problem>,
+    validate: &dyn Fn(&Listing) -> Result<(), Problem>,
     deadline: Duration,
     exec: &'a dyn Exec,
 ) -> Result<Git<'a>, Problem> {
     check_url(source.url)?;
-    let is_there = dir.exists();
-    let (identity, home) = if is_there { owner_of(dir)? } else { (None, trust::home()) };
-    check_way_to_tree(dir, identity)?;
-    let beside =
-        beside(dir, is_there, Files::of(identity)).map_err(|cause| cannot_make(dir, &cause))?;
-    let temp = beside.path().to_path_buf();
-    let mut git = Git {
-        exec,
-        deadline,
-        git_dir: temp.clone(),
-        top: temp,
-        base: PathBuf::new(),
-        env: Vec::new(),
-        identity,
-        home,
-        means: Means::default(),
-        distrust: None,
-        record: None,
-        alternates: Vec::new(),
-        submodules: None,
-    };
-    git.means = access::credentials_for(&git, source.url, access)?;
-    match is_there {
-        true => into_existing_folder(&git, source, dir, may_come)?,
-        false => into_new_folder(&git, source, dir, may_come)?,
+    let exists = dir.exists();
+    let (identity, home) = if exists { owner_of(dir)? } else { (None, trust::home()) };
+    check_tree_path(dir, identity)?;
+    let staging_dir =
+        staging_dir(dir, exists, Files::of(identity)).map_err(|cause| cannot_make(dir, &cause))?;
+    let temp = staging_dir.path().to_path_buf();
+    let mut git = Git::new(exec, deadline, temp.clone(), temp, identity, home);
+    git.credentials = access::credentials_for(&git, source.url, access)?;
+    match exists {
+        true => into_existing_folder(&git, source, dir, validate)?,
+        false => into_new_folder(&git, source, dir, validate)?,
     }
     let opened = open(dir, deadline, exec)?;
-    Ok(Git { means: git.means, ..opened })
+    Ok(Git { credentials: git.credentials, ..opened })
 }
 
 fn into_new_folder(
     git: &Git<'_>,
     source: &CloneSource<'_>,
     dir: &Path,
-    may_come: &dyn Fn(&Listing) -> Result<(), Problem>,
+    validate: &dyn Fn(&Listing) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
-    let made = run_clone(git, source, may_come)?;
+    let made = run_clone(git, source, validate)?;
     let fresh = git.relocated(&made);
     let fill = ["-c", "core.fsync=all", "read-tree", "--reset", "-u", "HEAD"];
     let done = fresh.run(&fill)?;
@@ -96,7 +82,7 @@ fn into_new_folder(
     if !done.ok() && !GitMessage::SmudgeFailed.is_in(&done.complaint()) {
         return Err(fresh.failed(&fill, &done));
     }
-    put(git.files(), &made, dir).map_err(|cause| cannot_make(dir, &cause))
+    rename_durably(git.files(), &made, dir).map_err(|cause| cannot_make(dir, &cause))
 }
 
 /// Renames only the git directory into place. If renew is killed after that, the next run finds the
@@ -105,7 +91,7 @@ fn into_existing_folder(
     git: &Git<'_>,
     source: &CloneSource<'_>,
     dir: &Path,
-    may_come: &dyn Fn(&Listing) -> Result<(), Problem>,
+    validate: &dyn Fn(&Listing) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
     if fs::canonicalize(dir).is_ok_and(|real| find(&real).is_some()) {
         return Err(Problem::setup(
@@ -114,15 +100,15 @@ fn into_existing_folder(
             "remove repo.url, or correct repo.dir",
         ));
     }
-    let made = run_clone(git, source, may_come)?;
-    put(git.files(), &made.join(".git"), &dir.join(".git"))
+    let made = run_clone(git, source, validate)?;
+    rename_durably(git.files(), &made.join(".git"), &dir.join(".git"))
         .map_err(|cause| cannot_make(dir, &cause))?;
     let git = git.relocated(dir);
-    let standing = position::read(&git, source.remote, source.branch)?;
-    let differences = differences::list(&git, &standing.head)?;
+    let position = position::read(&git, source.remote, source.branch)?;
+    let differences = differences::list(&git, &position.head)?;
     let moving: Vec<&Move> = differences.iter().collect();
-    let target = &standing.head;
-    let moves = Moves { from: &standing, target, moving, staying: Vec::new(), save_as: "clone" };
+    let target = &position.head;
+    let moves = Moves { from: &position, target, moving, staying: Vec::new(), save_as: "clone" };
     checkout::follow(&git, &moves)?;
     Ok(())
 }
@@ -131,7 +117,7 @@ fn into_existing_folder(
 fn run_clone(
     git: &Git<'_>,
     source: &CloneSource<'_>,
-    may_come: &dyn Fn(&Listing) -> Result<(), Problem>,
+    validate: &dyn Fn(&Listing) -> Result<(), Problem>,
 ) -> Result<PathBuf, Problem> {
     let made = git.top.join("tree");
     let name = made.to_string_lossy().into_owned();
@@ -154,15 +140,15 @@ fn run_clone(
     let done = git.run(&[&fixed[..], &["--", source.url, &name]].concat())?;
     if done.ok() {
         let fresh = git.relocated(&made);
-        let standing = position::read(&fresh, source.remote, source.branch)?;
-        may_come(&tree::list(&fresh, &standing.head.tree)?)?;
+        let position = position::read(&fresh, source.remote, source.branch)?;
+        validate(&tree::list(&fresh, &position.head.tree)?)?;
         return Ok(made);
     }
     if lacks_branch(&done.complaint(), source.branch) {
         return Err(no_such_branch(&redact(source.url), source.branch));
     }
     let problem = unreachable::problem(git, &redact(source.url), source.branch, &done);
-    let resolution = match (&problem.cause, &git.means.hint) {
+    let resolution = match (&problem.cause, &git.credentials.hint) {
         (Cause::GitFetch, _) => "check repo.url, the network and the git server".to_owned(),
         (Cause::GitAuth, None) => format!(
             "let `git ls-remote {}` work without a question as the user that renew runs as, or \
@@ -175,19 +161,19 @@ fn run_clone(
 }
 
 /// Makes a temporary folder on the file system of `dir`.
-fn beside(dir: &Path, is_there: bool, files: Files) -> io::Result<TempDir> {
+fn staging_dir(dir: &Path, exists: bool, files: Files) -> io::Result<TempDir> {
     let name = dir.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
     let parent = dir.parent().ok_or_else(|| io::Error::other("it has no parent folder"))?;
     files.create_dirs(parent)?;
     // A folder that is there may be a file system of its own.
-    let around = if is_there { dir } else { parent };
+    let around = if exists { dir } else { parent };
     TempDir::create_with_parent(
         files,
         &around.join(format!(".{}.renew-clone", name.to_string_lossy())),
     )
 }
 
-fn put(files: Files, from: &Path, to: &Path) -> io::Result<()> {
+fn rename_durably(files: Files, from: &Path, to: &Path) -> io::Result<()> {
     files.rename(from, to)?;
     files.sync_dir(to.parent().unwrap_or(to))
 }

@@ -5,7 +5,8 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use super::handle::Git;
-use super::{login, redact};
+use super::login::{self, Login};
+use super::redact;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys;
@@ -37,7 +38,7 @@ const CHECKS: &[&str] = &["fetch.fsckObjects=true", "transfer.fsckObjects=true"]
 /// Findings of git-fsck(1) that do not fail a fetch. Old tools made odd but harmless commits and
 /// trees. `names.rs` checks the names in the target commit only: otherwise one bad commit, even a
 /// reverted one, would stop a host for ever.
-const LET_PASS: &[&str] = &[
+const IGNORED_FINDINGS: &[&str] = &[
     "badDate",
     "badDateOverflow",
     "badEmail",
@@ -87,11 +88,11 @@ const PROXIES: &[&str] =
 impl Git<'_> {
     /// Runs git. A non-zero exit is a result; death by a signal is an error.
     pub(super) fn run<S: AsRef<OsStr>>(&self, args: &[S]) -> Result<Done, Problem> {
-        self.run_fed(args, None)
+        self.run_with_input(args, None)
     }
 
     /// Like [`Git::run`], with standard input.
-    pub(super) fn run_fed<S: AsRef<OsStr>>(
+    pub(super) fn run_with_input<S: AsRef<OsStr>>(
         &self,
         args: &[S],
         stdin: Option<Vec<u8>>,
@@ -99,8 +100,9 @@ impl Git<'_> {
         let mut job = self.environment(Job::new("git", self.deadline));
         job = job.arg("-C").arg(&self.top);
         let verb = verb(args);
-        let login = login::for_command(self, &verb, args)?;
-        let own = self.means.settings.iter().chain(login.iter().flat_map(|login| &login.settings));
+        let login = self.login(&verb, args)?;
+        let own =
+            self.credentials.settings.iter().chain(login.iter().flat_map(|login| &login.settings));
         for setting in SETTINGS.iter().copied().chain(own.map(String::as_str)) {
             job = job.arg("-c").arg(setting);
         }
@@ -115,10 +117,10 @@ impl Git<'_> {
             job = job.arg("-c").arg("lfs.url=file:///dev/null");
         }
         if ["fetch", "clone"].contains(&verb.as_str()) {
-            job = checking(job);
+            job = with_object_checks(job);
         }
         job = match login {
-            Some(login) => login.enter(job, args),
+            Some(login) => login.add_args(job, args),
             None => job.args(args),
         };
         let alternates = self.alternates_for(&verb);
@@ -130,7 +132,7 @@ impl Git<'_> {
             job.record.clone_from(&self.record);
         }
         job.identity = self.identity;
-        let done = self.exec.run(&job).map_err(|error| trouble(&error, args))?;
+        let done = self.exec.run(&job).map_err(|error| exec_problem(&error, args))?;
         match done.exit {
             Exit::Code(_) => Ok(done),
             Exit::Signal(_) => Err(self.failed(args, &done)),
@@ -139,17 +141,28 @@ impl Git<'_> {
 
     /// Runs git and treats a non-zero exit as an error.
     pub(super) fn check<S: AsRef<OsStr>>(&self, args: &[S]) -> Result<Done, Problem> {
-        self.check_fed(args, None)
+        self.check_with_input(args, None)
     }
 
     /// Like [`Git::check`], with standard input.
-    pub(super) fn check_fed<S: AsRef<OsStr>>(
+    pub(super) fn check_with_input<S: AsRef<OsStr>>(
         &self,
         args: &[S],
         stdin: Option<Vec<u8>>,
     ) -> Result<Done, Problem> {
-        let done = self.run_fed(args, stdin)?;
+        let done = self.run_with_input(args, stdin)?;
         if done.ok() { Ok(done) } else { Err(self.failed(args, &done)) }
+    }
+
+    /// Finds the login in the URL of the remote that a command contacts, if there is one.
+    fn login<S: AsRef<OsStr>>(&self, verb: &str, args: &[S]) -> Result<Option<Login>, Problem> {
+        let Some((position, remote)) = login::remote_argument(verb, args) else { return Ok(None) };
+        if !login::may_have_login(self) {
+            return Ok(None);
+        }
+        // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
+        let url = self.run(&["ls-remote", "--get-url", "--", remote])?.text();
+        Ok(Login::new(self, position, remote, url.trim_end()))
     }
 
     fn environment(&self, job: Job) -> Job {
@@ -159,7 +172,7 @@ impl Git<'_> {
             .env("LANG", "C.UTF-8")
             .env("GIT_TERMINAL_PROMPT", "0")
             .env("SSH_ASKPASS_REQUIRE", "never")
-            .env("GIT_SSH_COMMAND", self.means.ssh.as_deref().unwrap_or(SSH))
+            .env("GIT_SSH_COMMAND", self.credentials.ssh.as_deref().unwrap_or(SSH))
             .env("GIT_SSH_VARIANT", "ssh")
             .env("GIT_OPTIONAL_LOCKS", "0")
             // Replacements would change the content behind an id, even a signed one
@@ -193,30 +206,23 @@ impl Git<'_> {
     pub(super) fn failed<S: AsRef<OsStr>>(&self, args: &[S], done: &Done) -> Problem {
         let complaint = redact(&done.complaint());
         let [verb, top] = [verb(args), self.top.display().to_string()];
-        if let Some(problem) = self.known_trouble(&verb, &complaint) {
+        if let Some(problem) = self.known_problem(&verb, &complaint) {
             return problem;
         }
-        let how = match done.exit {
+        let exit = match done.exit {
             Exit::Code(code) => format!("exit {code}"),
             Exit::Signal(signal) => format!("signal {signal}"),
         };
         Problem::setup(
             Cause::GitFailed,
-            format!("git {verb} in {top} failed ({how}): {complaint}"),
+            format!("git {verb} in {top} failed ({exit}): {complaint}"),
             format!("try `git -C {top} {verb}` by hand"),
         )
     }
 
     /// Recognizes errors that any git command can report and that have a known resolution.
-    pub(super) fn known_trouble(&self, verb: &str, complaint: &str) -> Option<Problem> {
+    pub(super) fn known_problem(&self, verb: &str, complaint: &str) -> Option<Problem> {
         let top = self.top.display();
-        let failed = |resolution: String| {
-            Some(Problem::setup(
-                Cause::GitFailed,
-                format!("git {verb} in {top} failed: {complaint}"),
-                resolution,
-            ))
-        };
         if GitMessage::UnknownOption.is_in(complaint) {
             // `fetch --no-write-fetch-head` is the youngest option we use.
             let first = complaint.lines().next().unwrap_or_default();
@@ -227,8 +233,12 @@ impl Git<'_> {
             ));
         }
         if GitMessage::DubiousOwnership.is_in(complaint) {
-            return failed(format!(
-                "let {top} and its .git belong to one user, and run renew as that user or as root"
+            return Some(Problem::setup(
+                Cause::GitFailed,
+                format!("git {verb} in {top} failed: {complaint}"),
+                format!(
+                    "let {top} and its .git belong to one user, and run renew as that user or as root"
+                ),
             ));
         }
         if GitMessage::Locked.is_in(complaint) {
@@ -238,11 +248,6 @@ impl Git<'_> {
                 "another git works here, or one was killed: if none runs, remove that lock file",
             ));
         }
-        self.damage(verb, complaint)
-    }
-
-    /// The problem of damage, if a complaint is about some.
-    pub(super) fn damage(&self, verb: &str, complaint: &str) -> Option<Problem> {
         GitMessage::Corrupt.is_in(complaint).then(|| self.damaged(verb, complaint))
     }
 
@@ -272,11 +277,11 @@ fn quoted(path: &Path) -> OsString {
 }
 
 /// Adds the settings that make git check the objects it receives.
-fn checking(mut job: Job) -> Job {
+fn with_object_checks(mut job: Job) -> Job {
     for setting in CHECKS {
         job = job.arg("-c").arg(setting);
     }
-    for name in LET_PASS {
+    for name in IGNORED_FINDINGS {
         job = job.arg("-c").arg(format!("fetch.fsck.{name}=ignore"));
     }
     job
@@ -293,7 +298,7 @@ fn verb<S: AsRef<OsStr>>(args: &[S]) -> String {
     rest.first().map(|arg| arg.as_ref().to_string_lossy().into_owned()).unwrap_or_default()
 }
 
-fn trouble<S: AsRef<OsStr>>(error: &ExecError, args: &[S]) -> Problem {
+fn exec_problem<S: AsRef<OsStr>>(error: &ExecError, args: &[S]) -> Problem {
     let what = format!("git {}: {error}", verb(args));
     match error {
         ExecError::Cancelled => Problem::interrupted(),

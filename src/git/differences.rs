@@ -10,7 +10,7 @@ use super::index;
 use super::moves::Move;
 use super::objects::{Blob, Commit, SUBMODULE};
 use super::submodules::{connected, gitmodules, updates};
-use super::worktree_hash::{self, OnDisk};
+use super::worktree_hash::{self, DiskHash};
 use crate::problem::{Cause, Problem};
 
 /// Lists the tracked paths in which the working tree differs from `target`. Costs one git process
@@ -31,27 +31,30 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         return Err(unmerged(git, name));
     }
     // Git also lists files that were only touched or copied with the tree, so hash them.
-    let doubtful: Vec<(&OsStr, &Blob)> = raw
-        .iter()
-        .filter(|line| is_zero(&line.new.oid))
-        .filter_map(|line| Some((line.name.as_os_str(), line.old.as_ref()?)))
-        .filter(|(_, blob)| blob.mode != SUBMODULE)
-        .collect();
+    let mut doubtful = Vec::new();
+    for line in &raw {
+        let Some(blob) = &line.old else { continue };
+        if is_zero(&line.new.oid) && blob.mode != SUBMODULE {
+            doubtful.push((line.name.as_os_str(), blob));
+        }
+    }
     let disk = worktree_hash::hash_paths(git, &doubtful)?;
-    let to_move = |line: &RawLine| Move {
-        path: line.name.to_string_lossy().into_owned(),
-        to: line.old.clone(),
-        indexed: index.paths.get(&line.name).cloned(),
-        on_disk: disk.get(line.name.as_os_str()).cloned().map(Box::new),
-        name: line.name.clone(),
-        in_place: is_in_place(git, line, disk.get(line.name.as_os_str())),
-    };
-    let is_settled = |line: &&RawLine| {
-        // Index and file may be what the commit says after all.
-        index.paths.get(&line.name) == line.old.as_ref()
-            && is_in_place(git, line, disk.get(line.name.as_os_str()))
-    };
-    let mut moves: Vec<Move> = raw.iter().filter(|l| !is_settled(l)).map(to_move).collect();
+    let mut moves = Vec::new();
+    for line in &raw {
+        let (indexed, on_disk) = (index.paths.get(&line.name), disk.get(line.name.as_os_str()));
+        let in_place = is_in_place(git, line, on_disk);
+        if in_place && indexed == line.old.as_ref() {
+            continue;
+        }
+        moves.push(Move {
+            path: line.name.to_string_lossy().into_owned(),
+            to: line.old.clone(),
+            indexed: indexed.cloned(),
+            on_disk: on_disk.cloned().map(Box::new),
+            name: line.name.clone(),
+            in_place,
+        });
+    }
     for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
         // The index matches the target, but the submodule's folder may not.
         let Some(blob) = index.paths.get(&name).filter(|b| b.mode == SUBMODULE) else {
@@ -71,7 +74,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
 }
 
 /// Returns true if a path on disk matches the commit, regardless of the index.
-fn is_in_place(git: &Git<'_>, line: &RawLine, on_disk: Option<&OnDisk>) -> bool {
+fn is_in_place(git: &Git<'_>, line: &RawLine, on_disk: Option<&DiskHash>) -> bool {
     let Some(old) = &line.old else { return false };
     match old.mode == SUBMODULE {
         true => connected::is_at_commit(git, &line.name, old),
@@ -92,20 +95,21 @@ pub(super) fn raw_diff(git: &Git<'_>, args: &[&str]) -> Result<Vec<RawLine>, Pro
         let done = git.check(&[&fixed[..], args, &["--"]].concat())?;
         return Ok(parse_raw(&done.stdout));
     }
-    let words = |more: &[&str]| -> Vec<OsString> {
+    let args_with = |more: &[&str]| -> Vec<OsString> {
         fixed.iter().chain(args).chain(more).map(OsString::from).collect()
     };
     let mut with_magic = git.clone();
     with_magic.env.push(("GIT_LITERAL_PATHSPECS".to_owned(), "0".into()));
-    let but = submodules.iter().map(|path| {
-        let mut but = OsString::from(":(exclude,literal)");
-        but.push(path);
-        but
+    let excluded = submodules.iter().map(|path| {
+        let mut excluded = OsString::from(":(exclude,literal)");
+        excluded.push(path);
+        excluded
     });
-    let done = with_magic.check(&words(&["--", "."]).into_iter().chain(but).collect::<Vec<_>>())?;
+    let done = with_magic
+        .check(&args_with(&["--", "."]).into_iter().chain(excluded).collect::<Vec<_>>())?;
     let mut lines = parse_raw(&done.stdout);
-    let these = words(&["--cached", "--"]).into_iter().chain(submodules);
-    lines.extend(parse_raw(&git.check(&these.collect::<Vec<_>>())?.stdout));
+    let index_only = args_with(&["--cached", "--"]).into_iter().chain(submodules);
+    lines.extend(parse_raw(&git.check(&index_only.collect::<Vec<_>>())?.stdout));
     Ok(lines)
 }
 
@@ -140,10 +144,9 @@ pub(super) fn parse_raw(bytes: &[u8]) -> Vec<RawLine> {
         let head = String::from_utf8_lossy(head);
         let fields: Vec<&str> = head.trim_start_matches(':').split(' ').collect();
         let [old_mode, new_mode, old_oid, new_oid, _] = fields[..] else { continue };
-        let blob = |mode: &str, oid: &str| Blob { mode: mode.to_owned(), oid: oid.to_owned() };
         lines.push(RawLine {
-            old: (!is_zero(old_mode)).then(|| blob(old_mode, old_oid)),
-            new: blob(new_mode, new_oid),
+            old: (!is_zero(old_mode)).then(|| Blob::new(old_mode, old_oid)),
+            new: Blob::new(new_mode, new_oid),
             name: OsStr::from_bytes(name).to_owned(),
         });
     }

@@ -113,16 +113,16 @@ pub fn preview<'a>(
     if let (Some(target), None) = (&known, &git.submodules) {
         return Ok(RemotePreview { git: git.clone(), target: target.clone(), _objects: None });
     }
-    let aside = temp_object_dir(git)?;
+    let temp_store = temp_object_dir(git)?;
     let mut reader = git.clone();
     if let Some(submodules) = &mut reader.submodules {
-        submodules.aside = Some(aside.path().join("submodules"));
+        submodules.temp_store = Some(temp_store.path().join("submodules"));
     }
     let target = match known {
         Some(target) => target,
-        None => fetch_to_temp(&mut reader, remote, branch, &id, aside.path())?,
+        None => fetch_to_temp(&mut reader, remote, branch, &id, temp_store.path())?,
     };
-    Ok(RemotePreview { git: reader, target, _objects: Some(aside) })
+    Ok(RemotePreview { git: reader, target, _objects: Some(temp_store) })
 }
 
 /// A temporary folder in which the owner of the tree can write.
@@ -143,10 +143,10 @@ fn fetch_to_temp(
     remote: &str,
     branch: &str,
     id: &str,
-    aside: &Path,
+    temp_store: &Path,
 ) -> Result<Commit, Problem> {
     let full = format!("refs/heads/{branch}");
-    git.env.push(("GIT_OBJECT_DIRECTORY".into(), aside.to_path_buf()));
+    git.env.push(("GIT_OBJECT_DIRECTORY".into(), temp_store.to_path_buf()));
     git.alternates.push(objects_dir(git));
     // Keep one pack: unpacking would update the times of objects that the repository already has.
     let pack = ["-c", "fetch.unpackLimit=1"];
@@ -169,9 +169,14 @@ fn fetch_to_temp(
 }
 
 /// Since 2.48 a fetch also writes `refs/remotes/<remote>/HEAD`, unless told not to.
-fn run_fetch(git: &Git<'_>, remote: &str, how: &[&str], args: &[&str]) -> Result<Done, Problem> {
+fn run_fetch(
+    git: &Git<'_>,
+    remote: &str,
+    options: &[&str],
+    args: &[&str],
+) -> Result<Done, Problem> {
     let setting = format!("remote.{remote}.followRemoteHEAD=never");
-    git.run(&[how, &["-c", &setting], &FETCH[..], args].concat())
+    git.run(&[options, &["-c", &setting], &FETCH[..], args].concat())
         .map_err(|problem| unreachable::name_remote_on_timeout(git, remote, problem))
 }
 

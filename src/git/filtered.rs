@@ -21,9 +21,9 @@ const SIGNS: &[&str] = &["filter", "encoding", "ident"];
 
 /// The treatment of the filter of large file storage in a search for failing filters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Storage {
-    Asked,
-    LeftAlone,
+pub(super) enum LfsFilter {
+    Tried,
+    Skipped,
 }
 
 /// No file with attributes is larger.
@@ -51,7 +51,7 @@ pub fn contents(
     let git = with_attributes_of(git, tree);
     let feed: Vec<u8> = files.keys().flat_map(|path| [path.as_bytes(), b"\0"].concat()).collect();
     let args = [&["check-attr", "-z", "--stdin"], ATTRIBUTES].concat();
-    let found = git.check_fed(&args, Some(feed))?.text();
+    let found = git.check_with_input(&args, Some(feed))?.text();
     let mut contents = BTreeMap::new();
     for path in changed(&found) {
         let Some(entry) = files.get(path) else { continue };
@@ -79,7 +79,7 @@ pub(super) fn failing_if_declared<'m>(
     let there = git.files().read(&git.top.join(".gitattributes"), ATTRIBUTES_BYTES_MAX);
     let comes = moving.iter().any(|change| change.path.ends_with(".gitattributes"));
     match comes || may_filter(git, &there.unwrap_or_default()) {
-        true => failing(git, target, moving, Storage::LeftAlone),
+        true => failing(git, target, moving, LfsFilter::Skipped),
         false => Ok(Vec::new()),
     }
 }
@@ -89,7 +89,7 @@ pub(super) fn failing<'m>(
     git: &Git<'_>,
     target: &Commit,
     moving: &[&'m Move],
-    storage: Storage,
+    storage: LfsFilter,
 ) -> Result<Vec<&'m Move>, Problem> {
     let coming = moving.iter().filter_map(|change| Some((*change, change.to.as_ref()?)));
     let coming: Vec<(&Move, &Blob)> = coming.filter(|(_, to)| to.mode != SUBMODULE).collect();
@@ -102,11 +102,12 @@ pub(super) fn failing<'m>(
         feed.extend_from_slice(change.name.as_bytes());
         feed.push(0);
     }
-    let found = git.check_fed(&["check-attr", "-z", "--stdin", "filter"], Some(feed))?.text();
+    let found =
+        git.check_with_input(&["check-attr", "-z", "--stdin", "filter"], Some(feed))?.text();
     let values = found.split('\0').skip(2).step_by(3);
-    let mut stuck = Vec::new();
+    let mut failing = Vec::new();
     for ((change, to), filter) in coming.into_iter().zip(values) {
-        let is_storage = filter == "lfs" && storage == Storage::LeftAlone;
+        let is_storage = filter == "lfs" && storage == LfsFilter::Skipped;
         if is_storage || ["unspecified", "unset"].contains(&filter) {
             continue;
         }
@@ -114,15 +115,15 @@ pub(super) fn failing<'m>(
         named.push(&change.name);
         let args = [OsStr::new("cat-file"), "--filters".as_ref(), &named, to.oid.as_ref()];
         match git.run(&args) {
-            Ok(done) if !done.ok() => stuck.push(change),
+            Ok(done) if !done.ok() => failing.push(change),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             // The filter hangs.
-            Err(problem) if problem.cause == Cause::GitTimeout => stuck.push(change),
+            Err(problem) if problem.cause == Cause::GitTimeout => failing.push(change),
             // Too much output is no failure: a checkout writes it straight to disk.
             Ok(_) | Err(_) => {}
         }
     }
-    Ok(stuck)
+    Ok(failing)
 }
 
 /// Parses records of `PATH\0ATTRIBUTE\0VALUE\0` into the paths that have an attribute set.

@@ -15,11 +15,11 @@ use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
 use super::names::{flaw_of, is_plain};
 use super::objects::{is_id, parse_batch};
 use super::redact;
-use super::remote_url::{Way, check_url, way_of};
-use super::signature::{openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
+use super::remote_url::{Transport, check_url, transport_of};
+use super::signature::{openpgp_flaw, openpgp_is_good, split_signature, ssh_flaw};
 use super::status::settled;
 use super::submodules::fetch::resolved;
-use super::submodules::gitmodules::{paths_in, place_of, read_described};
+use super::submodules::gitmodules::{parse_declared, paths_in, place_of};
 use super::tracked::Tracked;
 use super::trust::classify;
 use crate::fuzz::{Parser, seen, text};
@@ -172,25 +172,25 @@ fn git_words(input: &[u8]) -> Option<u64> {
 /// A commit is its payload with one signature in between, and the payload has none.
 fn commit(input: &[u8]) -> Option<u64> {
     let id = "a".repeat(40);
-    let signed = take_apart(input, &id).ok()??;
+    let signed = split_signature(input, &id).ok()??;
     let payload = &signed.payload;
     let same = input.iter().zip(payload).take_while(|(one, other)| one == other).count();
     let taken = input.len() - payload.len();
     assert_eq!([&input[..same], &input[same + taken..]].concat(), *payload, "all but one piece");
-    assert_eq!(take_apart(payload, &id), Ok(None), "nothing of a signature is left");
+    assert_eq!(split_signature(payload, &id), Ok(None), "nothing of a signature is left");
     seen(&signed)
 }
 
 /// Lists of signers, and the output of the tools that check signatures.
 fn signers(input: &[u8]) -> Option<u64> {
-    let said = text(input);
-    if openpgp_is_good(&said) {
-        let words = said.lines().map(|line| line.split(' ').take(2).collect::<Vec<_>>());
+    let output = text(input);
+    if openpgp_is_good(&output) {
+        let words = output.lines().map(|line| line.split(' ').take(2).collect::<Vec<_>>());
         let of = |verdict| words.clone().filter(|two| **two == ["[GNUPG:]", verdict]).count();
         let counts = ["GOODSIG", "BADSIG", "ERRSIG", "EXPSIG", "EXPKEYSIG", "REVKEYSIG"].map(of);
         assert_eq!(counts, [1, 0, 0, 0, 0, 0], "one signature, and it is good");
     }
-    let flaws = (openpgp_flaw(&said), ssh_flaw(&said));
+    let flaws = (openpgp_flaw(&output), ssh_flaw(&output));
     classify(input.to_vec()).and_then(|signers| seen(&(signers, flaws)))
 }
 
@@ -199,7 +199,7 @@ fn submodules(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let paths = paths_in(&text);
     assert!(paths.iter().all(|path| is_plain(Path::new(path))), "{paths:?}");
-    let described = read_described(&text);
+    let described = parse_declared(&text);
     let places: Vec<_> = described.values().filter_map(|(name, _)| place_of(name)).collect();
     assert!(
         places.iter().all(|place| is_plain(place) && place.starts_with("modules")),
@@ -238,8 +238,8 @@ fn remote_address(input: &[u8]) -> Option<u64> {
     let is_of_scheme = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
     assert!(!url.trim_start_matches(is_of_scheme).starts_with("::"), "{url} names a program");
     assert!(!url.starts_with('-'), "{url} is an option");
-    let way = way_of(&url);
-    if let (Way::Http { host, .. }, Some(authority)) = (&way, authority) {
+    let way = transport_of(&url);
+    if let (Transport::Http { host, .. }, Some(authority)) = (&way, authority) {
         assert_eq!(authority.rsplit('@').next(), Some(host.as_str()), "whose credentials they are");
     }
     seen(&(shown, way))

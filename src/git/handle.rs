@@ -19,18 +19,18 @@ pub struct Git<'a> {
     pub(super) env: Vec<(String, PathBuf)>,
     pub(super) identity: Option<Identity>,
     pub(super) home: PathBuf,
-    pub(super) means: Means,
+    pub(super) credentials: CredentialSettings,
     /// The reason why the repository is not trusted, if it is not.
     pub(super) distrust: Option<Problem>,
     pub(super) record: Option<PathBuf>,
     /// Object stores besides its own that every command reads.
     pub(super) alternates: Vec<PathBuf>,
-    pub(super) submodules: Option<Submodules>,
+    pub(super) submodules: Option<SubmoduleOptions>,
 }
 
 /// Credentials in the form in which git receives them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Means {
+pub(super) struct CredentialSettings {
     /// `GIT_SSH_COMMAND`.
     pub(super) ssh: Option<String>,
     /// Settings, each `name=value`.
@@ -39,16 +39,16 @@ pub(super) struct Means {
     pub(super) hint: Option<String>,
     /// The reason why configured credentials are unusable. The remote is not contacted without
     /// them.
-    pub(super) lacking: Option<Problem>,
+    pub(super) unavailable: Option<Problem>,
 }
 
 /// The options of a handle that follows submodules.
 #[derive(Debug, Clone)]
-pub(super) struct Submodules {
+pub(super) struct SubmoduleOptions {
     /// The remote whose URL is the base of relative URLs.
     pub(super) remote: String,
     /// The folder into which a preview fetches, so that the repository stays unchanged.
-    pub(super) aside: Option<PathBuf>,
+    pub(super) temp_store: Option<PathBuf>,
     /// The path of this submodule in the outermost tree; empty for that tree itself.
     pub(super) inside: String,
 }
@@ -57,6 +57,32 @@ pub(super) struct Submodules {
 pub(super) const DEPTH_MAX: usize = 8;
 
 impl<'a> Git<'a> {
+    /// Creates a handle without credentials or options. Checks nothing.
+    pub(super) fn new(
+        exec: &'a dyn Exec,
+        deadline: Duration,
+        top: PathBuf,
+        git_dir: PathBuf,
+        identity: Option<Identity>,
+        home: PathBuf,
+    ) -> Git<'a> {
+        Git {
+            exec,
+            deadline,
+            top,
+            base: PathBuf::new(),
+            git_dir,
+            env: Vec::new(),
+            identity,
+            home,
+            credentials: CredentialSettings::default(),
+            distrust: None,
+            record: None,
+            alternates: Vec::new(),
+            submodules: None,
+        }
+    }
+
     /// Records every git process that changes the repository in the file `record` while it runs.
     #[must_use]
     pub fn recorded_at(self, record: PathBuf) -> Git<'a> {
@@ -104,7 +130,7 @@ impl<'a> Git<'a> {
     /// possible.
     #[must_use]
     pub fn without_credentials(mut self, problem: Problem) -> Self {
-        self.means.lacking = Some(problem);
+        self.credentials.unavailable = Some(problem);
         self
     }
 
@@ -118,7 +144,11 @@ impl<'a> Git<'a> {
     /// Refuses to contact the remote if the repository is distrusted or its credentials are
     /// unusable.
     pub(super) fn check_remote_allowed(&self) -> Result<(), Problem> {
-        self.distrust.as_ref().or(self.means.lacking.as_ref()).cloned().map_or(Ok(()), Err)
+        self.distrust
+            .as_ref()
+            .or(self.credentials.unavailable.as_ref())
+            .cloned()
+            .map_or(Ok(()), Err)
     }
 
     /// The git directory that linked working trees share; their own names it
@@ -156,7 +186,7 @@ impl<'a> Git<'a> {
     #[must_use]
     pub fn with_submodules(mut self, remote: &str) -> Self {
         let (remote, inside) = (remote.to_owned(), String::new());
-        self.submodules = Some(Submodules { remote, aside: None, inside });
+        self.submodules = Some(SubmoduleOptions { remote, temp_store: None, inside });
         self
     }
 
@@ -169,11 +199,11 @@ impl<'a> Git<'a> {
     /// The existing git directories of followed submodules.
     pub(super) fn module_dirs(&self) -> Vec<PathBuf> {
         let mut found = Vec::new();
-        if let Some(how) = &self.submodules {
+        if let Some(options) = &self.submodules {
             find_repositories(self.files(), &self.git_dir.join("modules"), DEPTH_MAX, &mut found);
-            how.aside
-                .iter()
-                .for_each(|aside| find_repositories(self.files(), aside, DEPTH_MAX, &mut found));
+            if let Some(temp_store) = &options.temp_store {
+                find_repositories(self.files(), temp_store, DEPTH_MAX, &mut found);
+            }
         }
         found
     }
@@ -189,11 +219,15 @@ pub(super) fn find_repositories(
 ) {
     let entries = files.list(folder).unwrap_or_default().into_iter();
     for path in entries.filter(|path| depth > 0 && path.is_dir() && !path.is_symlink()) {
-        if path.join("HEAD").is_file() && path.join("objects").is_dir() {
+        if is_git_dir(&path) {
             find_repositories(files, &path.join("modules"), depth - 1, found);
             found.push(path);
         } else {
             find_repositories(files, &path, depth - 1, found);
         }
     }
+}
+
+pub(super) fn is_git_dir(path: &Path) -> bool {
+    path.join("HEAD").is_file() && path.join("objects").is_dir()
 }

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use super::handle::Git;
 use super::moves::Move;
 use super::objects::{Blob, Commit, LINK, SUBMODULE};
-use super::submodules::connected::{self, Store};
-use super::submodules::updates::{self, Going};
+use super::submodules::connected::{self, StoreLink};
+use super::submodules::updates::{self, SubmoduleUpdate};
 use super::{differences, partial_checkout, worktree_hash};
 use crate::problem::{Cause, Problem};
 
 /// The state on disk of a path that is about to be written.
-enum Place<'m> {
+enum Destination<'m> {
     /// Nothing, or only files that the move itself replaces or removes.
     Free,
     /// An untracked file or link. It is harmless if it equals this incoming blob.
@@ -34,58 +34,58 @@ pub fn check(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
     let mut untracked = Vec::new();
     for change in moving {
         match inspect(git, change, &leaving) {
-            Place::Free => {}
-            Place::Untracked(to) => untracked.push((*change, to)),
-            Place::Taken(by) => return Err(obstacle(git, &by, change)),
+            Destination::Free => {}
+            Destination::Untracked(to) => untracked.push((*change, to)),
+            Destination::Taken(by) => return Err(obstacle(git, &by, change)),
         }
     }
     let wanted: Vec<(&OsStr, &Blob)> =
         untracked.iter().map(|(change, to)| (change.name.as_os_str(), *to)).collect();
     let disk = worktree_hash::hash_paths(git, &wanted)?;
-    let mut whole = true;
+    let mut all_identical = true;
     for (change, to) in untracked {
-        let is_it = disk.get(change.name.as_os_str()).is_some_and(|file| file.oid == to.oid);
-        if !is_it {
-            whole = false;
+        let is_identical = disk.get(change.name.as_os_str()).is_some_and(|file| file.oid == to.oid);
+        if !is_identical {
+            all_identical = false;
             if !partial_checkout::is_half_written(git, Path::new(&change.name), to) {
                 return Err(obstacle(git, Path::new(&change.name), change));
             }
         }
     }
-    if whole {
+    if all_identical {
         partial_checkout::mark_finished(git);
     }
     check_submodules(git, moving, target)
 }
 
-fn inspect<'m>(git: &Git<'_>, change: &'m Move, leaving: &BTreeSet<PathBuf>) -> Place<'m> {
-    let Some(to) = &change.to else { return Place::Free };
+fn inspect<'m>(git: &Git<'_>, change: &'m Move, leaving: &BTreeSet<PathBuf>) -> Destination<'m> {
+    let Some(to) = &change.to else { return Destination::Free };
     let path = Path::new(&change.name);
     for above in path.ancestors().skip(1).filter(|above| *above != Path::new("")) {
         let meta = git.top.join(above).symlink_metadata();
         match meta.is_ok_and(|meta| !meta.is_dir()) {
             // A link that the move removes must not be followed.
-            true if leaving.contains(above) => return Place::Free,
-            true => return Place::Taken(above.to_path_buf()),
+            true if leaving.contains(above) => return Destination::Free,
+            true => return Destination::Taken(above.to_path_buf()),
             false => {}
         }
     }
-    let Ok(meta) = git.top.join(path).symlink_metadata() else { return Place::Free };
+    let Ok(meta) = git.top.join(path).symlink_metadata() else { return Destination::Free };
     if meta.is_dir() {
         // `check_submodules` inspects the content of a submodule.
         let is_submodule = to.mode == SUBMODULE;
         let foreign = if is_submodule { None } else { first_untracked_below(git, path, leaving) };
-        return foreign.map_or(Place::Free, Place::Taken);
+        return foreign.map_or(Destination::Free, Destination::Taken);
     }
     if leaving.contains(path) {
-        return Place::Free;
+        return Destination::Free;
     }
     let kind_fits = if to.mode == LINK { meta.is_symlink() } else { meta.is_file() };
     match (&change.indexed, kind_fits) {
         // A tracked file may be replaced: local work in it is saved first.
-        (Some(_), _) if meta.is_file() || meta.is_symlink() => Place::Free,
-        (None, true) => Place::Untracked(to),
-        (Some(_) | None, _) => Place::Taken(path.to_path_buf()),
+        (Some(_), _) if meta.is_file() || meta.is_symlink() => Destination::Free,
+        (None, true) => Destination::Untracked(to),
+        (Some(_) | None, _) => Destination::Taken(path.to_path_buf()),
     }
 }
 
@@ -122,13 +122,13 @@ fn obstacle(git: &Git<'_>, by: &Path, change: &Move) -> Problem {
 
 /// Applies [`check`] inside the submodules that move.
 fn check_submodules(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Problem> {
-    for Going { change, commit, mut module, .. } in updates::list(git, moving, target)? {
+    for SubmoduleUpdate { change, commit, mut module, .. } in updates::list(git, moving, target)? {
         match connected::connection(git, &change.name) {
-            Store::Own(store) if store == module.git_dir => {}
+            StoreLink::Own(store) if store == module.git_dir => {}
             // The folder is checked later, once the files of its old store are removed.
-            Store::Own(_) | Store::Foreign => continue,
+            StoreLink::Own(_) | StoreLink::Foreign => continue,
             // The index of the store does not describe this folder.
-            Store::Nothing => {
+            StoreLink::Nothing => {
                 let none = module.git_dir.join("index.none-yet");
                 module.env.push(("GIT_INDEX_FILE".to_owned(), none));
             }

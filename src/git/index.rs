@@ -10,7 +10,7 @@ use crate::problem::Problem;
 
 /// Entries read from the index.
 #[derive(Debug, Default)]
-pub(super) struct Index {
+pub(super) struct IndexEntries {
     /// The entries by path. A path with a conflict has one of its sides.
     pub(super) paths: BTreeMap<OsString, Blob>,
     /// A path with a merge conflict, if there is one.
@@ -18,20 +18,23 @@ pub(super) struct Index {
 }
 
 /// Reads the `wanted` entries of the index, which may have a hundred thousand in all.
-pub(super) fn read(git: &Git<'_>, wanted: &dyn Fn(&OsStr) -> bool) -> Result<Index, Problem> {
+pub(super) fn read(
+    git: &Git<'_>,
+    wanted: &dyn Fn(&OsStr) -> bool,
+) -> Result<IndexEntries, Problem> {
     Ok(parse_index(&git.check(&["ls-files", "-s", "-z"])?.stdout, wanted))
 }
 
 /// Appends an entry to the input of [`update`]. Mode 0 removes the path from the index.
-pub(super) fn enter(feed: &mut Vec<u8>, (mode, oid): (&str, &str), name: &OsStr) {
+pub(super) fn push_entry(feed: &mut Vec<u8>, mode: &str, oid: &str, name: &OsStr) {
     feed.extend_from_slice(format!("{mode} {oid}\t").as_bytes());
     feed.extend_from_slice(name.as_bytes());
     feed.push(0);
 }
 
 /// Records of `<mode> <oid> <stage>\t<path>\0`; every stage but 0 is a side of a conflict.
-pub(super) fn parse_index(bytes: &[u8], wanted: &dyn Fn(&OsStr) -> bool) -> Index {
-    let mut index = Index::default();
+pub(super) fn parse_index(bytes: &[u8], wanted: &dyn Fn(&OsStr) -> bool) -> IndexEntries {
+    let mut index = IndexEntries::default();
     for record in bytes.split(|byte| *byte == 0) {
         let Some(tab) = record.iter().position(|byte| *byte == b'\t') else { continue };
         let head = String::from_utf8_lossy(&record[..tab]);
@@ -41,10 +44,18 @@ pub(super) fn parse_index(bytes: &[u8], wanted: &dyn Fn(&OsStr) -> bool) -> Inde
             index.conflict.get_or_insert_with(|| name.clone());
         }
         if wanted(&name) {
-            index.paths.insert(name, Blob { mode: mode.to_owned(), oid: oid.to_owned() });
+            index.paths.insert(name, Blob::new(mode, oid));
         }
     }
     index
+}
+
+/// Writes the entries in `feed` to the index. Starts no process if there are none.
+pub(super) fn update(git: &Git<'_>, feed: Vec<u8>) -> Result<(), Problem> {
+    if !feed.is_empty() {
+        git.check_with_input(&["update-index", "-z", "--index-info"], Some(feed))?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -9,10 +9,9 @@ use crate::problem::{Cause, Problem};
 /// Returns true if `git lfs` is installed and configured as a filter.
 #[must_use]
 pub fn is_available(git: &Git<'_>) -> bool {
-    let says =
-        |args: &[&str]| git.run(args).is_ok_and(|done| done.ok() && !done.text().trim().is_empty());
-    let is_told = |key: &str| says(&["config", "--get", key]);
-    (is_told("filter.lfs.process") || is_told("filter.lfs.smudge")) && says(&["lfs", "version"])
+    let is_configured = has_output(git, &["config", "--get", "filter.lfs.process"])
+        || has_output(git, &["config", "--get", "filter.lfs.smudge"]);
+    is_configured && has_output(git, &["lfs", "version"])
 }
 
 /// Fetches the large files of a commit at or below `paths`, ahead of the checkout.
@@ -36,10 +35,10 @@ pub fn fetch(
         let complaint = redact(&done.complaint());
         return Err(Problem::setup(
             Cause::UnsupportedLfs,
-            format!("{} in git LFS cannot be had: {complaint}", named.join(", ")),
+            format!("{} in git LFS is not available: {complaint}", named.join(", ")),
             format!(
                 "see what `git -C {} lfs fetch` says as the owner of the tree; the last good \
-                 target stays in force",
+                 target stays in use",
                 git.top.display()
             ),
         ));
@@ -61,6 +60,10 @@ pub fn fill_pointers(git: &Git<'_>, paths: &BTreeSet<String>) -> Result<(), Prob
 /// characters.
 fn pattern(path: &str) -> String {
     path.chars().map(|c| if ",*?[]\\!#".contains(c) { '?' } else { c }).collect()
+}
+
+fn has_output(git: &Git<'_>, args: &[&str]) -> bool {
+    git.run(args).is_ok_and(|done| done.ok() && !done.text().trim().is_empty())
 }
 
 #[cfg(test)]

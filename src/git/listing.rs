@@ -56,7 +56,7 @@ pub struct Listing {
     /// The folders that are submodules whose files are listed.
     pub(super) submodules: Vec<String>,
     /// The submodules that are not available, with the reason.
-    pub(super) lacking: BTreeMap<String, Problem>,
+    pub(super) unavailable: BTreeMap<String, Problem>,
 }
 
 impl Listing {
@@ -68,9 +68,12 @@ impl Listing {
     /// Returns the entry at `path`.
     #[must_use]
     pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
-        let path_at = |start: &u32| self.record(*start).map_or("", |entry| entry.path);
-        let place = self.starts.binary_search_by(|start| path_at(start).cmp(path)).ok()?;
-        self.record(self.starts[place])
+        let position = self.starts.binary_search_by(|start| self.path_at(*start).cmp(path)).ok()?;
+        self.record(self.starts[position])
+    }
+
+    fn path_at(&self, start: u32) -> &str {
+        self.record(start).map_or("", |entry| entry.path)
     }
 
     fn record(&self, start: u32) -> Option<TreeEntry<'_>> {
@@ -88,17 +91,22 @@ impl Listing {
         let mut starts = Vec::new();
         let mut at = 0;
         for record in text.split_terminator('\0') {
-            let odd = || PathFlaw::new(record.as_bytes(), "is of a kind that git does not know");
-            read_record(record).ok_or_else(odd)?;
             // The limit on a child's output (`sys::pipes`) keeps offsets small enough.
-            starts.push(u32::try_from(at).map_err(|_| odd())?);
+            let (Some(_), Ok(start)) = (read_record(record), u32::try_from(at)) else {
+                return Err(PathFlaw::new(
+                    record.as_bytes(),
+                    "is of a kind that git does not know",
+                ));
+            };
+            starts.push(start);
             at += record.len() + 1;
         }
         let mut listing = Listing { text, ..Listing::default() };
-        let path = |start: &u32| listing.record(*start).map_or("", |entry| entry.path);
-        starts.sort_by(|a, b| path(a).cmp(path(b)));
-        if let Some(pair) = starts.windows(2).find(|pair| path(&pair[0]) == path(&pair[1])) {
-            return Err(PathFlaw::new(path(&pair[0]).as_bytes(), "is there twice"));
+        starts.sort_by_key(|start| listing.path_at(*start));
+        let twice =
+            starts.windows(2).find(|pair| listing.path_at(pair[0]) == listing.path_at(pair[1]));
+        if let Some(pair) = twice {
+            return Err(PathFlaw::new(listing.path_at(pair[0]).as_bytes(), "is there twice"));
         }
         listing.starts = starts;
         listing.starts.shrink_to_fit();
@@ -155,27 +163,25 @@ impl Listing {
         }
         None
     }
-}
 
-impl Listing {
     /// Returns the submodule at or above `path`.
     #[must_use]
     pub fn submodule_of(&self, path: &str) -> Option<&str> {
-        let holds = |submodule: &&String| Path::new(path).starts_with(submodule);
+        let enclosing = self.submodules.iter().filter(|folder| Path::new(path).starts_with(folder));
         // The commit itself names only the outermost submodule.
-        self.submodules.iter().filter(holds).min_by_key(|path| path.len()).map(String::as_str)
+        enclosing.min_by_key(|path| path.len()).map(String::as_str)
     }
 
     /// Returns true if every followed submodule is available.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        self.lacking.is_empty()
+        self.unavailable.is_empty()
     }
 
     /// Returns the reason why a submodule is not available, if it is known.
     #[must_use]
     pub fn lacks(&self, submodule: &str) -> Option<&Problem> {
-        self.lacking.get(submodule)
+        self.unavailable.get(submodule)
     }
 }
 
@@ -238,7 +244,7 @@ pub(super) fn malformed(tree: &str, what: &str) -> Problem {
         Cause::GitTreeMalformed,
         format!("the target is refused, for its tree {tree} is not one that git makes: {what}"),
         "find out who pushed it, for an attack looks like this; a commit without that path is \
-         deployed again, and until then the last good target stays in force",
+         deployed again, and until then the last good target stays in use",
     )
 }
 
@@ -246,7 +252,7 @@ fn too_large(tree: &str, what: &str) -> Problem {
     Problem::setup(
         Cause::GitTreeTooLarge,
         format!("the target is refused: its tree {tree} {what}"),
-        "keep in the repository what the stacks need; the last good target stays in force",
+        "keep in the repository what the stacks need; the last good target stays in use",
     )
 }
 
@@ -285,8 +291,8 @@ mod tests {
         ];
         for (text, expected) in cases {
             let found = Listing::parse(text.to_vec()).map_or_else(Some, |listing| listing.flaw());
-            let said = found.map(|flaw| flaw.to_string()).unwrap_or_default();
-            assert!(said.contains(expected), "{said} lacks {expected}");
+            let output = found.map(|flaw| flaw.to_string()).unwrap_or_default();
+            assert!(output.contains(expected), "{output} lacks {expected}");
         }
     }
 
@@ -310,10 +316,10 @@ mod tests {
             let record = |name: &&str| [b"100644 ", name.as_bytes(), &[0; 21]].concat();
             names.iter().flat_map(record).collect()
         };
-        let said = |names: &[&str]| flaw_in_tree(&tree(names), 20).map(|flaw| flaw.to_string());
-        assert_eq!(said(&["a b", "b", "c"]), None);
-        assert!(said(&["a", "x/evil"]).unwrap().contains("\"x/evil\" has a slash"));
-        assert!(said(&["a", "b", "a"]).unwrap().contains("\"a\" is there twice"));
+        let output = |names: &[&str]| flaw_in_tree(&tree(names), 20).map(|flaw| flaw.to_string());
+        assert_eq!(output(&["a b", "b", "c"]), None);
+        assert!(output(&["a", "x/evil"]).unwrap().contains("\"x/evil\" has a slash"));
+        assert!(output(&["a", "b", "a"]).unwrap().contains("\"a\" is there twice"));
         assert_eq!(flaw_in_tree(b"", 20), None);
         let whole = tree(&["a", "b"]);
         for cut in [30, whole.len() - 1] {

@@ -48,10 +48,9 @@ pub fn remove_leftovers(git: &Git<'_>, since: i64) {
         find_unfinished(git.files(), &dir.join("objects"), &mut left);
     }
     // The record is written again once the process is known; a lock may be older than that.
-    let is_of_it = |path: &PathBuf| {
-        path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since.saturating_sub(1))
-    };
-    for path in left.into_iter().filter(is_of_it) {
+    let since = since.saturating_sub(1);
+    left.retain(|path| path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since));
+    for path in left {
         if holder_of(git, &path).is_none() && git.files().remove(&path).is_ok() {
             log::warn!("removed {}, which a killed git of ours left", path.display());
         }

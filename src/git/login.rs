@@ -6,8 +6,7 @@
 use std::ffi::OsStr;
 
 use super::handle::Git;
-use super::remote_url::{Way, has_login, user_of, way_of};
-use crate::problem::Problem;
+use super::remote_url::{Transport, has_login, transport_of, user_of};
 use crate::sys::exec::Job;
 
 /// Far above the size of any hand-written configuration.
@@ -24,7 +23,7 @@ const ANSWER: &str = "own='env -u GIT_CONFIG_PARAMETERS git -c core.askPass= -c 
 /// The changes to a git command that keep the login in its remote's URL out of the process list.
 pub(super) struct Login {
     /// The position of the argument that names the remote.
-    place: usize,
+    position: usize,
     /// The address without the login.
     address: String,
     /// The settings of the helper that supplies the login, each `name=value`.
@@ -32,9 +31,24 @@ pub(super) struct Login {
 }
 
 impl Login {
+    /// Returns `None` if `url`, the URL of `remote`, has no login.
+    pub(super) fn new(git: &Git<'_>, position: usize, remote: &str, url: &str) -> Option<Login> {
+        let (address, mut settings) = login_of(url, remote)?;
+        // `repo.token_file` takes precedence over a user without a password.
+        let has_token = git
+            .credentials
+            .settings
+            .iter()
+            .any(|setting| setting.starts_with("credential.helper=!"));
+        if has_token && user_of(url).is_some_and(|user| !user.contains(':')) {
+            settings.retain(|setting| !setting.starts_with("credential."));
+        }
+        Some(Login { position, address, settings })
+    }
+
     /// Adds `args` to the job, with the address instead of the remote's name.
-    pub(super) fn enter<S: AsRef<OsStr>>(&self, job: Job, args: &[S]) -> Job {
-        let args = args.iter().enumerate().map(|(place, arg)| match place == self.place {
+    pub(super) fn add_args<S: AsRef<OsStr>>(&self, job: Job, args: &[S]) -> Job {
+        let args = args.iter().enumerate().map(|(position, arg)| match position == self.position {
             true => OsStr::new(&self.address),
             false => arg.as_ref(),
         });
@@ -42,37 +56,21 @@ impl Login {
     }
 }
 
-/// The same for the remote that git is to ask with these arguments, if its address has one.
-pub(super) fn for_command<S: AsRef<OsStr>>(
-    git: &Git<'_>,
+/// Returns the position and the name of the remote in the arguments of a command that contacts it.
+pub(super) fn remote_argument<'s, S: AsRef<OsStr>>(
     verb: &str,
-    args: &[S],
-) -> Result<Option<Login>, Problem> {
-    let asks_remote = ["fetch", "ls-remote"].contains(&verb);
-    let only_looks = args.iter().any(|arg| arg.as_ref() == "--get-url");
-    let place = args.iter().position(|arg| arg.as_ref() == "--").map(|dashes| dashes + 1);
-    let remote = place.and_then(|place| Some((place, args.get(place)?.as_ref().to_str()?)));
-    let Some((place, remote)) = remote.filter(|_| asks_remote && !only_looks) else {
-        return Ok(None);
-    };
-    if !may_have_login(git) {
-        return Ok(None);
+    args: &'s [S],
+) -> Option<(usize, &'s str)> {
+    let is_local = args.iter().any(|arg| arg.as_ref() == "--get-url");
+    if is_local || !["fetch", "ls-remote"].contains(&verb) {
+        return None;
     }
-    // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
-    let told = git.run(&["ls-remote", "--get-url", "--", remote])?;
-    let url = told.text().trim_end().to_owned();
-    let mut login = login_of(&url, remote);
-    // `repo.token_file` takes precedence over a user without a password.
-    let has_token = git.means.settings.iter().any(|one| one.starts_with("credential.helper=!"));
-    if has_token && user_of(&url).is_some_and(|user| !user.contains(':')) {
-        let settings = login.iter_mut().map(|login| &mut login.1);
-        settings.for_each(|all| all.retain(|one| !one.starts_with("credential.")));
-    }
-    Ok(login.map(|(address, settings)| Login { place, address, settings }))
+    let position = args.iter().position(|arg| arg.as_ref() == "--")? + 1;
+    Some((position, args.get(position)?.as_ref().to_str()?))
 }
 
 /// Returns true if a configuration file has a URL with a login, or includes another file.
-fn may_have_login(git: &Git<'_>) -> bool {
+pub(super) fn may_have_login(git: &Git<'_>) -> bool {
     git.config_files().iter().any(|path| {
         let text = git.files().read(path, BYTES_MAX).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -82,7 +80,7 @@ fn may_have_login(git: &Git<'_>) -> bool {
 
 /// Splits a URL into the address without its login, and the settings that supply the login.
 fn login_of(url: &str, remote: &str) -> Option<(String, Vec<String>)> {
-    let Way::Http { protocol, host } = way_of(url) else { return None };
+    let Transport::Http { protocol, host } = transport_of(url) else { return None };
     let user = user_of(url)?;
     if !has_login(url) || !is_plain_host(&host) {
         return None;
@@ -104,8 +102,7 @@ pub(super) fn quoted(text: &str) -> String {
 
 /// Returns true if a host name is safe to use in a shell command.
 pub(super) fn is_plain_host(host: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-_:[]".contains(c);
-    !host.is_empty() && host.chars().all(is_plain)
+    !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:[]".contains(c))
 }
 
 /// Builds the settings of a credential helper that replaces all others and answers for `host` only.
@@ -138,8 +135,8 @@ mod tests {
         ] {
             let login = login_of(url, "origin");
             assert_eq!(login.as_ref().map(|(address, _)| address.as_str()), expected, "{url}");
-            let told = login.map(|(_, settings)| settings.concat()).unwrap_or_default();
-            assert!(!told.contains("ss1w") && !told.contains("ghp_"), "{told}");
+            let output = login.map(|(_, settings)| settings.concat()).unwrap_or_default();
+            assert!(!output.contains("ss1w") && !output.contains("ghp_"), "{output}");
         }
     }
 }

@@ -1,5 +1,9 @@
 //! The working tree and its remote, driven through the git command. Runs as the owner of the tree,
 //! never asks a question, and never runs `git clean`.
+//!
+//! [`Git`] is the handle: it runs commands and reads objects. Every other operation is a function
+//! of its topic's module. A pass uses [`position`], [`fetch`], [`tree`], [`differences`] and
+//! [`checkout`], in this order.
 
 pub mod access;
 pub mod checkout;

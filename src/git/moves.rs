@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::objects::{Blob, Commit, SUBMODULE};
 use super::position::TreePosition;
-use super::worktree_hash::OnDisk;
+use super::worktree_hash::DiskHash;
 
 /// A move of the working tree: its start, its target and the paths involved.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub struct Move {
     /// The entry in the index, if the index has the path.
     pub(super) indexed: Option<Blob>,
     /// The hash of the file, if it had to be read. The target's blob was the expected content.
-    pub(super) on_disk: Option<Box<OnDisk>>,
+    pub(super) on_disk: Option<Box<DiskHash>>,
     /// The exact path, which need not be UTF-8.
     pub(super) name: OsString,
     /// True if the file already matches the target and only the index differs.
@@ -53,15 +53,15 @@ impl Move {
     /// Returns `None` if that may settle the path: the file may match already, or is a submodule.
     #[must_use]
     pub fn after_index_update(&self) -> Option<Move> {
-        let elsewhere = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
-        if self.on_disk.is_some() || elsewhere {
+        let is_submodule = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
+        if self.on_disk.is_some() || is_submodule {
             return None;
         }
-        let mut taught = self.clone();
-        if let (Some(to), Some(indexed)) = (&self.to, &mut taught.indexed) {
+        let mut updated = self.clone();
+        if let (Some(to), Some(indexed)) = (&self.to, &mut updated.indexed) {
             indexed.clone_from(to);
         }
-        Some(taught)
+        Some(updated)
     }
 }
 

@@ -54,8 +54,11 @@ pub(super) fn flaw_of(name: &[u8]) -> Option<PathFlaw> {
 
 /// HFS+ takes no notice of case and of these code points (`next_hfs_char` in git's utf8.c).
 fn is_git_on_hfs(name: &str) -> bool {
-    let ignored = |c: &char| matches!(c, '\u{200c}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{206a}'..='\u{206f}' | '\u{feff}');
-    name.chars().filter(|c| !ignored(c)).map(|c| c.to_ascii_lowercase()).eq(".git".chars())
+    let visible = name.chars().filter(|c| {
+        !matches!(c, '\u{200c}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
+            && !matches!(c, '\u{206a}'..='\u{206f}' | '\u{feff}')
+    });
+    visible.map(|c| c.to_ascii_lowercase()).eq(".git".chars())
 }
 
 /// NTFS takes no notice of case and of dots and spaces at the end; `git~1` is the short name of
@@ -144,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_name_is_shown_without_its_control_characters() {
-        let said = flaw_of(b"\x1b[2J/\xff").unwrap().below("dir").to_string();
-        assert_eq!(said, "\"dir/\\x1b[2J/\\xff\" has a slash in one name");
+        let output = flaw_of(b"\x1b[2J/\xff").unwrap().below("dir").to_string();
+        assert_eq!(output, "\"dir/\\x1b[2J/\\xff\" has a slash in one name");
     }
 }

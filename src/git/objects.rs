@@ -15,6 +15,12 @@ pub struct Blob {
     pub oid: String,
 }
 
+impl Blob {
+    pub(super) fn new(mode: &str, oid: &str) -> Blob {
+        Blob { mode: mode.to_owned(), oid: oid.to_owned() }
+    }
+}
+
 // Modes, as git-fast-import(1) lists them.
 pub(super) const FILE: &str = "100644";
 pub(super) const LINK: &str = "120000";
@@ -30,6 +36,12 @@ pub struct Commit {
     pub id: String,
     /// Object id of its tree.
     pub tree: String,
+}
+
+impl Commit {
+    pub(super) fn new(id: &str, tree: &str) -> Commit {
+        Commit { id: id.to_owned(), tree: tree.to_owned() }
+    }
 }
 
 impl Git<'_> {
@@ -114,7 +126,7 @@ impl Git<'_> {
         args.extend(paths.iter().map(String::as_str));
         let text = self.check(&args)?.text();
         let pairs = text.lines().filter_map(|line| line.split_once(' '));
-        Ok(pairs.map(|(id, tree)| Commit { id: id.to_owned(), tree: tree.to_owned() }).collect())
+        Ok(pairs.map(|(id, tree)| Commit::new(id, tree)).collect())
     }
 
     /// Returns true if two commits differ at or below any of `paths`.
@@ -123,10 +135,10 @@ impl Git<'_> {
     /// When git cannot compare them.
     pub fn differ_in(
         &self,
-        (one, other): (&str, &str),
+        (first, second): (&str, &str),
         paths: &BTreeSet<String>,
     ) -> Result<bool, Problem> {
-        let mut args = vec!["--literal-pathspecs", "diff-tree", "-r", "--name-only", one, other];
+        let mut args = vec!["--literal-pathspecs", "diff-tree", "-r", "--name-only", first, second];
         args.push("--");
         // The empty path means the whole repository, which git compares when given no path.
         args.extend(paths.iter().map(String::as_str).filter(|_| !paths.contains("")));
@@ -147,7 +159,7 @@ impl Git<'_> {
         if feed.is_empty() {
             return Ok(());
         }
-        let done = self.check_fed(&["cat-file", "--batch"], Some(feed))?;
+        let done = self.check_with_input(&["cat-file", "--batch"], Some(feed))?;
         // The ids come from a tree, so a missing object means damage.
         parse_batch(&done.stdout, take).ok_or_else(|| {
             self.damaged("cat-file", "it did not give every object it was asked for")
@@ -163,9 +175,7 @@ impl Git<'_> {
         let done = self.run(&["rev-parse", &commit, &tree])?;
         let text = done.text();
         match text.lines().collect::<Vec<_>>()[..] {
-            [id, tree] if done.ok() => {
-                Ok(Some(Commit { id: id.to_owned(), tree: tree.to_owned() }))
-            }
+            [id, tree] if done.ok() => Ok(Some(Commit::new(id, tree))),
             _ => Ok(None),
         }
     }

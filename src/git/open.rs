@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::discovery::{find, owner_of};
-use super::handle::{Git, Means};
+use super::handle::Git;
 use super::settings;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Exec;
@@ -32,25 +32,8 @@ pub fn open<'a>(dir: &Path, deadline: Duration, exec: &'a dyn Exec) -> Result<Gi
         )
     })?;
     let (identity, home) = owner_of(&top)?;
-    let means = Means::default();
     let base = real.strip_prefix(&top).unwrap_or(&real).to_path_buf();
-    let (env, distrust, record) = (Vec::new(), None, None);
-    let (alternates, submodules) = (Vec::new(), None);
-    let git = Git {
-        exec,
-        deadline,
-        top,
-        base,
-        git_dir,
-        env,
-        identity,
-        home,
-        means,
-        distrust,
-        record,
-        alternates,
-        submodules,
-    };
+    let git = Git { base, ..Git::new(exec, deadline, top, git_dir, identity, home) };
     match settings::check(&git, dir) {
         Ok(()) => Ok(git),
         Err(problem) => settings::open_distrusted(git, problem),

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::differences::{self, RawLine};
 use super::handle::Git;
-use super::index::enter;
+use super::index::{self, push_entry};
 use super::objects::{Blob, Commit, SUBMODULE, is_id};
 use super::submodules::connected;
 use super::worktree_hash;
@@ -22,7 +21,7 @@ const BYTES_MAX: u64 = 64 << 20;
 
 /// The path of the file that marks an unfinished checkout, next to the record of the git process.
 fn marker_path(git: &Git<'_>) -> Option<PathBuf> {
-    let inside = git.submodules.as_ref().map_or("", |how| &how.inside);
+    let inside = git.submodules.as_ref().map_or("", |options| &options.inside);
     let name = format!("checkout{}~", inside.replace('/', "-"));
     git.record.as_ref().map(|record| record.with_file_name(name))
 }
@@ -30,16 +29,16 @@ fn marker_path(git: &Git<'_>) -> Option<PathBuf> {
 /// Marks the start of a checkout of `target`. An earlier marker is kept, because its time
 /// identifies the files that the earlier checkout left.
 pub(super) fn mark_started(git: &Git<'_>, target: &Commit) {
-    if let Some(torn) = marker_path(git).filter(|torn| !torn.exists()) {
-        ChildRecord::note(&torn, target.id.as_bytes());
+    if let Some(marker) = marker_path(git).filter(|marker| !marker.exists()) {
+        ChildRecord::note(&marker, target.id.as_bytes());
     }
 }
 
 /// Returns true if an interrupted checkout awaits recovery, in the tree or in a submodule.
 #[must_use]
 pub fn exists(git: &Git<'_>) -> bool {
-    let is_torn = |git: &Git<'_>| marker_path(git).is_some_and(|torn| torn.exists());
-    is_torn(git) || connected::open_all(git).iter().any(exists)
+    marker_path(git).is_some_and(|marker| marker.exists())
+        || connected::open_all(git).iter().any(exists)
 }
 
 /// Cleans up after an interrupted checkout. Git writes the index last, so this enters the finished
@@ -51,8 +50,8 @@ pub fn exists(git: &Git<'_>) -> bool {
 /// When git fails.
 pub fn recover(git: &Git<'_>) -> Result<(), Problem> {
     connected::open_all(git).iter().try_for_each(recover)?;
-    let Some(torn) = marker_path(git) else { return Ok(()) };
-    let Ok(text) = read_bounded(&torn, 1024) else { return Ok(()) };
+    let Some(marker) = marker_path(git) else { return Ok(()) };
+    let Ok(text) = read_bounded(&marker, 1024) else { return Ok(()) };
     let target = String::from_utf8_lossy(&text).into_owned();
     // Earlier versions of renew did not write the commit into the marker.
     if !is_id(&target) {
@@ -75,11 +74,9 @@ pub fn recover(git: &Git<'_>) -> Result<(), Problem> {
             // The checkout did not reach this file, or somebody else wrote it.
             Some(_) | None => continue,
         };
-        enter(&mut feed, (mode, oid), name);
+        push_entry(&mut feed, mode, oid, name);
     }
-    if !feed.is_empty() {
-        git.check_fed(&["update-index", "-z", "--index-info"], Some(feed))?;
-    }
+    index::update(git, feed)?;
     mark_finished(git);
     Ok(())
 }
@@ -91,29 +88,28 @@ fn matching_on_disk<'l>(
     side: impl Fn(&'l RawLine) -> Option<&'l Blob>,
 ) -> Result<BTreeSet<&'l OsStr>, Problem> {
     let files = lines.iter().filter_map(|line| Some((line.name.as_os_str(), side(line)?)));
-    let files: Vec<(&OsStr, &Blob)> = files.filter(|(_, blob)| blob.mode != SUBMODULE).collect();
+    let mut files: Vec<(&OsStr, &Blob)> =
+        files.filter(|(_, blob)| blob.mode != SUBMODULE).collect();
     let disk = worktree_hash::hash_paths(git, &files)?;
-    let same =
-        |(name, blob): &(&OsStr, &Blob)| disk.get(name).is_some_and(|file| file.oid == blob.oid);
-    Ok(files.into_iter().filter(same).map(|(name, _)| name).collect())
+    files.retain(|(name, blob)| disk.get(name).is_some_and(|file| file.oid == blob.oid));
+    Ok(files.into_iter().map(|(name, _)| name).collect())
 }
 
 /// Removes the marker, once no file is half written.
 pub(super) fn mark_finished(git: &Git<'_>) {
-    if let Some(torn) = marker_path(git).filter(|torn| torn.exists()) {
-        ChildRecord::clear(&torn);
+    if let Some(marker) = marker_path(git).filter(|marker| marker.exists()) {
+        ChildRecord::clear(&marker);
     }
 }
 
 /// Returns true if an interrupted checkout left this file: it was written after the checkout began,
 /// and is a prefix of the incoming content.
 pub(super) fn is_half_written(git: &Git<'_>, name: &Path, to: &Blob) -> bool {
-    let Some(since) = marker_path(git).and_then(|torn| ChildRecord::made_at(&torn)) else {
+    let Some(since) = marker_path(git).and_then(|marker| ChildRecord::made_at(&marker)) else {
         return false;
     };
     let path = git.top.join(name);
-    let made_since = |meta: fs::Metadata| meta.mtime() >= since.saturating_sub(1);
-    if !path.symlink_metadata().is_ok_and(made_since) {
+    if !path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since.saturating_sub(1)) {
         return false;
     }
     let mut as_path = OsString::from("--path=");

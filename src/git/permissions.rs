@@ -11,7 +11,7 @@ use crate::sys::trust::{self, Owners};
 
 /// The protection that a file needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Guard {
+pub(super) enum Protection {
     /// Nobody but the user that git runs as may read it.
     Secret,
     /// Everybody may read it, and only its owner may write it.
@@ -20,47 +20,53 @@ pub(super) enum Guard {
 
 /// The user that reads a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Reader {
+pub(super) struct FileReader {
     pub(super) uid: u32,
     pub(super) gid: u32,
 }
 
-impl Reader {
+impl FileReader {
     /// This process, whose rights the kernel knows.
-    pub(super) fn ourselves() -> Reader {
-        Reader { uid: sys::env::effective_uid(), gid: u32::MAX }
+    pub(super) fn current_process() -> FileReader {
+        FileReader { uid: sys::env::effective_uid(), gid: u32::MAX }
     }
 }
 
 /// The user that git runs as.
-pub(super) fn git_user(git: &Git<'_>) -> Reader {
+pub(super) fn git_user(git: &Git<'_>) -> FileReader {
     match &git.identity {
-        Some(identity) => Reader { uid: identity.uid, gid: identity.gid },
-        None => Reader::ourselves(),
+        Some(identity) => FileReader { uid: identity.uid, gid: identity.gid },
+        None => FileReader::current_process(),
     }
 }
 
 /// Refuses a file that the wrong people can read or write, or that git could not read. A secret of
 /// one user is never handed to another: the file has to belong to the user that git runs as.
-pub(super) fn check(field: &str, path: &Path, guard: Guard, reader: Reader) -> Result<(), Problem> {
+pub(super) fn check(
+    field: &str,
+    path: &Path,
+    protection: Protection,
+    reader: FileReader,
+) -> Result<(), Problem> {
     let shown = path.display();
     let cannot_open = |cause: String| {
         let message = format!("cannot open {field} {shown}: {cause}");
-        bad(message, format!("put the file there, or correct {field}"))
+        refusal(message, format!("put the file there, or correct {field}"))
     };
     let real = fs::canonicalize(path).map_err(|cause| cannot_open(cause.to_string()))?;
     let meta = fs::metadata(&real).map_err(|cause| cannot_open(cause.to_string()))?;
     if !meta.is_file() {
         return Err(cannot_open("it is not a file".to_owned()));
     }
-    match guard {
-        Guard::Secret => check_secret(field, path, &meta, reader)?,
-        Guard::Public => check_public(field, path, &meta, reader)?,
+    match protection {
+        Protection::Secret => check_secret(field, path, &meta, reader)?,
+        Protection::Public => check_public(field, path, &meta, reader)?,
     }
-    trust::check(path, Owners::RootAnd(reader.uid))
-        .map_err(|distrust| bad(format!("{field} {shown} {}", distrust.why), distrust.way_out()))?;
+    trust::check(path, Owners::RootAnd(reader.uid)).map_err(|distrust| {
+        refusal(format!("{field} {shown} {}", distrust.why), distrust.way_out())
+    })?;
     match real.ancestors().skip(1).find(|dir| !may_enter(dir, reader)) {
-        Some(dir) => Err(bad(
+        Some(dir) => Err(refusal(
             format!(
                 "git runs as user {}, who cannot reach {field} {shown}: {} is closed to others",
                 reader.uid,
@@ -72,16 +78,21 @@ pub(super) fn check(field: &str, path: &Path, guard: Guard, reader: Reader) -> R
     }
 }
 
-fn check_secret(field: &str, path: &Path, meta: &Metadata, reader: Reader) -> Result<(), Problem> {
+fn check_secret(
+    field: &str,
+    path: &Path,
+    meta: &Metadata,
+    reader: FileReader,
+) -> Result<(), Problem> {
     let (shown, mode) = (path.display(), meta.permissions().mode() & 0o7777);
     if mode & 0o077 != 0 {
-        return Err(bad(
+        return Err(refusal(
             format!("{field} {shown} is open to others (mode {mode:04o})"),
             format!("run `chmod 600 {shown}`, and replace the secret if others could read it"),
         ));
     }
     if meta.uid() != reader.uid {
-        return Err(bad(
+        return Err(refusal(
             format!(
                 "{field} {shown} belongs to user {}, and git runs as user {}, the owner of the tree",
                 meta.uid(),
@@ -93,23 +104,28 @@ fn check_secret(field: &str, path: &Path, meta: &Metadata, reader: Reader) -> Re
     Ok(())
 }
 
-fn check_public(field: &str, path: &Path, meta: &Metadata, reader: Reader) -> Result<(), Problem> {
+fn check_public(
+    field: &str,
+    path: &Path,
+    meta: &Metadata,
+    reader: FileReader,
+) -> Result<(), Problem> {
     let (shown, mode) = (path.display(), meta.permissions().mode() & 0o7777);
     if mode & 0o022 != 0 {
-        return Err(bad(
+        return Err(refusal(
             format!("others can change {field} {shown} (mode {mode:04o})"),
             format!("run `chmod go-w {shown}`"),
         ));
     }
     let ours = sys::env::effective_uid();
     if ![0, ours, reader.uid].contains(&meta.uid()) {
-        return Err(bad(
+        return Err(refusal(
             format!("{field} {shown} belongs to user {}, who can change it", meta.uid()),
             format!("run `chown {ours} {shown}`"),
         ));
     }
-    if !has(meta, reader, 0o4) {
-        return Err(bad(
+    if !has_right(meta, reader, 0o4) {
+        return Err(refusal(
             format!("git runs as user {}, who cannot read {field} {shown}", reader.uid),
             format!("run `chmod a+r {shown}`: there is no secret in it"),
         ));
@@ -117,14 +133,14 @@ fn check_public(field: &str, path: &Path, meta: &Metadata, reader: Reader) -> Re
     Ok(())
 }
 
-fn may_enter(dir: &Path, reader: Reader) -> bool {
-    fs::metadata(dir).is_ok_and(|meta| has(&meta, reader, 0o1))
+fn may_enter(dir: &Path, reader: FileReader) -> bool {
+    fs::metadata(dir).is_ok_and(|meta| has_right(&meta, reader, 0o1))
 }
 
 /// Returns true if the mode grants `reader` a right (4 read, 1 enter). Children get no
 /// supplementary groups, so owner, group and others are the only cases. The kernel has already
 /// checked this process's own rights.
-fn has(meta: &Metadata, reader: Reader, right: u32) -> bool {
+fn has_right(meta: &Metadata, reader: FileReader, right: u32) -> bool {
     if reader.uid == sys::env::effective_uid() {
         return true;
     }
@@ -136,7 +152,7 @@ fn has(meta: &Metadata, reader: Reader, right: u32) -> bool {
     meta.permissions().mode() >> shift & right != 0
 }
 
-fn bad(message: String, resolution: String) -> Problem {
+fn refusal(message: String, resolution: String) -> Problem {
     Problem::setup(Cause::GitCredentials, message, resolution)
 }
 
@@ -145,7 +161,7 @@ mod tests {
     use std::fs::{self, Permissions};
     use std::os::unix::fs::PermissionsExt;
 
-    use super::{Guard, Reader, check};
+    use super::{FileReader, Protection, check};
     use crate::sys;
 
     #[test]
@@ -155,33 +171,36 @@ mod tests {
         let path = dir.path().join("key");
         fs::write(&path, "x").unwrap();
         let uid = sys::env::effective_uid();
-        let me = Reader { uid, gid: u32::MAX };
-        let other = Reader { uid: uid + 77, gid: u32::MAX };
+        let me = FileReader { uid, gid: u32::MAX };
+        let other = FileReader { uid: uid + 77, gid: u32::MAX };
         let cases = [
-            (0o600, Guard::Secret, me, ""),
-            (0o400, Guard::Secret, me, ""),
-            (0o640, Guard::Secret, me, "chmod 600"),
-            (0o604, Guard::Secret, me, "chmod 600"),
-            (0o600, Guard::Secret, other, "chown"),
-            (0o644, Guard::Public, me, ""),
-            (0o644, Guard::Public, other, ""),
-            (0o600, Guard::Public, other, "chmod a+r"),
-            (0o664, Guard::Public, me, "chmod go-w"),
-            (0o646, Guard::Public, me, "chmod go-w"),
+            (0o600, Protection::Secret, me, ""),
+            (0o400, Protection::Secret, me, ""),
+            (0o640, Protection::Secret, me, "chmod 600"),
+            (0o604, Protection::Secret, me, "chmod 600"),
+            (0o600, Protection::Secret, other, "chown"),
+            (0o644, Protection::Public, me, ""),
+            (0o644, Protection::Public, other, ""),
+            (0o600, Protection::Public, other, "chmod a+r"),
+            (0o664, Protection::Public, me, "chmod go-w"),
+            (0o646, Protection::Public, me, "chmod go-w"),
         ];
-        for (mode, guard, reader, way_out) in cases {
+        for (mode, protection, reader, resolution) in cases {
             fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
-            let said =
-                check("repo.x", &path, guard, reader).err().map(|p| p.into_parts().resolution);
-            match way_out {
-                "" => assert_eq!(said, None, "{mode:o} {guard:?}"),
-                words => assert!(said.unwrap().contains(words), "{mode:o} {guard:?}"),
+            let output =
+                check("repo.x", &path, protection, reader).err().map(|p| p.into_parts().resolution);
+            match resolution {
+                "" => assert_eq!(output, None, "{mode:o} {protection:?}"),
+                words => assert!(output.unwrap().contains(words), "{mode:o} {protection:?}"),
             }
         }
         fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o700)).unwrap();
-        assert!(check("repo.x", &path, Guard::Public, other).is_err(), "a closed folder");
-        assert!(check("repo.x", &dir.path().join("none"), Guard::Public, me).is_err());
-        assert!(check("repo.x", dir.path(), Guard::Public, me).is_err(), "a folder is no file");
+        assert!(check("repo.x", &path, Protection::Public, other).is_err(), "a closed folder");
+        assert!(check("repo.x", &dir.path().join("none"), Protection::Public, me).is_err());
+        assert!(
+            check("repo.x", dir.path(), Protection::Public, me).is_err(),
+            "a folder is no file"
+        );
     }
 }

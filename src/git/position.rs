@@ -44,24 +44,23 @@ pub fn read(git: &Git<'_>, remote: &str, branch: &str) -> Result<TreePosition, P
     }
     let text = done.text();
     let lines: Vec<&str> = text.lines().collect();
-    let commit = |id: &str, tree: &str| Commit { id: id.to_owned(), tree: tree.to_owned() };
-    let standing = |head, upstream, branch: &str| TreePosition {
-        head,
+    let (id, tree, upstream, branch) = match lines[..] {
+        [id, tree, branch] => (id, tree, None, branch),
+        [id, tree, up, up_tree, branch] => (id, tree, Some(Commit::new(up, up_tree)), branch),
+        _ => {
+            return Err(Problem::setup(
+                Cause::GitFailed,
+                format!("git rev-parse in {} answered oddly: {text:?}", git.top.display()),
+                "check the repository with `git status`",
+            ));
+        }
+    };
+    Ok(TreePosition {
+        head: Commit::new(id, tree),
         before: None,
         upstream,
         branch: branch.to_owned(),
-    };
-    match lines[..] {
-        [id, tree, branch] => Ok(standing(commit(id, tree), None, branch)),
-        [id, tree, up, up_tree, branch] => {
-            Ok(standing(commit(id, tree), Some(commit(up, up_tree)), branch))
-        }
-        _ => Err(Problem::setup(
-            Cause::GitFailed,
-            format!("git rev-parse in {} answered oddly: {text:?}", git.top.display()),
-            "check the repository with `git status`",
-        )),
-    }
+    })
 }
 
 fn nothing_committed(git: &Git<'_>, remote: &str, branch: &str) -> Problem {

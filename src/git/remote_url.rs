@@ -5,7 +5,7 @@ use crate::problem::{Cause, Problem};
 
 /// The transport by which git reaches a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Transport {
     /// Http or https, with protocol and host as git passes them to credential helpers.
     Http {
         /// `http` or `https`.
@@ -18,17 +18,17 @@ pub(super) enum Way {
 }
 
 /// Reads the address of a remote as git does (git-clone(1), "Git URLs").
-pub(super) fn way_of(url: &str) -> Way {
+pub(super) fn transport_of(url: &str) -> Transport {
     let lower = url.to_ascii_lowercase();
     let protocol = match (lower.starts_with("https://"), lower.starts_with("http://")) {
         (true, _) => "https",
         (false, true) => "http",
-        (false, false) => return Way::Other,
+        (false, false) => return Transport::Other,
     };
     let rest = &url[protocol.len() + 3..];
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    Way::Http { protocol, host: host.to_owned() }
+    Transport::Http { protocol, host: host.to_owned() }
 }
 
 /// Returns the part of a URL before the `@` of its host: `user` or `user:password`.
@@ -40,16 +40,21 @@ pub(super) fn user_of(url: &str) -> Option<&str> {
 
 /// Returns true if a text contains an http URL with a password, or with a user that may be a token.
 pub(super) fn has_login(text: &str) -> bool {
-    let is_name = |part: &str| {
-        let letters = part.trim_end_matches(|c: char| c.is_ascii_digit());
-        letters.chars().all(char::is_alphabetic) && part.len() < 20
-    };
-    let is_account =
-        |user: &str| !user.contains(':') && user.split(|c: char| !c.is_alphanumeric()).all(is_name);
     let text = text.to_ascii_lowercase();
-    let urls = text.match_indices("http").filter_map(|(at, _)| text.get(at..));
-    let mut of_http = urls.filter(|url| matches!(way_of(url), Way::Http { .. }));
-    of_http.any(|url| user_of(url).is_some_and(|user| !is_account(user)))
+    text.match_indices("http").any(|(at, _)| {
+        let url = &text[at..];
+        matches!(transport_of(url), Transport::Http { .. })
+            && user_of(url).is_some_and(|user| !is_account(user))
+    })
+}
+
+/// Distinguishes an account name from a token: its parts are short, with digits only at their end.
+fn is_account(user: &str) -> bool {
+    !user.contains(':')
+        && user.split(|c: char| !c.is_alphanumeric()).all(|part| {
+            let letters = part.trim_end_matches(|c: char| c.is_ascii_digit());
+            letters.chars().all(char::is_alphabetic) && part.len() < 20
+        })
 }
 
 /// Returns true if the host of a URL is this machine.
@@ -64,9 +69,9 @@ pub(super) fn is_loopback(host: &str) -> bool {
 
 /// Refuses an address that git would take for an option or a program, or that carries a password.
 pub(super) fn check_url(url: &str) -> Result<(), Problem> {
-    let bad = |why: &str, way_out: &str| {
+    let bad = |why: &str, resolution: &str| {
         let message = format!("repo.url {} {why}", redact(url));
-        Err(Problem::setup(Cause::RepoUrl, message, way_out))
+        Err(Problem::setup(Cause::RepoUrl, message, resolution))
     };
     if url.is_empty() || url.starts_with('-') || url.chars().any(char::is_control) {
         return bad("is not the address of a repository", "correct repo.url");
@@ -88,23 +93,23 @@ pub(super) fn check_url(url: &str) -> Result<(), Problem> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Way, check_url, is_loopback, way_of};
+    use super::{Transport, check_url, is_loopback, transport_of};
 
     #[test]
     fn ways_are_read() {
-        let http = |protocol, host: &str| Way::Http { protocol, host: host.to_owned() };
+        let http = |protocol, host: &str| Transport::Http { protocol, host: host.to_owned() };
         let cases = [
             ("https://git.example/x.git", http("https", "git.example")),
             ("HTTPS://git.example:8443/x", http("https", "git.example:8443")),
             ("https://me@git.example", http("https", "git.example")),
             ("https://a@b@git.example/c@d", http("https", "git.example")),
             ("http://127.0.0.1:80?x", http("http", "127.0.0.1:80")),
-            ("ssh://git@git.example/x", Way::Other),
-            ("git@git.example:x.git", Way::Other),
-            ("/srv/git/x.git", Way::Other),
+            ("ssh://git@git.example/x", Transport::Other),
+            ("git@git.example:x.git", Transport::Other),
+            ("/srv/git/x.git", Transport::Other),
         ];
         for (url, expected) in cases {
-            assert_eq!(way_of(url), expected, "{url}");
+            assert_eq!(transport_of(url), expected, "{url}");
         }
     }
 

@@ -26,10 +26,10 @@ pub fn retry_if_damaged<'a, T>(
         Err(problem) if problem.cause == Cause::GitCorrupt => problem,
         outcome => return outcome,
     };
-    log::warn!("{}; fetching {branch} anew beside it", problem.message);
-    repair(git, remote, branch).map_err(|mending| {
-        let why = &mending.message;
-        let message = format!("{}; it could not be mended: {why}", problem.message);
+    log::warn!("{}; fetching {branch} again to repair it", problem.message);
+    repair(git, remote, branch).map_err(|failure| {
+        let why = &failure.message;
+        let message = format!("{}; it could not be repaired: {why}", problem.message);
         problem.clone().saying(message)
     })?;
     log::warn!("added what {remote} has of {branch} to {}", git.top.display());

@@ -31,14 +31,14 @@ const PARTS: [(&str, u32); 8] = [
 /// A larger configuration is taken to include something.
 const BYTES_MAX: u64 = 1 << 20;
 
-const MEANWHILE: &str = "what runs is healed until then, and follows git no more";
+const MEANWHILE: &str = "until then the running version is healed, but does not follow git";
 
 /// Refuses a repository that anybody but root or its owner can change, or substitute at the path
 /// `named`. In another user's tree git runs as that user, whose configuration needs no check.
 pub(super) fn check(git: &Git<'_>, named: &Path) -> Result<(), Problem> {
     if let Some(owner) = git.identity {
-        check_way_to_tree(named, Some(owner))?;
-        return check_way_to_tree(&git.common_dir().join("config"), Some(owner));
+        check_tree_path(named, Some(owner))?;
+        return check_tree_path(&git.common_dir().join("config"), Some(owner));
     }
     if !git.runs_as_root() {
         return Ok(());
@@ -76,16 +76,16 @@ pub(super) fn check_submodule(git: &Git<'_>, store: &Path) -> Result<(), Problem
 /// Distrusts a tree that belongs to another user. Signed commits need this: the owner could change
 /// files and objects after their signature was checked.
 #[must_use]
-pub fn require_own_tree<'a>(mut git: Git<'a>) -> Git<'a> {
+pub fn require_own_tree(mut git: Git<'_>) -> Git<'_> {
     if let (Some(owner), None) = (git.identity, &git.distrust) {
         let top = git.top.display();
         git.distrust = Some(Problem::setup(
             Cause::AllowedSigners,
             format!(
-                "repo.allowed_signers decides nothing in {top}: it belongs to user {}, who can change what was signed",
+                "repo.allowed_signers has no effect in {top}: it belongs to user {}, who can change what was signed",
                 owner.uid
             ),
-            format!("clone the repository anew as root, where only root can write; {MEANWHILE}"),
+            format!("clone the repository again as root, where only root can write; {MEANWHILE}"),
         ));
     }
     git
@@ -93,18 +93,18 @@ pub fn require_own_tree<'a>(mut git: Git<'a>) -> Git<'a> {
 
 /// Opens a tree that failed [`check`] for reading only. Git runs as an unprivileged user, and
 /// nothing is deployed from the tree, but the current release can still be healed.
-pub(super) fn open_distrusted<'a>(mut git: Git<'a>, problem: Problem) -> Result<Git<'a>, Problem> {
+pub(super) fn open_distrusted(mut git: Git<'_>, problem: Problem) -> Result<Git<'_>, Problem> {
     let way = git.git_dir.join("config");
     let mut owners = way.ancestors().filter_map(|part| part.metadata().ok());
     let other = owners.find(|meta| meta.uid() != 0);
     git.identity = Some(other.map_or(Identity::NOBODY, |meta| Identity::of_owner(&meta)));
     git.home = PathBuf::from("/nonexistent");
     // Lets that user read a tree that they do not own. Git before 2.38 ignores this setting here.
-    git.means.settings.push("safe.directory=*".to_owned());
+    git.credentials.settings.push("safe.directory=*".to_owned());
     match git.run(&["rev-parse", "HEAD"]) {
         Ok(done) if done.ok() => {
-            let way_out = format!("{}; {MEANWHILE}", problem.resolution);
-            Ok(Git { distrust: Some(problem.mended_by(way_out)), ..git })
+            let resolution = format!("{}; {MEANWHILE}", problem.resolution);
+            Ok(Git { distrust: Some(problem.mended_by(resolution)), ..git })
         }
         _ => Err(problem),
     }
@@ -138,9 +138,9 @@ fn check_root_only(git: &Git<'_>, path: &Path) -> Result<(), Problem> {
 
 fn open_to_others(git: &Git<'_>, path: &Path, distrust: &Distrust) -> Problem {
     let (top, common) = (git.top.display(), git.common_dir());
-    let mut way_out = distrust.way_out();
+    let mut resolution = distrust.way_out();
     if path.starts_with(&common) && distrust.fix.is_some() {
-        way_out += &format!(", and the same for all that is in {}", common.display());
+        resolution += &format!(", and the same for all that is in {}", common.display());
     }
     Problem::setup(
         Cause::GitConfigOpen,
@@ -149,13 +149,13 @@ fn open_to_others(git: &Git<'_>, path: &Path, distrust: &Distrust) -> Problem {
             path.display(),
             distrust.why
         ),
-        way_out,
+        resolution,
     )
 }
 
 /// Refuses a folder for a working tree that anybody but root and `owner` could replace. Without an
 /// owner, the folder need not exist yet.
-pub(super) fn check_way_to_tree(dir: &Path, owner: Option<Identity>) -> Result<(), Problem> {
+pub(super) fn check_tree_path(dir: &Path, owner: Option<Identity>) -> Result<(), Problem> {
     let verdict = match owner {
         Some(owner) => trust::check(dir, Owners::TreeOf(owner.uid)),
         None => trust::check_before_making(dir),

@@ -7,7 +7,7 @@ use crate::problem::foreign::git::KeygenMessage;
 
 /// The format of a commit's signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+pub(super) enum SignatureFormat {
     /// Made by `ssh-keygen -Y sign`.
     Ssh,
     /// Made by gpg.
@@ -31,9 +31,9 @@ pub(super) enum SignatureFlaw {
 
 /// A signed commit, taken apart.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Signed {
+pub(super) struct SignedCommit {
     /// The format of the signature.
-    pub(super) format: Format,
+    pub(super) format: SignatureFormat,
     /// The signature as the tool made it.
     pub(super) signature: Vec<u8>,
     /// The signed bytes: the commit without its signature.
@@ -51,7 +51,10 @@ pub(super) struct Signed {
 ///
 /// # Errors
 /// The reason why the signature is rejected.
-pub(super) fn take_apart(commit: &[u8], id: &str) -> Result<Option<Signed>, &'static str> {
+pub(super) fn split_signature(
+    commit: &[u8],
+    id: &str,
+) -> Result<Option<SignedCommit>, &'static str> {
     let own: &[u8] = if id.len() == 40 { b"gpgsig" } else { b"gpgsig-sha256" };
     let blank_line = commit.windows(2).position(|two| two == b"\n\n");
     let (head, message) = commit.split_at(blank_line.map_or(commit.len(), |at| at + 1));
@@ -87,11 +90,11 @@ pub(super) fn take_apart(commit: &[u8], id: &str) -> Result<Option<Signed>, &'st
     let Some(signature) = signature else { return Ok(None) };
     let made_at = made_at.ok_or("it does not say when it was made")?;
     let format = match () {
-        () if signature.starts_with(b"-----BEGIN SSH SIGNATURE-----") => Format::Ssh,
-        () if signature.starts_with(b"-----BEGIN PGP SIGNATURE-----") => Format::OpenPgp,
-        () => Format::Other,
+        () if signature.starts_with(b"-----BEGIN SSH SIGNATURE-----") => SignatureFormat::Ssh,
+        () if signature.starts_with(b"-----BEGIN PGP SIGNATURE-----") => SignatureFormat::OpenPgp,
+        () => SignatureFormat::Other,
     };
-    Ok(Some(Signed { format, signature, payload, made_at }))
+    Ok(Some(SignedCommit { format, signature, payload, made_at }))
 }
 
 /// Splits a header line into name and value.
@@ -108,41 +111,45 @@ fn time_in(committer: &[u8]) -> Option<DateTime<Utc>> {
 }
 
 /// Classifies the output of ssh-keygen for a rejected signature.
-pub(super) fn ssh_flaw(said: &str) -> SignatureFlaw {
+pub(super) fn ssh_flaw(output: &str) -> SignatureFlaw {
     match () {
-        () if KeygenMessage::Expired.is_in(said) => SignatureFlaw::Expired,
-        () if KeygenMessage::Revoked.is_in(said) => SignatureFlaw::Revoked,
-        () if KeygenMessage::UnknownSigner.is_in(said) => SignatureFlaw::Unknown,
+        () if KeygenMessage::Expired.is_in(output) => SignatureFlaw::Expired,
+        () if KeygenMessage::Revoked.is_in(output) => SignatureFlaw::Revoked,
+        () if KeygenMessage::UnknownSigner.is_in(output) => SignatureFlaw::Unknown,
         () => SignatureFlaw::Bad,
     }
 }
 
 /// Returns true if gpg's status lines report exactly one signature, good and by a valid key.
-pub(super) fn openpgp_is_good(said: &str) -> bool {
+pub(super) fn openpgp_is_good(output: &str) -> bool {
     const VERDICTS: [&str; 6] = ["GOODSIG", "EXPSIG", "EXPKEYSIG", "REVKEYSIG", "BADSIG", "ERRSIG"];
-    let states = said.lines().filter_map(|line| line.strip_prefix("[GNUPG:] ")?.split(' ').next());
+    let states =
+        output.lines().filter_map(|line| line.strip_prefix("[GNUPG:] ")?.split(' ').next());
     states.filter(|state| VERDICTS.contains(state)).eq(["GOODSIG"])
 }
 
 /// Classifies gpg's status lines for a rejected signature (gnupg, doc/DETAILS).
-pub(super) fn openpgp_flaw(said: &str) -> SignatureFlaw {
-    let states: Vec<&str> = said
+pub(super) fn openpgp_flaw(output: &str) -> SignatureFlaw {
+    let states: Vec<&str> = output
         .lines()
         .filter_map(|line| line.strip_prefix("[GNUPG:] ")?.split_whitespace().next())
         .collect();
-    let has = |state: &str| states.contains(&state);
     match () {
-        () if has("BADSIG") => SignatureFlaw::Bad,
-        () if has("REVKEYSIG") || has("KEYREVOKED") => SignatureFlaw::Revoked,
-        () if has("EXPKEYSIG") || has("EXPSIG") => SignatureFlaw::Expired,
-        () if has("NO_PUBKEY") => SignatureFlaw::Unknown,
+        () if states.contains(&"BADSIG") => SignatureFlaw::Bad,
+        () if states.contains(&"REVKEYSIG") || states.contains(&"KEYREVOKED") => {
+            SignatureFlaw::Revoked
+        }
+        () if states.contains(&"EXPKEYSIG") || states.contains(&"EXPSIG") => SignatureFlaw::Expired,
+        () if states.contains(&"NO_PUBKEY") => SignatureFlaw::Unknown,
         () => SignatureFlaw::Bad,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Format, SignatureFlaw, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart};
+    use super::{
+        SignatureFlaw, SignatureFormat, openpgp_flaw, openpgp_is_good, split_signature, ssh_flaw,
+    };
 
     const HEAD: &str = "tree aa\nauthor a <a> 1 +0000\ncommitter a > 5 b <a> 17 +0200\n";
     const SSH: &str =
@@ -155,8 +162,8 @@ mod tests {
         for (name, id) in [("gpgsig", "a".repeat(40)), ("gpgsig-sha256", "a".repeat(64))] {
             let merged = "mergetag object\n type commit\n gpgsig x\n";
             let commit = format!("{HEAD}{merged}{name} {SSH}{TAIL}");
-            let signed = take_apart(commit.as_bytes(), &id).unwrap().unwrap();
-            assert_eq!(signed.format, Format::Ssh);
+            let signed = split_signature(commit.as_bytes(), &id).unwrap().unwrap();
+            assert_eq!(signed.format, SignatureFormat::Ssh);
             assert_eq!(String::from_utf8(signed.payload).unwrap(), format!("{HEAD}{merged}{TAIL}"));
             assert_eq!(String::from_utf8(signed.signature).unwrap(), SSH.replace("\n ", "\n"));
             assert_eq!(signed.made_at.timestamp(), 17);
@@ -166,9 +173,15 @@ mod tests {
     #[test]
     fn a_commit_is_signed_once_or_not_at_all() {
         let cases = [
-            (format!("{HEAD}gpgsig {PGP}{TAIL}"), Ok(Some(Format::OpenPgp))),
-            (format!("{HEAD}gpgsig -----BEGIN SIGNED MESSAGE-----\n"), Ok(Some(Format::Other))),
-            (format!("{HEAD}gpgsig -----BEGIN PGP MESSAGE-----\n"), Ok(Some(Format::Other))),
+            (format!("{HEAD}gpgsig {PGP}{TAIL}"), Ok(Some(SignatureFormat::OpenPgp))),
+            (
+                format!("{HEAD}gpgsig -----BEGIN SIGNED MESSAGE-----\n"),
+                Ok(Some(SignatureFormat::Other)),
+            ),
+            (
+                format!("{HEAD}gpgsig -----BEGIN PGP MESSAGE-----\n"),
+                Ok(Some(SignatureFormat::Other)),
+            ),
             (format!("{HEAD}{TAIL}"), Ok(None)),
             (format!("{HEAD}mergetag object\n gpgsig {PGP}{TAIL}"), Ok(None)),
             (String::new(), Ok(None)),
@@ -183,7 +196,7 @@ mod tests {
             (format!("committer a <a> -1 +0000\ngpgsig {SSH}\n"), Err(())),
         ];
         for (commit, expected) in cases {
-            let found = take_apart(commit.as_bytes(), &"a".repeat(40));
+            let found = split_signature(commit.as_bytes(), &"a".repeat(40));
             let found = found.map(|signed| signed.map(|signed| signed.format)).map_err(|_| ());
             assert_eq!(found, expected, "{commit}");
         }
@@ -199,8 +212,8 @@ mod tests {
             ("gpg: [GNUPG:] GOODSIG in a name", false),
             ("", false),
         ];
-        for (said, expected) in cases {
-            assert_eq!(openpgp_is_good(said), expected, "{said}");
+        for (output, expected) in cases {
+            assert_eq!(openpgp_is_good(output), expected, "{output}");
         }
     }
 
@@ -220,8 +233,8 @@ mod tests {
             ("Signature verification failed: incorrect signature", SignatureFlaw::Bad),
             ("", SignatureFlaw::Bad),
         ];
-        for (said, expected) in ssh {
-            assert_eq!(ssh_flaw(said), expected, "{said}");
+        for (output, expected) in ssh {
+            assert_eq!(ssh_flaw(output), expected, "{output}");
         }
         let openpgp = [
             ("[GNUPG:] NEWSIG\n[GNUPG:] BADSIG 1 Ada", SignatureFlaw::Bad),
@@ -230,8 +243,8 @@ mod tests {
             ("[GNUPG:] ERRSIG 1 1 8 00\n[GNUPG:] NO_PUBKEY 1", SignatureFlaw::Unknown),
             ("gpg: NO_PUBKEY in a name", SignatureFlaw::Bad),
         ];
-        for (said, expected) in openpgp {
-            assert_eq!(openpgp_flaw(said), expected, "{said}");
+        for (output, expected) in openpgp {
+            assert_eq!(openpgp_flaw(output), expected, "{output}");
         }
     }
 }

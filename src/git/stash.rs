@@ -9,9 +9,9 @@ use super::differences;
 use super::handle::Git;
 use super::moves::{Move, Moves, movable};
 use super::objects::{Blob, Commit};
-use super::submodules::connected::{self, Store};
-use super::submodules::updates::{self, Going};
-use super::worktree_hash::{self, OnDisk};
+use super::submodules::connected::{self, StoreLink};
+use super::submodules::updates::{self, SubmoduleUpdate};
+use super::worktree_hash::{self, DiskHash};
 use crate::problem::{Cause, Problem};
 
 /// The most objects in one search of the history, because arguments have a limit.
@@ -92,8 +92,8 @@ pub(super) fn save_local_work(
         false => record_edits(git, moving)?,
     };
     // The local commits are ancestors of the commit that records the edits.
-    let head = || (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
-    let Some(commit) = edits.or_else(head) else { return Ok(None) };
+    let head = (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
+    let Some(commit) = edits.or(head) else { return Ok(None) };
     Ok(Some(SavedWork { reference: save(git, &commit, moves.save_as)?, work }))
 }
 
@@ -129,7 +129,7 @@ pub fn delete(git: &Git<'_>, references: &[String]) -> Result<(), Problem> {
         return Ok(());
     }
     let feed: String = references.iter().map(|name| format!("delete {name}\n")).collect();
-    git.check_fed(&["update-ref", "--stdin"], Some(feed.into_bytes()))?;
+    git.check_with_input(&["update-ref", "--stdin"], Some(feed.into_bytes()))?;
     Ok(())
 }
 
@@ -161,8 +161,8 @@ fn record_edits(git: &Git<'_>, moving: &[&Move]) -> Result<Option<String>, Probl
         names.extend_from_slice(change.name.as_bytes());
         names.push(0);
     }
-    for look_again in ["--no-assume-unchanged", "--no-skip-worktree"] {
-        git.check_fed(&["update-index", look_again, "-z", "--stdin"], Some(names.clone()))?;
+    for flag in ["--no-assume-unchanged", "--no-skip-worktree"] {
+        git.check_with_input(&["update-index", flag, "-z", "--stdin"], Some(names.clone()))?;
     }
     let made = git.check(&["stash", "create", "local work that renew moved aside"])?;
     let commit = made.text().trim().to_owned();
@@ -181,8 +181,9 @@ fn edited_paths(
         return Ok(Vec::new());
     }
     // An index entry that equals the checked-out commit's is not local work.
-    let taught = |(change, indexed): &(&Move, &Blob)| change.to.as_ref() == Some(indexed);
-    let staged = match moves.from.head.id == moves.target.id && tracked.iter().all(taught) {
+    let index_is_target =
+        tracked.iter().all(|(change, indexed)| change.to.as_ref() == Some(indexed));
+    let staged = match moves.from.head.id == moves.target.id && index_is_target {
         true => Vec::new(),
         false => differences::raw_diff(git, &["--cached", &moves.from.head.id])?,
     };
@@ -209,11 +210,11 @@ fn edited_paths(
 
 /// Returns the hash taken during the comparison with the target, if it also applies to a comparison
 /// with the index and the file has not changed since.
-fn cached_hash<'m>(git: &Git<'_>, change: &'m Move, indexed: &Blob) -> Option<&'m OnDisk> {
+fn cached_hash<'m>(git: &Git<'_>, change: &'m Move, indexed: &Blob) -> Option<&'m DiskHash> {
     let as_expected = change.to.as_ref() == Some(indexed);
     let found = change.on_disk.as_deref()?;
     let known = as_expected || found.oid == indexed.oid;
-    (known && found.is_still(&git.top.join(&change.name))).then_some(found)
+    (known && found.is_current(&git.top.join(&change.name))).then_some(found)
 }
 
 /// Returns the paths in `sought` whose content is in no commit.
@@ -233,7 +234,7 @@ fn uncommitted<'n>(
         feed.extend(name.as_bytes().iter().filter(|byte| **byte != b'\n'));
         feed.push(b'\n');
     }
-    let done = git.check_fed(&["cat-file", "--batch-check"], Some(feed))?;
+    let done = git.check_with_input(&["cat-file", "--batch-check"], Some(feed))?;
     let text = done.text();
     let answers: Vec<&str> = text.lines().collect();
     if answers.len() != 2 * sought.len() {
@@ -286,7 +287,7 @@ fn added_or_removed(
     for chunk in sought.chunks(SOUGHT_MAX) {
         let mut args: Vec<String> = fixed.split(' ').map(str::to_owned).collect();
         args.extend(chunk.iter().map(|oid| format!("--find-object={oid}")));
-        let done = git.check_fed(&args, Some(commits.clone()))?;
+        let done = git.check_with_input(&args, Some(commits.clone()))?;
         found.extend(done.text().split_whitespace().map(str::to_owned));
     }
     Ok(found)
@@ -299,9 +300,9 @@ fn edited_in_submodules(
     target: &Commit,
 ) -> Result<Vec<String>, Problem> {
     let mut edited = Vec::new();
-    for Going { change, commit, module, .. } in updates::list(git, moving, target)? {
-        if !matches!(connected::connection(git, &change.name), Store::Own(store) if store == module.git_dir)
-        {
+    for SubmoduleUpdate { change, commit, module, .. } in updates::list(git, moving, target)? {
+        let link = connected::connection(git, &change.name);
+        if !matches!(link, StoreLink::Own(store) if store == module.git_dir) {
             continue;
         }
         let (from, changes) =

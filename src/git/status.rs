@@ -56,9 +56,9 @@ mod tests {
         let whole = format!(
             "# branch.oid {id}\0# branch.head main\0# branch.upstream origin/main\0# branch.ab +0 -0\0"
         );
-        let look = |text: &str| settled(text, "main", "origin/main");
-        assert_eq!(look(&whole), Some(id.clone()));
-        assert_eq!(look(&format!("{whole}# stash 2\0")), Some(id));
+        let parse = |text: &str| settled(text, "main", "origin/main");
+        assert_eq!(parse(&whole), Some(id.clone()));
+        assert_eq!(parse(&format!("{whole}# stash 2\0")), Some(id));
         for (from, to) in [
             ("branch.head main", "branch.head (detached)"),
             ("upstream origin/main", "upstream origin/other"),
@@ -70,7 +70,7 @@ mod tests {
             ("+0 -0\0", "+0 -0\x001 .M N... 100644 100644 100644 aa bb f\0"),
             ("+0 -0\0", "+0 -0\0u UU N... 100644 100644 100644 100644 aa bb cc f\0"),
         ] {
-            assert_eq!(look(&whole.replace(from, to)), None, "{to}");
+            assert_eq!(parse(&whole.replace(from, to)), None, "{to}");
         }
     }
 }

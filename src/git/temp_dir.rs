@@ -11,21 +11,22 @@ use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
 
 /// A folder in which the signature tools run.
-pub(super) struct Room<'g> {
+pub(super) struct SignatureDir<'g> {
     git: &'g Git<'g>,
     dir: TempDir,
 }
 
-impl<'g> Room<'g> {
+impl<'g> SignatureDir<'g> {
     /// Creates an empty folder.
-    pub(super) fn of(git: &'g Git<'g>) -> Result<Room<'g>, Problem> {
-        let dir = TempDir::create_in(&sys::trust::temp_dir()).map_err(|cause| no_room(&cause))?;
-        Ok(Room { git, dir })
+    pub(super) fn create(git: &'g Git<'g>) -> Result<SignatureDir<'g>, Problem> {
+        let dir =
+            TempDir::create_in(&sys::trust::temp_dir()).map_err(|cause| cannot_write(&cause))?;
+        Ok(SignatureDir { git, dir })
     }
 
     /// Writes a file into the folder.
-    pub(super) fn put(&self, name: &str, content: &[u8]) -> Result<(), Problem> {
-        Files::OWN.write(&self.dir.path().join(name), content).map_err(|cause| no_room(&cause))
+    pub(super) fn write(&self, name: &str, content: &[u8]) -> Result<(), Problem> {
+        Files::OWN.write(&self.dir.path().join(name), content).map_err(|cause| cannot_write(&cause))
     }
 
     /// Runs a tool as this process's user, with the folder as its working and home directory.
@@ -56,7 +57,7 @@ impl<'g> Room<'g> {
     }
 }
 
-fn no_room(cause: &io::Error) -> Problem {
+fn cannot_write(cause: &io::Error) -> Problem {
     Problem::setup(
         Cause::TempDir,
         format!("cannot make temporary files: {cause}"),

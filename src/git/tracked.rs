@@ -18,8 +18,7 @@ pub struct Tracked {
 
 impl Tracked {
     pub(super) fn read(text: Vec<u8>) -> Tracked {
-        let ends = text.iter().enumerate().filter(|(_, byte)| **byte == 0).map(|(at, _)| at + 1);
-        let starts = std::iter::once(0).chain(ends).filter(|start| *start < text.len()).collect();
+        let starts = (0..text.len()).filter(|&at| at == 0 || text[at - 1] == 0).collect();
         Tracked { text, starts }
     }
 
@@ -32,11 +31,14 @@ impl Tracked {
     pub fn has(&self, path: &Path) -> bool {
         let path = path.as_os_str().as_bytes();
         let folder = [path, b"/"].concat();
-        let from = |bound: &[u8]| {
-            let place = self.starts.partition_point(|start| self.path(*start) < bound);
-            self.starts.get(place).map(|start| self.path(*start))
-        };
-        from(path) == Some(path) || from(&folder).is_some_and(|next| next.starts_with(&folder))
+        self.first_from(path) == Some(path)
+            || self.first_from(&folder).is_some_and(|next| next.starts_with(&folder))
+    }
+
+    /// Returns the first path that does not sort before `bound`.
+    fn first_from(&self, bound: &[u8]) -> Option<&[u8]> {
+        let position = self.starts.partition_point(|start| self.path(*start) < bound);
+        self.starts.get(position).map(|start| self.path(*start))
     }
 }
 

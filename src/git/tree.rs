@@ -6,19 +6,18 @@ use std::path::PathBuf;
 
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree, malformed};
-use super::names::PathFlaw;
-use super::submodules::fetch::{Above, ensure_commit};
+use super::submodules::fetch::{ParentRepository, ensure_commit};
 use super::submodules::gitmodules;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Problem, Trouble};
 
 /// The listing of a tree and its submodules, while it is being built.
 #[derive(Debug, Default)]
-struct Whole {
+struct ExpandedTree {
     /// Records in the format of `git ls-tree`.
     text: String,
     submodules: Vec<String>,
-    lacking: BTreeMap<String, Problem>,
+    unavailable: BTreeMap<String, Problem>,
 }
 
 /// Lists the paths of a tree, including those in submodules if the handle follows them.
@@ -35,9 +34,9 @@ fn list_without_submodules(git: &Git<'_>, tree: &str) -> Result<Listing, Problem
     let args = ["ls-tree", "-r", "-t", "-z", "-l", "--full-tree", tree];
     let done = git.run(&args)?;
     if !done.ok() {
-        let said = done.complaint();
-        return Err(match GitMessage::MalformedTree.is_in(&said) {
-            true => malformed(tree, &format!("cannot be read: {said}")),
+        let output = done.complaint();
+        return Err(match GitMessage::MalformedTree.is_in(&output) {
+            true => malformed(tree, &format!("cannot be read: {output}")),
             false => git.failed(&args, &done),
         });
     }
@@ -68,18 +67,17 @@ fn check_names(git: &Git<'_>, tree: &str, listing: &Listing) -> Result<(), Probl
 /// # Errors
 /// When the tree of a submodule is refused, the result is too large, or renew is interrupted.
 fn expand_submodules(git: &Git<'_>, tree: &str, own: Listing) -> Result<Listing, Problem> {
-    let has_none = || own.entries().all(|entry| entry.kind != EntryKind::Submodule);
-    if git.submodules.is_none() || has_none() {
+    if git.submodules.is_none() || own.entries().all(|entry| entry.kind != EntryKind::Submodule) {
         return Ok(own);
     }
     let address = gitmodules::base_url(git)?;
-    let above = Above { place: PathBuf::new(), address, path: String::new(), depth: 0 };
-    let mut whole = Whole::default();
+    let above = ParentRepository { place: PathBuf::new(), address, path: String::new(), depth: 0 };
+    let mut whole = ExpandedTree::default();
     add_repository(git, &own, &above, &mut whole)?;
-    let refuse = |flaw: PathFlaw| malformed(tree, &flaw.to_string());
-    let listing = Listing::parse(whole.text.into_bytes()).map_err(refuse)?;
+    let listing = Listing::parse(whole.text.into_bytes())
+        .map_err(|flaw| malformed(tree, &flaw.to_string()))?;
     let mut listing = listing.within_limits(tree)?;
-    (listing.submodules, listing.lacking) = (whole.submodules, whole.lacking);
+    (listing.submodules, listing.unavailable) = (whole.submodules, whole.unavailable);
     Ok(listing)
 }
 
@@ -87,14 +85,14 @@ fn expand_submodules(git: &Git<'_>, tree: &str, own: Listing) -> Result<Listing,
 fn add_repository(
     git: &Git<'_>,
     own: &Listing,
-    above: &Above,
-    to: &mut Whole,
+    above: &ParentRepository,
+    to: &mut ExpandedTree,
 ) -> Result<(), Problem> {
-    let is_file =
-        |entry: &TreeEntry<'_>| matches!(entry.kind, EntryKind::File | EntryKind::Program);
-    let described = match own.entry(".gitmodules").filter(is_file) {
-        Some(file) => gitmodules::read(git, file.oid)?,
-        None => BTreeMap::new(),
+    let described = match own.entry(".gitmodules") {
+        Some(file) if matches!(file.kind, EntryKind::File | EntryKind::Program) => {
+            gitmodules::read(git, file.oid)?
+        }
+        Some(_) | None => BTreeMap::new(),
     };
     for entry in own.entries() {
         let path = format!("{}{}", above.path, entry.path);
@@ -113,7 +111,7 @@ fn add_repository(
             Err(problem) => {
                 log::info!("{problem}");
                 to.text.push_str(&entry.record(&path));
-                to.lacking.insert(path, problem);
+                to.unavailable.insert(path, problem);
             }
         }
     }

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use chrono::Local;
 
 use super::handle::Git;
-use super::permissions::{self, Guard};
+use super::permissions::{self, Protection};
 use super::signature::{
-    Format, SignatureFlaw, Signed, openpgp_flaw, openpgp_is_good, ssh_flaw, take_apart,
+    SignatureFlaw, SignatureFormat, SignedCommit, openpgp_flaw, openpgp_is_good, split_signature,
+    ssh_flaw,
 };
-use super::temp_dir::Room;
+use super::temp_dir::SignatureDir;
 use crate::problem::foreign::git::KeygenMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::trust::{self, Owners, ReadError};
@@ -53,16 +54,20 @@ impl AllowedSigners {
     /// tree.
     pub fn read(path: &Path, git: &Git<'_>) -> Result<AllowedSigners, Problem> {
         let shown = path.display();
-        let bad = |why: &str, way_out: &str| {
-            Problem::setup(Cause::AllowedSigners, format!("{FIELD} {shown} {why}"), way_out)
+        let bad = |why: &str, resolution: &str| {
+            Problem::setup(Cause::AllowedSigners, format!("{FIELD} {shown} {why}"), resolution)
         };
         // The tools get a copy that renew reads, so only write access matters.
-        permissions::check(FIELD, path, Guard::Public, permissions::Reader::ourselves()).map_err(
-            |mut problem| {
-                problem.cause = Cause::AllowedSigners;
-                problem
-            },
-        )?;
+        permissions::check(
+            FIELD,
+            path,
+            Protection::Public,
+            permissions::FileReader::current_process(),
+        )
+        .map_err(|mut problem| {
+            problem.cause = Cause::AllowedSigners;
+            problem
+        })?;
         if fs::canonicalize(path).is_ok_and(|real| git.inside(&real).is_some()) {
             return Err(bad(
                 "lies in the working tree: a commit could bring its own signers",
@@ -92,7 +97,7 @@ impl AllowedSigners {
     /// are missing.
     pub fn verify(&self, git: &Git<'_>, commit: &str) -> Result<(), Problem> {
         let raw = git.check(&["cat-file", "commit", commit])?.stdout;
-        let taken = take_apart(&raw, commit)
+        let taken = split_signature(&raw, commit)
             .map_err(|why| self.refusal(commit, SignatureFlaw::Bad, why))?;
         let Some(signed) = taken else {
             return Err(Problem::setup(
@@ -101,34 +106,34 @@ impl AllowedSigners {
                 format!("sign it (`git commit -S`) with a key of {}", self.path.display()),
             ));
         };
-        let room = Room::of(git)?;
-        room.put("signature", &signed.signature)?;
+        let dir = SignatureDir::create(git)?;
+        dir.write("signature", &signed.signature)?;
         let verdict = match (&self.signers, signed.format) {
-            (Signers::Ssh(list), Format::Ssh) => by_ssh(&room, list, &signed)?,
-            (Signers::OpenPgp(keys), Format::OpenPgp) => {
-                room.put("gpg.conf", GPG_CONF.as_bytes())?;
-                let imported = room.run("gpg", &["--import"], keys)?;
+            (Signers::Ssh(list), SignatureFormat::Ssh) => verify_ssh(&dir, list, &signed)?,
+            (Signers::OpenPgp(keys), SignatureFormat::OpenPgp) => {
+                dir.write("gpg.conf", GPG_CONF.as_bytes())?;
+                let imported = dir.run("gpg", &["--import"], keys)?;
                 log::debug!("gpg --import: {}", imported.complaint());
-                by_openpgp(&room, &signed)?
+                verify_openpgp(&dir, &signed)?
             }
-            (Signers::Keybox(keys), Format::OpenPgp) => {
-                room.put("gpg.conf", GPG_CONF.as_bytes())?;
-                room.put("pubring.kbx", keys)?;
-                by_openpgp(&room, &signed)?
+            (Signers::Keybox(keys), SignatureFormat::OpenPgp) => {
+                dir.write("gpg.conf", GPG_CONF.as_bytes())?;
+                dir.write("pubring.kbx", keys)?;
+                verify_openpgp(&dir, &signed)?
             }
-            (_, Format::Ssh | Format::OpenPgp | Format::Other) => {
+            (_, SignatureFormat::Ssh | SignatureFormat::OpenPgp | SignatureFormat::Other) => {
                 Err((SignatureFlaw::Unknown, "it is a signature of another kind".to_owned()))
             }
         };
-        verdict.map_err(|(flaw, said)| self.refusal(commit, flaw, &said))
+        verdict.map_err(|(flaw, output)| self.refusal(commit, flaw, &output))
     }
 
-    fn refusal(&self, commit: &str, flaw: SignatureFlaw, said: &str) -> Problem {
+    fn refusal(&self, commit: &str, flaw: SignatureFlaw, output: &str) -> Problem {
         let list = self.path.display();
-        let (reason, what, way_out) = match flaw {
+        let (reason, what, resolution) = match flaw {
             SignatureFlaw::Unknown => (
                 Cause::UnknownSigner,
-                "is signed by nobody who may",
+                "is not signed by an allowed signer",
                 format!("sign it with a key of {list}, or add the key of its signer there"),
             ),
             SignatureFlaw::Expired => (
@@ -138,7 +143,7 @@ impl AllowedSigners {
             ),
             SignatureFlaw::Revoked => (
                 Cause::KeyRevoked,
-                "is signed with a key that its owner called back",
+                "is signed with a revoked key",
                 "sign it with another key, and find out who pushed it".to_owned(),
             ),
             SignatureFlaw::Bad => (
@@ -147,33 +152,42 @@ impl AllowedSigners {
                 "sign it again; a commit that was tampered with looks like this".to_owned(),
             ),
         };
-        let said: Vec<&str> = said.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-        Problem::setup(reason, format!("commit {commit} {what}: {}", said.join(", ")), way_out)
+        let output: Vec<&str> =
+            output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        Problem::setup(reason, format!("commit {commit} {what}: {}", output.join(", ")), resolution)
     }
 }
 
 /// The result of a verification; for a rejection, the reason and the tool's output.
-type Verdict = Result<(), (SignatureFlaw, String)>;
+type Verification = Result<(), (SignatureFlaw, String)>;
 
 /// Verifies with ssh-keygen that a listed key signed the commit, and that the key is valid both at
 /// the committer date and now.
-fn by_ssh(room: &Room<'_>, list: &[u8], signed: &Signed) -> Result<Verdict, Problem> {
-    room.put("allowed_signers", list)?;
+fn verify_ssh(
+    dir: &SignatureDir<'_>,
+    list: &[u8],
+    signed: &SignedCommit,
+) -> Result<Verification, Problem> {
+    dir.write("allowed_signers", list)?;
     let then = signed.made_at.with_timezone(&Local).format("-Overify-time=%Y%m%d%H%M%S");
-    let verdict = by_ssh_at(room, signed, &[&then.to_string()])?;
-    if verdict.is_err() { Ok(verdict) } else { by_ssh_at(room, signed, &[]) }
+    let verdict = verify_ssh_at(dir, signed, &[&then.to_string()])?;
+    if verdict.is_err() { Ok(verdict) } else { verify_ssh_at(dir, signed, &[]) }
 }
 
 /// Verifies with ssh-keygen at the time that the option in `time` gives, or now.
-fn by_ssh_at(room: &Room<'_>, signed: &Signed, time: &[&str]) -> Result<Verdict, Problem> {
+fn verify_ssh_at(
+    dir: &SignatureDir<'_>,
+    signed: &SignedCommit,
+    time: &[&str],
+) -> Result<Verification, Problem> {
     let files = ["-s", "signature", "-f", "allowed_signers"];
     let find = ["-Y", "find-principals"];
-    let found = room.run("ssh-keygen", &[&find[..], &files, time].concat(), b"")?;
-    let mut said = found.complaint();
-    if KeygenMessage::NoAccount.is_in(&said) {
+    let found = dir.run("ssh-keygen", &[&find[..], &files, time].concat(), b"")?;
+    let mut output = found.complaint();
+    if KeygenMessage::NoAccount.is_in(&output) {
         return Err(Problem::setup(
             Cause::SignatureTool,
-            format!("ssh-keygen does not work for a user without an account: {said}"),
+            format!("ssh-keygen does not work for a user without an account: {output}"),
             "run renew as a user that /etc/passwd has, such as root",
         ));
     }
@@ -181,23 +195,23 @@ fn by_ssh_at(room: &Room<'_>, signed: &Signed, time: &[&str]) -> Result<Verdict,
     for name in names.lines() {
         let verify = ["-Y", "verify", "-n", "git", "-I", name];
         let args = [&verify[..], &files, time].concat();
-        let done = room.run("ssh-keygen", &args, &signed.payload)?;
+        let done = dir.run("ssh-keygen", &args, &signed.payload)?;
         if done.ok() {
             return Ok(Ok(()));
         }
-        said = format!("{} {}", done.text(), done.complaint());
+        output = format!("{} {}", done.text(), done.complaint());
     }
-    Ok(Err((ssh_flaw(&said), said)))
+    Ok(Err((ssh_flaw(&output), output)))
 }
 
 /// Verifies with gpg that a currently valid key of the keyring signed the commit.
-fn by_openpgp(room: &Room<'_>, signed: &Signed) -> Result<Verdict, Problem> {
+fn verify_openpgp(dir: &SignatureDir<'_>, signed: &SignedCommit) -> Result<Verification, Problem> {
     let verify = ["--status-fd=1", "--verify", "signature", "-"];
-    let done = room.run("gpg", &verify, &signed.payload)?;
-    let said = done.text();
-    Ok(match done.ok() && openpgp_is_good(&said) {
+    let done = dir.run("gpg", &verify, &signed.payload)?;
+    let output = done.text();
+    Ok(match done.ok() && openpgp_is_good(&output) {
         true => Ok(()),
-        false => Err((openpgp_flaw(&said), said)),
+        false => Err((openpgp_flaw(&output), output)),
     })
 }
 
@@ -213,8 +227,9 @@ pub(super) fn classify(content: Vec<u8>) -> Option<Signers> {
         }
         () => {
             let text = std::str::from_utf8(&content).ok()?;
-            let is_key = |line: &str| !line.trim().is_empty() && !line.trim().starts_with('#');
-            text.lines().any(is_key).then_some(Signers::Ssh(content))
+            let has_key =
+                text.lines().map(str::trim).any(|line| !line.is_empty() && !line.starts_with('#'));
+            has_key.then_some(Signers::Ssh(content))
         }
     }
 }

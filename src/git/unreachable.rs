@@ -32,7 +32,7 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
     if GitMessage::NoRemoteRef.is_in(&complaint) {
         return no_such_branch(remote, branch);
     }
-    if let Some(problem) = git.known_trouble("fetch", &complaint) {
+    if let Some(problem) = git.known_problem("fetch", &complaint) {
         return problem;
     }
     let top = git.top.display();
@@ -46,19 +46,17 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
         );
     }
     if GitMessage::Denied.is_in(&complaint) {
-        let by_hand = || {
-            format!(
-                "make `git -C {top} fetch {name}` work without a question as the owner of \
+        let by_hand = format!(
+            "make `git -C {top} fetch {name}` work without a question as the owner of \
                  the tree, or set repo.ssh_key_file or repo.token_file"
-            )
-        };
+        );
         return Problem::setup(
             Cause::GitAuth,
             format!("remote {remote} refused us: {complaint}"),
-            git.means.hint.clone().unwrap_or_else(by_hand),
+            git.credentials.hint.clone().unwrap_or(by_hand),
         );
     }
-    let way_out = match GitMessage::NoRepository.is_in(&complaint) {
+    let resolution = match GitMessage::NoRepository.is_in(&complaint) {
         true if name == remote => format!(
             "add it (`git -C {top} remote add {name} URL`), or correct repo.remote or repo.url"
         ),
@@ -71,7 +69,7 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
     Problem::setup(
         Cause::GitFetch,
         format!("cannot fetch {branch} from {remote}: {complaint}"),
-        format!("{way_out}; the last fetched target stays in force"),
+        format!("{resolution}; the last fetched target stays in use"),
     )
 }
 

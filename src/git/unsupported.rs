@@ -22,17 +22,17 @@ impl Unsupported {
             Unsupported::Submodule(path) => Problem::setup(
                 Cause::UnsupportedSubmodule,
                 format!(
-                    "{path} is a submodule, which renew does not bring, and the service uses it"
+                    "{path} is a submodule, which renew does not fetch, and the service uses it"
                 ),
                 "set repo.submodules to true in renew.json, and it comes with the rest; the last \
-                 target without it stays in force",
+                 target without it stays in use",
             ),
             Unsupported::LargeFile(path) => Problem::setup(
                 Cause::UnsupportedLfs,
-                format!("{path} is kept in git LFS: renew would bring a pointer, not its content"),
+                format!("{path} is kept in git LFS: renew would write a pointer, not its content"),
                 "install git-lfs and run `git lfs install` as the owner of the working tree, which brings \
                  what containers mount; what compose itself reads, or lies in a submodule, has to leave \
-                 LFS (`git lfs migrate export`); the last target without it stays in force",
+                 LFS (`git lfs migrate export`); the last target without it stays in use",
             ),
             Unsupported::Filter(path) => Problem::setup(
                 Cause::UnsupportedFilter,

@@ -14,23 +14,23 @@ use crate::sys::fs::Stamp;
 
 /// Hashing with or without the line-ending conversion and filters of git attributes.
 #[derive(Debug, Clone, Copy)]
-enum Hashed {
+enum HashMode {
     Filtered,
     Raw,
 }
 
 /// The hash of a file or link in the working tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct OnDisk {
+pub(super) struct DiskHash {
     /// Object id of its content.
     pub(super) oid: String,
     /// The file's stamp from before it was read; `None` if it had only just been written.
     stamp: Option<Stamp>,
 }
 
-impl OnDisk {
+impl DiskHash {
     /// Returns true if the file has not been written since it was hashed.
-    pub(super) fn is_still(&self, path: &Path) -> bool {
+    pub(super) fn is_current(&self, path: &Path) -> bool {
         self.stamp.as_ref().is_some_and(|stamp| Stamp::of(path) == *stamp)
     }
 }
@@ -40,17 +40,15 @@ impl OnDisk {
 ///
 /// # Errors
 /// When git cannot read them.
-pub fn matches(git: &Git<'_>, said: &BTreeMap<&str, &str>) -> Result<bool, Problem> {
-    let mode = |path: &str| match git.top.join(path).is_symlink() {
-        true => LINK,
-        false => FILE,
-    };
-    let blob =
-        |(path, oid): (&&str, &&str)| Blob { mode: mode(path).to_owned(), oid: (*oid).to_owned() };
-    let blobs: Vec<Blob> = said.iter().map(blob).collect();
-    let wanted: Vec<(&OsStr, &Blob)> = said.keys().map(OsStr::new).zip(&blobs).collect();
+pub fn matches(git: &Git<'_>, expected: &BTreeMap<&str, &str>) -> Result<bool, Problem> {
+    let mut blobs = Vec::new();
+    for (path, oid) in expected {
+        let mode = if git.top.join(path).is_symlink() { LINK } else { FILE };
+        blobs.push(Blob::new(mode, oid));
+    }
+    let wanted: Vec<(&OsStr, &Blob)> = expected.keys().map(OsStr::new).zip(&blobs).collect();
     let found = hash_paths(git, &wanted)?;
-    Ok(wanted.iter().all(|(name, blob)| found.get(name).is_some_and(|one| one.oid == blob.oid)))
+    Ok(wanted.iter().all(|(name, blob)| found.get(name).is_some_and(|file| file.oid == blob.oid)))
 }
 
 /// Hashes files and links of the working tree, and skips anything else. A file whose bytes equal
@@ -58,7 +56,7 @@ pub fn matches(git: &Git<'_>, said: &BTreeMap<&str, &str>) -> Result<bool, Probl
 pub(super) fn hash_paths<'p>(
     git: &Git<'_>,
     wanted: &[(&'p OsStr, &Blob)],
-) -> Result<BTreeMap<&'p OsStr, OnDisk>, Problem> {
+) -> Result<BTreeMap<&'p OsStr, DiskHash>, Problem> {
     let (mut files, mut links) = (Vec::new(), Vec::new());
     for (name, expected) in wanted {
         let path = git.top.join(name);
@@ -79,14 +77,14 @@ pub(super) fn hash_paths<'p>(
 fn add_files<'p>(
     git: &Git<'_>,
     files: Vec<(&'p OsStr, &Blob, Option<Stamp>)>,
-    into: &mut BTreeMap<&'p OsStr, OnDisk>,
+    into: &mut BTreeMap<&'p OsStr, DiskHash>,
 ) -> Result<(), Problem> {
     let names: Vec<&OsStr> = files.iter().map(|(name, _, _)| *name).collect();
-    let filtered = match hash_files(git, &names, Hashed::Filtered) {
+    let filtered = match hash_files(git, &names, HashMode::Filtered) {
         // Hash the raw bytes: the file never went through the failing filter, or its id is
         // unknowable.
         Err(problem) if GitMessage::CleanFailed.is_in(&problem.message) => {
-            hash_files(git, &names, Hashed::Raw)?
+            hash_files(git, &names, HashMode::Raw)?
         }
         hashed => hashed?,
     };
@@ -95,10 +93,10 @@ fn add_files<'p>(
         if oid != expected.oid {
             other.push((name, expected));
         }
-        into.insert(name, OnDisk { oid, stamp });
+        into.insert(name, DiskHash { oid, stamp });
     }
     let names: Vec<&OsStr> = other.iter().map(|(name, _)| *name).collect();
-    let raw = hash_files(git, &names, Hashed::Raw)?;
+    let raw = hash_files(git, &names, HashMode::Raw)?;
     for ((name, expected), oid) in other.iter().zip(raw) {
         if let Some(found) = into.get_mut(name).filter(|_| oid == expected.oid) {
             found.oid = oid;
@@ -108,16 +106,16 @@ fn add_files<'p>(
 }
 
 /// The object ids of files, in the order of their names.
-fn hash_files(git: &Git<'_>, names: &[&OsStr], hashed: Hashed) -> Result<Vec<String>, Problem> {
+fn hash_files(git: &Git<'_>, names: &[&OsStr], hashed: HashMode) -> Result<Vec<String>, Problem> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
     let args: &[&str] = match hashed {
-        Hashed::Filtered => &["hash-object", "--stdin-paths"],
-        Hashed::Raw => &["hash-object", "--stdin-paths", "--no-filters"],
+        HashMode::Filtered => &["hash-object", "--stdin-paths"],
+        HashMode::Raw => &["hash-object", "--stdin-paths", "--no-filters"],
     };
     let feed = names.iter().flat_map(|name| quoted_line(name.as_bytes())).collect();
-    let text = git.check_fed(args, Some(feed))?.text();
+    let text = git.check_with_input(args, Some(feed))?.text();
     Ok(text.lines().map(str::to_owned).collect())
 }
 
@@ -125,7 +123,7 @@ fn hash_files(git: &Git<'_>, names: &[&OsStr], hashed: Hashed) -> Result<Vec<Str
 fn add_links<'p>(
     git: &Git<'_>,
     links: &[(&'p OsStr, &Blob)],
-    into: &mut BTreeMap<&'p OsStr, OnDisk>,
+    into: &mut BTreeMap<&'p OsStr, DiskHash>,
 ) -> Result<(), Problem> {
     let expected = links.iter().filter(|(_, blob)| blob.mode == LINK);
     let mut known: BTreeMap<String, Vec<u8>> = BTreeMap::new();
@@ -138,10 +136,10 @@ fn add_links<'p>(
         let oid = if blob.mode == LINK && known.get(&blob.oid).is_some_and(|k| k == text) {
             blob.oid.clone()
         } else {
-            let done = git.check_fed(&["hash-object", "--stdin"], Some(text.to_vec()))?;
+            let done = git.check_with_input(&["hash-object", "--stdin"], Some(text.to_vec()))?;
             done.text().trim().to_owned()
         };
-        into.insert(name, OnDisk { oid, stamp: None });
+        into.insert(name, DiskHash { oid, stamp: None });
     }
     Ok(())
 }

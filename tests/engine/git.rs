@@ -103,7 +103,7 @@ fn a_damaged_file_of_the_target_is_had_again() {
     assert!(planned.stdout.contains("git_corrupt"), "{planned}");
     assert!(planned.stdout.contains("`renew sync` has what is damaged sent again"), "{planned}");
     let output = sandbox.renew(["sync"]).expect(0);
-    assert!(output.stderr.contains("fetching main anew"), "{output}");
+    assert!(output.stderr.contains("fetching main again"), "{output}");
     sandbox.only_changed(&before, &["web"]);
     let mine = fs::read_to_string(sandbox.host.join("mine")).expect("a file");
     assert_eq!(mine, "untracked");
@@ -238,7 +238,7 @@ fn large_files_come_where_git_has_their_storage() {
     let storage = sandbox.root().join("remote.git/lfs");
     fs::rename(&storage, sandbox.root().join("lost")).expect("to lose it");
     let output = sandbox.renew(["sync"]).expect(1);
-    assert!(output.stderr.contains("in git LFS cannot be had"), "{output}");
+    assert!(output.stderr.contains("in git LFS is not available"), "{output}");
     sandbox.runs(&["cache", "db", "web"]);
     // The standalone agent of git lfs makes an empty one.
     fs::remove_dir_all(&storage).expect("no storage");

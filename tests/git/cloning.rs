@@ -75,8 +75,8 @@ fn a_file_in_the_way_is_named_and_kept() {
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "mine");
     fs::remove_file(dir.join("a")).unwrap();
     let git = world.open_at(&dir);
-    let standing = git::position::read(&git, "origin", "main").unwrap();
-    let missing = git::differences::list(&git, &standing.head).unwrap();
+    let position = git::position::read(&git, "origin", "main").unwrap();
+    let missing = git::differences::list(&git, &position.head).unwrap();
     assert_eq!(missing.len(), 2, "the next run brings them");
 }
 

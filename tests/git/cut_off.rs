@@ -41,11 +41,11 @@ fn a_cut_off_checkout(done: usize, half: bool, next: Next<'_>) {
     let git = world.open().recorded_at(world.root.path().join("git~"));
     git::partial_checkout::recover(&git).unwrap();
     assert!(!git::partial_checkout::exists(&git));
-    let standing = git::position::read(&git, "origin", "main").unwrap();
+    let position = git::position::read(&git, "origin", "main").unwrap();
     let changes = git::differences::list(&git, &target).unwrap();
     let moving = changes.iter().collect();
     let moves =
-        Moves { from: &standing, target: &target, moving, staying: Vec::new(), save_as: "T" };
+        Moves { from: &position, target: &target, moving, staying: Vec::new(), save_as: "T" };
     assert_eq!(git::checkout::follow(&git, &moves).unwrap(), None, "nobody worked here");
     world.assert_settled();
 }

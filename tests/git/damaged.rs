@@ -13,8 +13,8 @@ fn follow(world: &World) {
     let git = world.open();
     let mended = git::repair::retry_if_damaged(&git, "origin", "main", |git| {
         git::fetch::remote_branch(git, "origin", "main")?;
-        let standing = git::position::read(git, "origin", "main")?;
-        git::differences::list(git, standing.upstream.as_ref().unwrap_or(&standing.head))
+        let position = git::position::read(git, "origin", "main")?;
+        git::differences::list(git, position.upstream.as_ref().unwrap_or(&position.head))
     });
     if let Err(problem) = mended {
         panic!("{} {problem}", problem.cause.key());
@@ -124,7 +124,7 @@ fn damage_that_stays_is_explained() {
     });
     let problem = said.unwrap_err();
     assert_eq!(problem.cause.key(), "git_corrupt", "{problem}");
-    assert!(problem.message.contains("could not be mended"), "{problem}");
+    assert!(problem.message.contains("could not be repaired"), "{problem}");
     assert!(problem.resolution.contains("git clone --no-checkout"), "{problem}");
     assert_kept(&world);
 }

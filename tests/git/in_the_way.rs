@@ -122,8 +122,8 @@ fn what_a_checkout_of_ours_left_half_written_is_no_obstacle() {
     world.publish(&[("a", "1"), ("new", "a line, and another")]);
     let git = world.open().recorded_at(record);
     git::fetch::remote_branch(&git, "origin", "main").unwrap();
-    let standing = git::position::read(&git, "origin", "main").unwrap();
-    let target = standing.upstream.clone().unwrap();
+    let position = git::position::read(&git, "origin", "main").unwrap();
+    let target = position.upstream.clone().unwrap();
     let differences = git::differences::list(&git, &target).unwrap();
     let moving: Vec<_> = differences.iter().collect();
     let new = world.host.join("new");
@@ -144,7 +144,7 @@ fn what_a_checkout_of_ours_left_half_written_is_no_obstacle() {
     );
     write(&new, "a line");
     let moves =
-        Moves { from: &standing, target: &target, moving, staying: Vec::new(), save_as: "now" };
+        Moves { from: &position, target: &target, moving, staying: Vec::new(), save_as: "now" };
     git::checkout::follow(&git, &moves).unwrap();
     assert_eq!(std::fs::read_to_string(&new).unwrap(), "a line, and another");
     assert!(!marker.exists());

@@ -10,30 +10,30 @@ fn on_a_branch_with_its_upstream() {
     world.publish(&[("a", "2")]);
     let target = world.fetched();
     world.exec.count();
-    let standing = git::position::read(&world.open(), "origin", "main").unwrap();
+    let position = git::position::read(&world.open(), "origin", "main").unwrap();
     assert_eq!(world.exec.count(), 1);
-    assert_eq!(standing.branch, "refs/heads/main");
-    assert_eq!(standing.upstream.as_ref(), Some(&target));
-    assert_eq!(standing.head.id, world.git(&world.host, &["rev-parse", "HEAD"]));
-    assert_eq!(standing.head.tree, world.git(&world.host, &["rev-parse", "HEAD^{tree}"]));
-    assert_ne!(standing.head, target);
+    assert_eq!(position.branch, "refs/heads/main");
+    assert_eq!(position.upstream.as_ref(), Some(&target));
+    assert_eq!(position.head.id, world.git(&world.host, &["rev-parse", "HEAD"]));
+    assert_eq!(position.head.tree, world.git(&world.host, &["rev-parse", "HEAD^{tree}"]));
+    assert_ne!(position.head, target);
 }
 
 #[test]
 fn on_no_branch() {
     let world = World::with(&[("a", "1")]);
     world.git(&world.host, &["checkout", "-q", "--detach"]);
-    let standing = git::position::read(&world.open(), "origin", "main").unwrap();
-    assert_eq!(standing.branch, "HEAD");
-    assert!(standing.upstream.is_some());
+    let position = git::position::read(&world.open(), "origin", "main").unwrap();
+    assert_eq!(position.branch, "HEAD");
+    assert!(position.upstream.is_some());
 }
 
 #[test]
 fn without_an_upstream() {
     let world = World::with(&[("a", "1"), ("HEAD", "a file of that name")]);
-    let standing = git::position::read(&world.open(), "origin", "other").unwrap();
-    assert_eq!(standing.upstream, None);
-    assert_eq!(standing.branch, "refs/heads/main");
+    let position = git::position::read(&world.open(), "origin", "other").unwrap();
+    assert_eq!(position.upstream, None);
+    assert_eq!(position.branch, "refs/heads/main");
 }
 
 #[test]

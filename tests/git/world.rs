@@ -158,11 +158,11 @@ impl World {
     pub fn follow_but(&self, held: &[&str]) -> Result<Option<String>, Problem> {
         let target = self.fetched();
         let git = self.open();
-        let standing = git::position::read(&git, "origin", "main").unwrap();
+        let position = git::position::read(&git, "origin", "main").unwrap();
         let changes = git::differences::list(&git, &target).unwrap();
         let stays = |change: &&Move| held.iter().any(|h| Path::new(&change.path).starts_with(h));
         let (held, moving) = changes.iter().partition(stays);
-        let moves = Moves { from: &standing, target: &target, moving, staying: held, save_as: "T" };
+        let moves = Moves { from: &position, target: &target, moving, staying: held, save_as: "T" };
         let foretold = git::stash::local_work(&git, &moves)?;
         let put_aside = git::checkout::follow(&git, &moves)?;
         let work = put_aside.as_ref().map(|put| put.work.clone()).unwrap_or_default();

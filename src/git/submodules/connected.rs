@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use super::gitmodules::{self, BYTES_MAX};
-use crate::git::handle::{DEPTH_MAX, Git, Submodules, find_repositories};
+use crate::git::handle::{DEPTH_MAX, Git, SubmoduleOptions, find_repositories};
 use crate::git::objects::{Blob, SUBMODULE, is_id};
 use crate::git::{index, settings};
 use crate::problem::{Cause, Problem};
@@ -15,7 +15,7 @@ use crate::sys::files::Files;
 use crate::sys::path::normal;
 
 /// The git directory that a submodule's folder is connected to.
-pub(in crate::git) enum Store {
+pub(in crate::git) enum StoreLink {
     /// One of the git directories that this repository keeps for its submodules.
     Own(PathBuf),
     /// Another repository, or a link. Renew does not move it.
@@ -24,23 +24,23 @@ pub(in crate::git) enum Store {
 }
 
 /// Finds the git directory that the folder at `path` is connected to.
-pub(in crate::git) fn connection(git: &Git<'_>, path: &OsStr) -> Store {
+pub(in crate::git) fn connection(git: &Git<'_>, path: &OsStr) -> StoreLink {
     let folder = git.top.join(path);
-    let on_the_way = Path::new(path).ancestors().filter(|part| !part.as_os_str().is_empty());
+    let ancestors = Path::new(path).ancestors().filter(|part| !part.as_os_str().is_empty());
     let dot_git = folder.join(".git").symlink_metadata();
-    if on_the_way.into_iter().any(|part| git.top.join(part).is_symlink())
+    if ancestors.into_iter().any(|part| git.top.join(part).is_symlink())
         || dot_git.as_ref().is_ok_and(|meta| !meta.is_file())
     {
-        return Store::Foreign;
+        return StoreLink::Foreign;
     }
     let mut stores = Vec::new();
     find_repositories(git.files(), &git.git_dir.join("modules"), DEPTH_MAX, &mut stores);
     let own =
         stores.into_iter().find(|store| tree_of(git.files(), store).as_ref() == Some(&folder));
     match (own, dot_git) {
-        (Some(store), _) => Store::Own(store),
-        (None, Ok(meta)) if meta.len() > 0 => Store::Foreign,
-        (None, _) => Store::Nothing,
+        (Some(store), _) => StoreLink::Own(store),
+        (None, Ok(meta)) if meta.len() > 0 => StoreLink::Foreign,
+        (None, _) => StoreLink::Nothing,
     }
 }
 
@@ -49,9 +49,9 @@ pub(in crate::git) fn open_with_store<'a>(git: &Git<'a>, path: &OsStr, store: Pa
     let top = git.top.join(path);
     let env =
         vec![("GIT_DIR".to_owned(), store.clone()), ("GIT_WORK_TREE".to_owned(), top.clone())];
-    let submodules = git.submodules.as_ref().map(|how| {
-        let inside = format!("{}{}/", how.inside, path.to_string_lossy());
-        Submodules { inside, aside: None, ..how.clone() }
+    let submodules = git.submodules.as_ref().map(|options| {
+        let inside = format!("{}{}/", options.inside, path.to_string_lossy());
+        SubmoduleOptions { inside, temp_store: None, ..options.clone() }
     });
     let (alternates, base) = (Vec::new(), PathBuf::new());
     Git { top, git_dir: store, base, env, alternates, submodules, ..git.clone() }
@@ -60,8 +60,8 @@ pub(in crate::git) fn open_with_store<'a>(git: &Git<'a>, path: &OsStr, store: Pa
 /// Opens the submodule at `path`, if it is connected to a trusted store.
 pub(in crate::git) fn open<'a>(git: &Git<'a>, path: &OsStr) -> Option<Git<'a>> {
     match connection(git, path) {
-        Store::Own(store) if is_trusted(git, &store) => Some(open_with_store(git, path, store)),
-        Store::Own(_) | Store::Foreign | Store::Nothing => None,
+        StoreLink::Own(store) if is_trusted(git, &store) => Some(open_with_store(git, path, store)),
+        StoreLink::Own(_) | StoreLink::Foreign | StoreLink::Nothing => None,
     }
 }
 
@@ -72,11 +72,11 @@ pub(in crate::git) fn open_all<'a>(git: &Git<'a>) -> Vec<Git<'a>> {
 
 /// Returns true if a submodule and its nested submodules are up to date, or renew does not move it.
 pub(in crate::git) fn is_at_commit(git: &Git<'_>, path: &OsStr, commit: &Blob) -> bool {
-    if git.submodules.is_none() || matches!(connection(git, path), Store::Foreign) {
+    if git.submodules.is_none() || matches!(connection(git, path), StoreLink::Foreign) {
         return true;
     }
-    let is_led_to = git.top.join(path).join(".git").metadata().is_ok_and(|meta| meta.len() > 0);
-    is_led_to
+    let has_git_file = git.top.join(path).join(".git").metadata().is_ok_and(|meta| meta.len() > 0);
+    has_git_file
         && open(git, path).is_some_and(|module| {
             checked_out_id(&module).as_ref() == Some(&commit.oid) && has_all_submodules(&module)
         })
@@ -112,7 +112,7 @@ pub(in crate::git) fn connect(git: &Git<'_>, path: &OsStr, store: &Path) -> Resu
     let module = open_store(git, store);
     module.check(&["symbolic-ref", "HEAD", "refs/heads/none-yet"])?;
     module.check(&["read-tree", "--empty"])?;
-    let back = way(store, &folder).to_string_lossy().into_owned();
+    let back = relative_path(store, &folder).to_string_lossy().into_owned();
     module.check(&["config", "core.worktree", &back])?;
     write_git_file(git, path, store)
 }
@@ -123,7 +123,7 @@ pub(in crate::git) fn write_git_file(
     path: &OsStr,
     store: &Path,
 ) -> Result<(), Problem> {
-    let text = format!("gitdir: {}\n", way(&git.top.join(path), store).display());
+    let text = format!("gitdir: {}\n", relative_path(&git.top.join(path), store).display());
     let file = Path::new(path).join(".git");
     if git.files().read(&git.top.join(&file), BYTES_MAX).is_ok_and(|old| old == text.as_bytes()) {
         return Ok(());
@@ -132,14 +132,14 @@ pub(in crate::git) fn write_git_file(
         let _ = tree.remove(&file);
         tree.plain_file(&file, text.as_bytes())
     });
-    written.map_err(|cause| cannot(path, &cause))
+    written.map_err(|cause| cannot_connect(path, &cause))
 }
 
 /// Removes the links between a submodule's folder and its store.
 pub(in crate::git) fn disconnect(git: &Git<'_>, path: &OsStr, store: &Path) -> Result<(), Problem> {
     open_store(git, store).check(&["config", "--unset", "core.worktree"])?;
     match git.files().beneath(&git.top, |tree| tree.remove(&Path::new(path).join(".git"))) {
-        Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(cannot(path, &cause)),
+        Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(cannot_connect(path, &cause)),
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -175,13 +175,13 @@ fn tree_of(files: Files, store: &Path) -> Option<PathBuf> {
 }
 
 /// Returns the path of `to` relative to the folder `from`.
-fn way(from: &Path, to: &Path) -> PathBuf {
+fn relative_path(from: &Path, to: &Path) -> PathBuf {
     let shared = from.components().zip(to.components()).take_while(|(a, b)| a == b).count();
     let up = from.components().skip(shared).map(|_| Component::ParentDir);
     up.chain(to.components().skip(shared)).collect()
 }
 
-fn cannot(path: &OsStr, cause: &io::Error) -> Problem {
+fn cannot_connect(path: &OsStr, cause: &io::Error) -> Problem {
     let message = format!("cannot connect the submodule {}: {cause}", path.to_string_lossy());
     Problem::setup(Cause::Submodule, message, "check that folder, who owns it, and the disk")
 }
@@ -191,13 +191,13 @@ mod tests {
     use std::fs;
     use std::path::{Path, PathBuf};
 
-    use super::{tree_of, way};
+    use super::{relative_path, tree_of};
 
     #[test]
     fn folders_and_git_directories_lead_to_each_other() {
         let [folder, store] = ["/srv/host/lib/x", "/srv/host/.git/modules/x"].map(Path::new);
-        assert_eq!(way(folder, store), PathBuf::from("../../.git/modules/x"));
-        assert_eq!(way(store, folder), PathBuf::from("../../../lib/x"));
+        assert_eq!(relative_path(folder, store), PathBuf::from("../../.git/modules/x"));
+        assert_eq!(relative_path(store, folder), PathBuf::from("../../../lib/x"));
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().join(".git/modules/x");
         fs::create_dir_all(&store).unwrap();

@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use super::connected::{self, Store};
+use super::connected::{self, StoreLink};
 use super::gitmodules::place_of;
 use crate::git::fetch::FETCH;
-use crate::git::handle::{DEPTH_MAX, Git};
+use crate::git::handle::{DEPTH_MAX, Git, is_git_dir};
 use crate::git::objects::Commit;
 use crate::git::redact;
 use crate::git::remote_url::check_url;
@@ -17,7 +17,7 @@ use crate::sys::exec::Done;
 
 /// The repository that names a submodule.
 #[derive(Debug)]
-pub(in crate::git) struct Above {
+pub(in crate::git) struct ParentRepository {
     /// Its git directory, relative to the outermost one.
     pub(in crate::git) place: PathBuf,
     /// Its URL, which is the base of relative URLs.
@@ -40,54 +40,55 @@ pub(in crate::git) fn ensure_commit(
     id: &str,
     path: &str,
     described: Option<&(String, String)>,
-    above: &Above,
-) -> Result<(Above, Commit), Problem> {
-    let odd = |why: &str, way_out: &str| {
-        let message = format!("the submodule {path} cannot be brought: {why}");
-        Problem::setup(Cause::Submodule, message, way_out)
+    above: &ParentRepository,
+) -> Result<(ParentRepository, Commit), Problem> {
+    let refusal = |why: &str, resolution: &str| {
+        let message = format!("the submodule {path} cannot be fetched: {why}");
+        Problem::setup(Cause::Submodule, message, resolution)
     };
-    let mend = "correct .gitmodules and push that";
+    let fix = "correct .gitmodules and push that";
     let (name, url) =
-        described.ok_or_else(|| odd("its .gitmodules has no address for it", mend))?;
+        described.ok_or_else(|| refusal("its .gitmodules has no address for it", fix))?;
     // The name becomes a folder in the git directory, and must not lie in that of another
     // submodule.
     let place = place_of(name).filter(|_| !overlaps_another(git, &above.place, name));
-    let place = place.ok_or_else(|| odd(&format!("its name {name:?} cannot be one"), mend))?;
+    let place = place.ok_or_else(|| refusal(&format!("its name {name:?} is not allowed"), fix))?;
     let place = above.place.join(place);
     let address = resolved(&above.address, url)
-        .ok_or_else(|| odd(&format!("its address {url} leads nowhere from here"), mend))?;
-    check_url(&address).map_err(|problem| odd(&problem.message, mend))?;
+        .ok_or_else(|| refusal(&format!("its address {url} leads nowhere from here"), fix))?;
+    check_url(&address).map_err(|problem| refusal(&problem.message, fix))?;
     if above.depth >= DEPTH_MAX {
-        return Err(odd("it lies in too many others", "keep what the stacks need nearer"));
+        return Err(refusal("it is nested too deeply", "use fewer levels of submodules"));
     }
-    if above.depth == 0 && matches!(connected::connection(git, path.as_ref()), Store::Foreign) {
-        let way_out = format!("move {path}/.git away if nobody needs it");
-        return Err(odd("there is another repository in its folder, or a link", &way_out));
+    if above.depth == 0 && matches!(connected::connection(git, path.as_ref()), StoreLink::Foreign) {
+        let resolution = format!("move {path}/.git away if nobody needs it");
+        return Err(refusal("there is another repository in its folder, or a link", &resolution));
     }
     let here = git.git_dir.join(&place);
     if here.join("HEAD").exists() && !connected::is_trusted(git, &here) {
-        let way_out =
+        let resolution =
             "let its git directory belong to root alone: `chown -R root`, `chmod -R go-w`";
-        return Err(odd(&format!("others can write in {}", here.display()), way_out));
+        return Err(refusal(&format!("others can write in {}", here.display()), resolution));
     }
+    let below =
+        ParentRepository { place, address, path: format!("{path}/"), depth: above.depth + 1 };
     if let Some(commit) = connected::open_store(git, &here).commit(id)? {
-        let below = Above { place, address, path: format!("{path}/"), depth: above.depth + 1 };
         return Ok((below, commit));
     }
     git.check_remote_allowed()?;
-    let store = match git.submodules.as_ref().and_then(|how| how.aside.as_ref()) {
-        Some(aside) => aside.join(&place),
-        None if git.record.is_some() => git.git_dir.join(&place),
-        None => return Err(odd("it is not here yet", "`renew sync` brings it")),
+    let store = match git.submodules.as_ref().and_then(|options| options.temp_store.as_ref()) {
+        Some(temp_store) => temp_store.join(&below.place),
+        None if git.record.is_some() => here,
+        None => return Err(refusal("it is not here yet", "`renew sync` fetches it")),
     };
-    let refused = |done: &Done| fetch_failed(git, path, &address, done);
-    log::info!("bringing the submodule {path} from {}", redact(&address));
-    fetch_into(git, &store, &address, id)?.map_err(|done| refused(&done))?;
-    let commit = connected::open_store(git, &store).commit(id)?;
-    let gone = || odd(&format!("{} has no commit {id}", redact(&address)), "push it there");
-    let below =
-        Above { place, address: address.clone(), path: format!("{path}/"), depth: above.depth + 1 };
-    Ok((below, commit.ok_or_else(gone)?))
+    let address = &below.address;
+    log::info!("fetching the submodule {path} from {}", redact(address));
+    fetch_into(git, &store, address, id)?
+        .map_err(|done| fetch_failed(git, path, address, &done))?;
+    match connected::open_store(git, &store).commit(id)? {
+        Some(commit) => Ok((below, commit)),
+        None => Err(refusal(&format!("{} has no commit {id}", redact(address)), "push it there")),
+    }
 }
 
 /// Fetches a commit into a store. Git creates a missing store, so that it belongs to the owner of
@@ -113,16 +114,17 @@ fn fetch_into(
         plain.check(&[&init[..], &["--", &store.to_string_lossy()]].concat())?;
     }
     let all = "+refs/heads/*:refs/remotes/origin/*";
-    let is_aside = git.submodules.as_ref().is_some_and(|how| how.aside.is_some());
-    if !is_aside {
+    let is_preview = git.submodules.as_ref().is_some_and(|options| options.temp_store.is_some());
+    if !is_preview {
         // Configure the store as `git submodule` would, for an operator's git.
         module.check(&["config", "core.bare", "false"])?;
         module.check(&["config", "remote.origin.url", address])?;
         module.check(&["config", "remote.origin.fetch", all])?;
     }
-    let fetch =
-        |how: &[&str], what: &str| module.run(&[&FETCH[..], how, &["--", address, what]].concat());
-    let depth: &[&str] = if is_aside { &["--depth=1"] } else { &[] };
+    let fetch = |options: &[&str], what: &str| {
+        module.run(&[&FETCH[..], options, &["--", address, what]].concat())
+    };
+    let depth: &[&str] = if is_preview { &["--depth=1"] } else { &[] };
     let mut done = fetch(depth, &format!("+{id}:{WANTED}/{id}"))?;
     if !done.ok() {
         // An old server serves only commits that are reachable from a branch.
@@ -135,26 +137,25 @@ fn fetch_into(
 /// too.
 fn overlaps_another(git: &Git<'_>, above: &Path, name: &str) -> bool {
     let modules = git.git_dir.join(above).join("modules");
-    let is_store = |path: &Path| path.join("HEAD").is_file() && path.join("objects").is_dir();
     let others = Path::new(name).ancestors().skip(1).filter(|part| !part.as_os_str().is_empty());
     let own = modules.join(name);
-    others.into_iter().any(|part| is_store(&modules.join(part)))
-        || (own.exists() && !is_store(&own))
+    others.into_iter().any(|part| is_git_dir(&modules.join(part)))
+        || (own.exists() && !is_git_dir(&own))
 }
 
 fn fetch_failed(git: &Git<'_>, path: &str, address: &str, done: &Done) -> Problem {
     let (shown, complaint) = (redact(address), redact(&done.complaint()));
     let by_hand =
-        || format!("let `git ls-remote {shown}` work without a question as the owner of the tree");
-    let way_out = match GitMessage::FileTransport.is_in(&complaint) {
+        format!("let `git ls-remote {shown}` work without a question as the owner of the tree");
+    let resolution = match GitMessage::FileTransport.is_in(&complaint) {
         true => "it lies on this machine, and whoever can push could name any repository here; if \
                  all of them may be deployed, run `git config --global protocol.file.allow always` \
                  as the owner of the tree"
             .to_owned(),
-        false => git.means.hint.clone().unwrap_or_else(by_hand),
+        false => git.credentials.hint.clone().unwrap_or(by_hand),
     };
-    let message = format!("the submodule {path} cannot be brought from {shown}: {complaint}");
-    Problem::setup(Cause::Submodule, message, way_out)
+    let message = format!("the submodule {path} cannot be fetched from {shown}: {complaint}");
+    Problem::setup(Cause::Submodule, message, resolution)
 }
 
 /// Resolves a URL that begins with `./` or `../` against the URL of the parent repository

@@ -13,8 +13,11 @@ pub(super) const BYTES_MAX: u64 = 1 << 20;
 
 /// Returns the configured URL of the remote, which is the base of relative submodule URLs.
 pub(in crate::git) fn base_url(git: &Git<'_>) -> Result<String, Problem> {
-    let Some(how) = &git.submodules else { return Ok(String::new()) };
-    let key = format!("remote.{}.url", if how.inside.is_empty() { &how.remote } else { "origin" });
+    let Some(options) = &git.submodules else { return Ok(String::new()) };
+    let key = format!(
+        "remote.{}.url",
+        if options.inside.is_empty() { &options.remote } else { "origin" }
+    );
     Ok(git.run(&["config", "--get", &key])?.text().trim_end().to_owned())
 }
 
@@ -24,8 +27,8 @@ pub(in crate::git) fn read(
     file: &str,
 ) -> Result<BTreeMap<String, (String, String)>, Problem> {
     let keys = r"^submodule\..*\.(path|url)$";
-    let told = git.run(&["config", "--blob", file, "-z", "--get-regexp", keys])?;
-    Ok(read_described(&told.text()))
+    let output = git.run(&["config", "--blob", file, "-z", "--get-regexp", keys])?;
+    Ok(parse_declared(&output.text()))
 }
 
 /// The paths that `.gitmodules` in the working tree names.
@@ -42,8 +45,9 @@ pub(in crate::git) fn followed_paths(git: &Git<'_>) -> Vec<OsString> {
 /// The declared paths that contain a `.git` of any origin. Git would read it, and fail if a
 /// container has corrupted it.
 pub(in crate::git) fn populated_paths(git: &Git<'_>) -> Vec<OsString> {
-    let is_one = |path: &OsString| git.top.join(path).join(".git").symlink_metadata().is_ok();
-    declared_paths(git).into_iter().filter(is_one).collect()
+    let mut paths = declared_paths(git);
+    paths.retain(|path| git.top.join(path).join(".git").symlink_metadata().is_ok());
+    paths
 }
 
 /// Returns the path of a submodule's store in its parent's git directory; `None` for an invalid
@@ -54,7 +58,7 @@ pub(in crate::git) fn place_of(name: &str) -> Option<PathBuf> {
 }
 
 /// Records of `submodule.NAME.path\nVALUE\0` and the same for `url`; a name may have dots.
-pub(in crate::git) fn read_described(text: &str) -> BTreeMap<String, (String, String)> {
+pub(in crate::git) fn parse_declared(text: &str) -> BTreeMap<String, (String, String)> {
     let (mut paths, mut urls) = (Vec::new(), BTreeMap::new());
     for (key, value) in text.split('\0').filter_map(|record| record.split_once('\n')) {
         match key.strip_prefix("submodule.").and_then(|rest| rest.rsplit_once('.')) {
@@ -65,11 +69,12 @@ pub(in crate::git) fn read_described(text: &str) -> BTreeMap<String, (String, St
             None => {}
         }
     }
-    let whole = |(name, path): (&str, &str)| {
-        let url = urls.get(name)?;
-        Some((path.trim_end_matches('/').to_owned(), (name.to_owned(), (*url).to_owned())))
-    };
-    paths.into_iter().filter_map(whole).collect()
+    let mut described = BTreeMap::new();
+    for (name, path) in paths {
+        let Some(&url) = urls.get(name) else { continue };
+        described.insert(path.trim_end_matches('/').to_owned(), (name.to_owned(), url.to_owned()));
+    }
+    described
 }
 
 /// The paths that a `.gitmodules` names, whatever else is in it.
@@ -83,14 +88,14 @@ pub(in crate::git) fn paths_in(text: &str) -> Vec<OsString> {
 
 #[cfg(test)]
 mod tests {
-    use super::read_described;
+    use super::parse_declared;
 
     #[test]
     fn descriptions_are_read() {
         let text = "submodule.a.b.path\nlib/x\0submodule.a.b.url\n../x.git\0\
                     submodule.half.path\nhalf\0submodule.slash.url\nhttps://h/y\0\
                     submodule.slash.path\nsub/\0other.thing\nz\0";
-        let read = read_described(text);
+        let read = parse_declared(text);
         let pair = |name: &str, url: &str| (name.to_owned(), url.to_owned());
         assert_eq!(read.len(), 2, "{read:?}");
         assert_eq!(read["lib/x"], pair("a.b", "../x.git"));

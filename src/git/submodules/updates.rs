@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::connected::{self, Store};
+use super::connected::{self, StoreLink};
 use super::fetch::resolved;
 use super::gitmodules::{self, place_of};
 use crate::git::handle::Git;
@@ -13,7 +13,7 @@ use crate::git::tracked;
 use crate::problem::Problem;
 
 /// A submodule and the commit that it moves to.
-pub(in crate::git) struct Going<'m, 'a> {
+pub(in crate::git) struct SubmoduleUpdate<'m, 'a> {
     pub(in crate::git) change: &'m Move,
     pub(in crate::git) commit: Commit,
     /// Its tree, with the git directory that the target names.
@@ -37,13 +37,13 @@ pub(in crate::git) fn removed_paths(
 
 /// Returns the store of a connected submodule that `change` removes.
 pub(in crate::git) fn removed_store(git: &Git<'_>, change: &Move) -> Option<PathBuf> {
-    let is = |blob: &Option<Blob>| blob.as_ref().is_some_and(|blob| blob.mode == SUBMODULE);
-    if git.submodules.is_none() || !is(&change.indexed) || is(&change.to) {
+    let is_removed = as_submodule(&change.indexed).is_some() && as_submodule(&change.to).is_none();
+    if git.submodules.is_none() || !is_removed {
         return None;
     }
     match connected::connection(git, &change.name) {
-        Store::Own(store) => Some(store),
-        Store::Foreign | Store::Nothing => None,
+        StoreLink::Own(store) => Some(store),
+        StoreLink::Foreign | StoreLink::Nothing => None,
     }
 }
 
@@ -62,17 +62,17 @@ pub(in crate::git) fn list<'a, 'm>(
     git: &Git<'a>,
     moving: &[&'m Move],
     target: &Commit,
-) -> Result<Vec<Going<'m, 'a>>, Problem> {
-    let comes = |change: &Move| change.to.clone().filter(|to| to.mode == SUBMODULE);
-    let Some(how) = &git.submodules else { return Ok(Vec::new()) };
-    if moving.iter().all(|change| comes(change).is_none()) {
+) -> Result<Vec<SubmoduleUpdate<'m, 'a>>, Problem> {
+    let Some(options) = &git.submodules else { return Ok(Vec::new()) };
+    if moving.iter().all(|change| as_submodule(&change.to).is_none()) {
         return Ok(Vec::new());
     }
     let described = gitmodules::read(git, &format!("{}:.gitmodules", target.id))?;
     let above = gitmodules::base_url(git)?;
-    let mut going = Vec::new();
+    let mut updates = Vec::new();
     for change in moving {
-        let (Some(to), Some((name, url))) = (comes(change), described.get(&change.path)) else {
+        let (Some(to), Some((name, url))) = (as_submodule(&change.to), described.get(&change.path))
+        else {
             continue;
         };
         let (Some(place), Some(address)) = (place_of(name), resolved(&above, url)) else {
@@ -80,18 +80,19 @@ pub(in crate::git) fn list<'a, 'm>(
         };
         let store = git.git_dir.join(&place);
         // A preview may have fetched the commit into its temporary folder.
-        let aside = how.aside.iter().map(|dir| dir.join(&place).join("objects")).collect();
-        let reader = Git { alternates: aside, ..connected::open_store(git, &store) };
+        let temp_store =
+            options.temp_store.iter().map(|dir| dir.join(&place).join("objects")).collect();
+        let reader = Git { alternates: temp_store, ..connected::open_store(git, &store) };
         if store.join("HEAD").exists()
             && connected::is_trusted(git, &store)
             && let Some(commit) = reader.commit(&to.oid)?
         {
             let module = connected::open_with_store(git, &change.name, store);
             let module = Git { alternates: reader.alternates, ..module };
-            going.push(Going { change, commit, module, address, name: name.clone() });
+            updates.push(SubmoduleUpdate { change, commit, module, address, name: name.clone() });
         }
     }
-    Ok(going)
+    Ok(updates)
 }
 
 /// Reads the position of a submodule. Without a checkout it counts as being at `target`.
@@ -99,4 +100,8 @@ pub(in crate::git) fn position(git: &Git<'_>, target: &Commit) -> Result<TreePos
     let head = connected::checked_out_id(git).map_or(Ok(None), |id| git.commit(&id))?;
     let head = head.unwrap_or_else(|| target.clone());
     Ok(TreePosition { head, before: None, upstream: None, branch: "HEAD".to_owned() })
+}
+
+fn as_submodule(entry: &Option<Blob>) -> Option<&Blob> {
+    entry.as_ref().filter(|blob| blob.mode == SUBMODULE)
 }

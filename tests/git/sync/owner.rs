@@ -55,7 +55,7 @@ fn damage_is_mended_as_the_owner() {
     let object = site.world.host.join(".git/objects").join(&id[..2]).join(id[2..].trim());
     crate::damaged::spoil(&object, b"");
     let said = site.synced();
-    assert!(said.err.contains("anew"), "{said:?}");
+    assert!(said.err.contains("to repair it"), "{said:?}");
     for path in snapshot(&site.world.host).keys() {
         assert_eq!(path.symlink_metadata().unwrap().uid(), SOMEBODY, "{}", path.display());
     }

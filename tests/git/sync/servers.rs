@@ -194,7 +194,7 @@ fn what_is_wrong_with_a_remote_is_said_with_its_address_and_the_way_out() {
             assert_eq!(told.reason, "git_fetch", "{url}: {told:?}");
             assert!(told.message.contains(&format!("origin ({said})")), "{url}: {told:?}");
             assert!(told.resolution.contains(way_out), "{url}: {told:?}");
-            assert!(told.resolution.contains("stays in force"), "{url}: {told:?}");
+            assert!(told.resolution.contains("stays in use"), "{url}: {told:?}");
         }
     }
     site.world.git(&site.world.host, &["remote", "remove", "origin"]);

@@ -104,7 +104,7 @@ fn damage_is_mended_by_a_sync_and_foretold_by_a_plan() {
             assert!(told.resolution.starts_with("`renew sync`"), "{damaged}: {told:?}");
         }
         let said = site.synced();
-        assert!(damaged == "HEAD:a" || said.err.contains("anew"), "{damaged}: {said:?}");
+        assert!(damaged == "HEAD:a" || said.err.contains("to repair it"), "{damaged}: {said:?}");
         assert_eq!((site.head(), site.world.read("a")), (id, "2".to_owned()), "{damaged}");
         assert_kept(&site);
         let own = site
@@ -126,7 +126,7 @@ fn damage_that_the_remote_cannot_make_good_is_explained() {
     let told = site.refused();
     assert_eq!(told.reason, "git_corrupt", "{told:?}");
     assert!(
-        told.message.contains("could not be mended: cannot fetch main from origin"),
+        told.message.contains("could not be repaired: cannot fetch main from origin"),
         "{told:?}"
     );
     assert!(told.resolution.contains("git clone --no-checkout"), "{told:?}");
