@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use renew::config;
-use renew::daemon::{self, Job, Message, Outcome, Setup, Work};
+use renew::daemon::{self, JobResult, JobRunner, Message, RunJob, Setup};
 use renew::problem::{Cause, Problem};
 use renew::reconcile::Report;
 use renew::sys::clock::Clock;
@@ -65,7 +65,7 @@ fn a_hundred_thousand_ticks_leave_nothing_behind() {
     let inbox = Setup::inbox();
     let (ran, held) = (Arc::new(AtomicU64::new(0)), Arc::new(Mutex::new(Vec::new())));
     let (count, looks) = (Arc::clone(&ran), Arc::clone(&held));
-    let work: Arc<Work> = Arc::new(move |job: &Job| {
+    let work: Arc<JobRunner> = Arc::new(move |job: &RunJob| {
         let count = count.fetch_add(1, Ordering::SeqCst) + 1;
         if count == WARM || count == TICKS {
             looks.lock().unwrap().push(anonymous_kib());
@@ -73,7 +73,7 @@ fn a_hundred_thousand_ticks_leave_nothing_behind() {
         let trouble =
             Problem::engine(Cause::Exited, format!("web exited, {}", count / 1_000), "look");
         let problems = if job.service == "b" { vec![trouble] } else { Vec::new() };
-        Outcome::Done(Report { problems, ..Report::default() })
+        JobResult::Done(Report { problems, ..Report::default() })
     });
     let (loaded, minute) = channel();
     let (send, time) = (inbox.0.clone(), Arc::clone(&clock));

@@ -8,7 +8,7 @@ use super::signals::{SignalRequest, Signals};
 use super::sync::{self, SyncArgs};
 use super::{load, logging, output};
 use crate::config::{self, ConfigFile, Loaded};
-use crate::daemon::{self, Job, Message, Outcome, Setup};
+use crate::daemon::{self, JobResult, Message, RunJob, Setup};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, Order, ProcessCache, Synced};
 use crate::sys::clock::SystemClock;
@@ -91,7 +91,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
         rejected: !usable.file_errors.is_empty(),
         load: &|| reload(file),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
-        work: Arc::new(move |job: &Job| work(job, &clock, &cache)),
+        work: Arc::new(move |job: &RunJob| work(job, &clock, &cache)),
         clock: Arc::new(clock),
         inbox,
     };
@@ -109,14 +109,14 @@ fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 }
 
 /// One run of one service.
-fn work(job: &Job, clock: &SystemClock, cache: &Arc<ProcessCache>) -> Outcome {
+fn work(job: &RunJob, clock: &SystemClock, cache: &Arc<ProcessCache>) -> JobResult {
     let clients = clients(clock, &job.config, job.stop.clone());
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
     let services = job.config.service(&job.service).into_iter().collect();
     let moved = Arc::clone(&job.moved);
     let order = Order { config: &job.config, services, restart: job.restart, moved };
     match reconcile::sync(&clients, &order) {
-        Synced::Done(report) => Outcome::Done(report),
-        Synced::ConfigMoved(_) => Outcome::ConfigMoved,
+        Synced::Done(report) => JobResult::Done(report),
+        Synced::ConfigMoved(_) => JobResult::ConfigMoved,
     }
 }

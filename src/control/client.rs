@@ -1,4 +1,4 @@
-//! The other end of the socket: what `renew status` asks a running daemon.
+//! The client of the control socket, used by `renew status`.
 
 use std::io;
 use std::path::Path;
@@ -11,8 +11,8 @@ use crate::status::Live;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, Method, Request, Response};
 
-/// A daemon that is well answers from memory.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// Time that the daemon gets to answer. A healthy one answers from memory.
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// A thousand services have a status of half a megabyte.
 const ANSWER_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
@@ -21,21 +21,20 @@ struct Document {
     daemon: Live,
 }
 
-/// What the daemon that listens at `path` says of itself; nothing where none listens, or where it is
-/// not for us to ask.
+/// Fetches the live status of the daemon at `path`; `None` if none listens or access is denied.
 ///
 /// # Errors
-/// When one listens and does not answer.
+/// Fails if a daemon listens but gives no valid answer.
 pub fn live(path: &Path) -> Result<Option<Live>, Problem> {
     let request =
-        Request::new(Method::Get, "http://renew/status", PATIENCE).body_bytes_max(ANSWER_BYTES_MAX);
+        Request::new(Method::Get, "http://renew/status", TIMEOUT).body_bytes_max(ANSWER_BYTES_MAX);
     let silent = |why: String| {
         let message = format!("the daemon at {} does not answer: {why}", path.display());
         Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if it stays so")
     };
     let Response { head, body } = match Client::unix(path, &Cancel::default()).send(&request) {
         Ok(answer) => answer,
-        Err(HttpError::Io(cause)) if nobody(&cause) => return Ok(None),
+        Err(HttpError::Io(cause)) if is_unreachable(&cause) => return Ok(None),
         Err(error) => return Err(silent(error.to_string())),
     };
     match serde_json::from_slice::<Document>(&body) {
@@ -45,8 +44,8 @@ pub fn live(path: &Path) -> Result<Option<Live>, Problem> {
     }
 }
 
-/// Nobody is there (any more), or it is not ours to ask.
-fn nobody(cause: &io::Error) -> bool {
+/// Returns true if the error means that no daemon listens, or that this user may not connect.
+fn is_unreachable(cause: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, NotADirectory, NotFound, PermissionDenied};
     matches!(cause.kind(), ConnectionRefused | NotFound | NotADirectory | PermissionDenied)
 }

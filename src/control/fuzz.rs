@@ -1,9 +1,9 @@
-//! The parser of what a caller says on the control socket, for `tests/fuzz`.
+//! The request parser of the control socket, for `tests/fuzz`.
 
 use chrono::DateTime;
 use serde_json::Value;
 
-use super::Command;
+use super::ControlCommand;
 use super::http::parse;
 use super::wire::command;
 use crate::fuzz::{Parser, seen};
@@ -24,7 +24,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
     read: request,
 }];
 
-/// A request is one only once its head is there as a whole, and what is none is answered with JSON.
+/// Checks that a partial head never parses, and that an unknown request gets a JSON error.
 fn request(input: &[u8]) -> Option<u64> {
     let (request, head, length) = parse(input).ok()??;
     for cut in [head / 2, head - 1] {
@@ -32,8 +32,10 @@ fn request(input: &[u8]) -> Option<u64> {
     }
     let answer = command(&request, DateTime::UNIX_EPOCH);
     match &answer {
-        Ok(Command::Sync(name)) => assert!(!name.is_empty() && !name.contains('/'), "{name}"),
-        Ok(Command::Health | Command::Status | Command::Reload) => {}
+        Ok(ControlCommand::Sync(name)) => {
+            assert!(!name.is_empty() && !name.contains('/'), "{name}")
+        }
+        Ok(ControlCommand::Health | ControlCommand::Status | ControlCommand::Reload) => {}
         Err(answer) => {
             assert!((400..500).contains(&answer.status), "{answer:?}");
             serde_json::from_str::<Value>(&answer.body).expect("JSON");

@@ -8,48 +8,48 @@ use std::time::Duration;
 
 use crate::sys::clock::Clock;
 
-/// How long a caller may take to say what it wants, and to take the answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Time that a caller gets to send its request, and to receive the answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest head.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// The most fields of a head.
 const FIELDS_MAX: usize = 64;
-/// The longest body. No command has one; what a client sends nevertheless is read and left alone.
+/// The longest body. No command has one, so a body is read and discarded.
 const BODY_BYTES_MAX: usize = 64 * 1024;
-/// How long a caller may take to hang up once it has its answer.
+/// Time that a caller gets to hang up after the answer.
 const LINGER: Duration = Duration::from_secs(1);
-/// How often what it sends nevertheless is read.
+/// The most reads that discard input after the answer.
 const LINGER_READS_MAX: usize = 64;
-/// What `Host` may say, if it is there.
+/// The allowed values of `Host`, which is optional.
 const HOSTS: [&[u8]; 2] = [b"renew", b"localhost"];
 
-/// What is asked.
+/// The method and path of a request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Request {
+pub struct RequestLine {
     /// Such as `GET`.
     pub method: String,
     /// The path, without a query.
     pub path: String,
 }
 
-/// Why there is no request.
+/// A failure to read a request.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// The caller went without having asked.
+pub enum RequestError {
+    /// The caller hung up without a request.
     Gone,
-    /// It is answered with this status, for this reason.
+    /// The request is rejected with this status and message.
     Bad(u16, &'static str),
 }
 
-const SLOW: Fault = Fault::Bad(408, "the request did not come within 5 s");
-const LONG: Fault = Fault::Bad(431, "the head of the request is too long");
+const SLOW: RequestError = RequestError::Bad(408, "the request did not come within 5 s");
+const LONG: RequestError = RequestError::Bad(431, "the head of the request is too long");
 
 /// Reads one request.
 ///
 /// # Errors
-/// When there is none, or none that we take.
-pub fn read(stream: &mut UnixStream, clock: &dyn Clock) -> Result<Request, Fault> {
-    let mut reader = Timed { stream, clock, end: clock.monotonic() + PATIENCE };
+/// Fails if the request is missing, late, malformed or not allowed.
+pub fn read(stream: &mut UnixStream, clock: &dyn Clock) -> Result<RequestLine, RequestError> {
+    let mut reader = DeadlineReader { stream, clock, end: clock.monotonic() + TIMEOUT };
     let mut bytes = Vec::new();
     loop {
         let more = reader.more(&mut bytes)?;
@@ -60,64 +60,70 @@ pub fn read(stream: &mut UnixStream, clock: &dyn Clock) -> Result<Request, Fault
                     bytes.clear();
                     let count = reader.more(&mut bytes)?;
                     if count == 0 {
-                        return Err(Fault::Bad(400, "the body is shorter than it says"));
+                        return Err(RequestError::Bad(400, "the body is shorter than it says"));
                     }
                     left = left.saturating_sub(count);
                 }
                 return Ok(request);
             }
-            None if bytes.is_empty() => return Err(Fault::Gone),
-            None if more == 0 => return Err(Fault::Bad(400, "the request ends in its head")),
+            None if bytes.is_empty() => return Err(RequestError::Gone),
+            None if more == 0 => {
+                return Err(RequestError::Bad(400, "the request ends in its head"));
+            }
             None if bytes.len() > HEAD_BYTES_MAX => return Err(LONG),
             None => {}
         }
     }
 }
 
-/// The request, how long its head is, and how long the body that follows; nothing if more is to come.
-pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Request, usize, usize)>, Fault> {
+/// Returns the request and the lengths of its head and body; `None` if the head is incomplete.
+pub(super) fn parse(bytes: &[u8]) -> Result<Option<(RequestLine, usize, usize)>, RequestError> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut parsed = httparse::Request::new(&mut fields);
     let head = match parsed.parse(bytes) {
         Ok(httparse::Status::Complete(head)) => head,
         Ok(httparse::Status::Partial) => return Ok(None),
         Err(httparse::Error::TooManyHeaders) => return Err(LONG),
-        Err(_) => return Err(Fault::Bad(400, "this is not HTTP/1.1")),
+        Err(_) => return Err(RequestError::Bad(400, "this is not HTTP/1.1")),
     };
     if head > HEAD_BYTES_MAX {
         return Err(LONG);
     }
-    let of = |name: &str| {
+    let values = |name: &str| {
         let named =
             parsed.headers.iter().filter(move |field| field.name.eq_ignore_ascii_case(name));
         named.map(|field| field.value).collect::<Vec<_>>()
     };
-    // Where somebody has put a proxy before the socket, a web page must not get through it.
-    if !of("origin").is_empty() {
-        return Err(Fault::Bad(403, "a request with an Origin is not taken"));
+    // If a proxy exposes the socket, a web page must not be able to use it.
+    if !values("origin").is_empty() {
+        return Err(RequestError::Bad(403, "a request with an Origin is not taken"));
     }
-    match of("host").as_slice() {
+    match values("host").as_slice() {
         [] => {}
-        [one] if HOSTS.iter().any(|host| host.eq_ignore_ascii_case(one)) => {}
-        _ => return Err(Fault::Bad(403, "the Host has to be `renew` or `localhost`")),
+        [value] if HOSTS.iter().any(|host| host.eq_ignore_ascii_case(value)) => {}
+        _ => return Err(RequestError::Bad(403, "the Host has to be `renew` or `localhost`")),
     }
-    if !of("transfer-encoding").is_empty() {
-        return Err(Fault::Bad(501, "send the body with a Content-Length"));
+    if !values("transfer-encoding").is_empty() {
+        return Err(RequestError::Bad(501, "send the body with a Content-Length"));
     }
-    let length = match of("content-length").as_slice() {
+    let length = match values("content-length").as_slice() {
         [] => 0,
-        [one] => length(one).ok_or(Fault::Bad(400, "Content-Length is not a number"))?,
-        _ => return Err(Fault::Bad(400, "Content-Length is there more than once")),
+        [value] => length(value).ok_or(RequestError::Bad(400, "Content-Length is not a number"))?,
+        _ => return Err(RequestError::Bad(400, "Content-Length is there more than once")),
     };
     if length > BODY_BYTES_MAX {
-        return Err(Fault::Bad(413, "the body is too long"));
+        return Err(RequestError::Bad(413, "the body is too long"));
     }
     let target = parsed.path.unwrap_or_default();
     let path = target.split('?').next().unwrap_or_default().to_owned();
-    Ok(Some((Request { method: parsed.method.unwrap_or_default().to_owned(), path }, head, length)))
+    Ok(Some((
+        RequestLine { method: parsed.method.unwrap_or_default().to_owned(), path },
+        head,
+        length,
+    )))
 }
 
-/// Digits and nothing else: `parse` alone would take `+1`.
+/// Parses digits only; `str::parse` alone would accept `+1`.
 fn length(value: &[u8]) -> Option<usize> {
     let text = std::str::from_utf8(value).ok()?;
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -126,10 +132,10 @@ fn length(value: &[u8]) -> Option<usize> {
     Some(text.parse().unwrap_or(usize::MAX))
 }
 
-/// Sends an answer; the connection is over with it.
+/// Sends an answer and ends the connection.
 ///
 /// # Errors
-/// When the caller does not take it.
+/// Fails if the caller has hung up or does not read in time.
 pub fn answer(
     stream: &mut UnixStream,
     status: u16,
@@ -143,14 +149,14 @@ pub fn answer(
         phrase(status),
         body.len(),
     );
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
     stream.write_all(head.as_bytes())?;
     stream.write_all(body.as_bytes())?;
     linger(stream)
 }
 
-/// Reads what nobody asked for: to close a socket with something unread in it takes the answer away
-/// from the caller (unix(7), `ECONNRESET`).
+/// Discards remaining input. Closing a socket with unread data would make the caller lose the answer
+/// (unix(7), `ECONNRESET`).
 fn linger(stream: &mut UnixStream) -> io::Result<()> {
     stream.shutdown(Shutdown::Write)?;
     stream.set_read_timeout(Some(LINGER))?;
@@ -159,7 +165,7 @@ fn linger(stream: &mut UnixStream) -> io::Result<()> {
         match stream.read(&mut piece) {
             Ok(0) => break,
             Ok(_) => {}
-            Err(cause) if is_late(&cause) => break,
+            Err(cause) if is_timeout(&cause) => break,
             Err(cause) => return Err(cause),
         }
     }
@@ -184,21 +190,21 @@ fn phrase(status: u16) -> &'static str {
     }
 }
 
-/// A stream that has to be done by an absolute time: a caller that drips gains nothing.
-struct Timed<'s> {
+/// A stream with one deadline for all reads, so that sending slowly gains a caller no time.
+struct DeadlineReader<'s> {
     stream: &'s mut UnixStream,
     clock: &'s dyn Clock,
     end: Duration,
 }
 
-impl Timed<'_> {
-    /// Appends what comes next, and answers how much it was: 0 at the end.
-    fn more(&mut self, bytes: &mut Vec<u8>) -> Result<usize, Fault> {
+impl DeadlineReader<'_> {
+    /// Appends the next bytes and returns their number: 0 at the end of the stream.
+    fn more(&mut self, bytes: &mut Vec<u8>) -> Result<usize, RequestError> {
         let left = self.end.saturating_sub(self.clock.monotonic());
         if left.is_zero() {
             return Err(SLOW);
         }
-        self.stream.set_read_timeout(Some(left)).map_err(|_| Fault::Gone)?;
+        self.stream.set_read_timeout(Some(left)).map_err(|_| RequestError::Gone)?;
         let mut piece = [0_u8; 4096];
         loop {
             match self.stream.read(&mut piece) {
@@ -207,14 +213,14 @@ impl Timed<'_> {
                     return Ok(count);
                 }
                 Err(cause) if cause.kind() == io::ErrorKind::Interrupted => {}
-                Err(cause) if is_late(&cause) => return Err(SLOW),
-                Err(_) => return Err(Fault::Gone),
+                Err(cause) if is_timeout(&cause) => return Err(SLOW),
+                Err(_) => return Err(RequestError::Gone),
             }
         }
     }
 }
 
-fn is_late(cause: &io::Error) -> bool {
+fn is_timeout(cause: &io::Error) -> bool {
     matches!(cause.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
@@ -227,10 +233,10 @@ mod tests {
 
     use chrono::{DateTime, Utc};
 
-    use super::{Fault, read};
+    use super::{RequestError, read};
     use crate::sys::clock::{Clock, SystemClock};
 
-    fn asked(text: &[u8]) -> Result<(String, String), Fault> {
+    fn asked(text: &[u8]) -> Result<(String, String), RequestError> {
         let (mut there, mut here) = UnixStream::pair().unwrap();
         let text = text.to_owned();
         let sender = std::thread::spawn(move || {
@@ -289,8 +295,8 @@ mod tests {
         ] {
             let status_of = match asked(text.as_bytes()) {
                 Ok(request) => panic!("{request:?}"),
-                Err(Fault::Gone) => None,
-                Err(Fault::Bad(status, _)) => Some(status),
+                Err(RequestError::Gone) => None,
+                Err(RequestError::Bad(status, _)) => Some(status),
             };
             let endless_is_long = text.len() == endless.len() && status_of == Some(431);
             assert!(status_of == status || endless_is_long, "{status_of:?}: {text:.60}");
@@ -317,6 +323,6 @@ mod tests {
     fn who_drips_gains_nothing() {
         let (mut there, mut here) = UnixStream::pair().unwrap();
         there.write_all(b"GET / HT").unwrap();
-        assert!(matches!(read(&mut here, &Fast::default()), Err(Fault::Bad(408, _))));
+        assert!(matches!(read(&mut here, &Fast::default()), Err(RequestError::Bad(408, _))));
     }
 }

@@ -1,5 +1,4 @@
-//! Takes connections and answers them, each in a thread of its own, so that one that dawdles keeps
-//! nobody waiting; only so many at once.
+//! Serves a limited number of connections, each on its own thread so that a slow one delays no other.
 
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
@@ -9,24 +8,29 @@ use std::{io, thread};
 
 use rustix::net::sockopt::socket_peercred;
 
+use super::protocol::{Caller, ControlHandler};
 use super::socket::Socket;
-use super::{Caller, Desk, http, wire};
+use super::{http, wire};
 use crate::problem::{Cause, Problem};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
 /// Connections that are served at once; more are turned away.
 const AT_ONCE_MAX: usize = 8;
-/// Connections that are turned away at once; more are closed without a word.
+/// Connections that are turned away at once; more are closed without an answer.
 const AWAY_MAX: usize = 8;
-/// A request and its answer need little.
+/// Stack size of a connection's thread, which needs little.
 const STACK_BYTES: usize = 256 * 1024;
 
 /// Serves until `ending`.
 ///
 /// # Errors
-/// When the socket takes no more connections.
-pub fn accept(socket: &Socket, desk: &Arc<Desk>, ending: &StoppableWait) -> Result<(), Problem> {
+/// Fails if the socket accepts no more connections.
+pub fn accept(
+    socket: &Socket,
+    handler: &Arc<ControlHandler>,
+    ending: &StoppableWait,
+) -> Result<(), Problem> {
     let fail = |cause: io::Error| {
         let message = format!("the control socket takes no connections: {cause}");
         Problem::setup(Cause::ControlSocket, message, "it is tried again by itself")
@@ -38,58 +42,60 @@ pub fn accept(socket: &Socket, desk: &Arc<Desk>, ending: &StoppableWait) -> Resu
         }
         let stream = match socket.listener.accept() {
             Ok((stream, _)) => stream,
-            // Whoever called has hung up already.
+            // The caller has hung up already.
             Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => continue,
             Err(cause) if cause.kind() == io::ErrorKind::ConnectionAborted => continue,
             Err(cause) => return Err(fail(cause)),
         };
-        let place = Place::take(&busy);
-        if place.before >= AT_ONCE_MAX + AWAY_MAX {
+        let slot = Slot::take(&busy);
+        if slot.before >= AT_ONCE_MAX + AWAY_MAX {
             continue;
         }
-        let desk = Arc::clone(desk);
-        let serve = move || {
-            // All of it moves in here, so that it is free again when this is over.
-            let place = place;
-            match place.before < AT_ONCE_MAX {
-                true => converse(stream, desk.as_ref()),
+        let handler = Arc::clone(handler);
+        let builder = thread::Builder::new().name("control".to_owned()).stack_size(STACK_BYTES);
+        let spawned = builder.spawn(move || {
+            // Capture the whole slot, not just its field, so that it is freed when the thread ends.
+            let slot = slot;
+            match slot.before < AT_ONCE_MAX {
+                true => serve_connection(stream, handler.as_ref()),
                 false => turn_away(stream),
             }
-        };
-        let name = thread::Builder::new().name("control".to_owned()).stack_size(STACK_BYTES);
+        });
         // Without a thread the connection is closed, and the caller sees that.
-        let _ = name.spawn(serve).map_err(|cause| log::warn!("control socket: {cause}"));
+        if let Err(cause) = spawned {
+            log::warn!("control socket: {cause}");
+        }
     }
 }
 
-/// One of the places for callers; free again when it is dropped.
-struct Place {
+/// A connection slot, freed on drop.
+struct Slot {
     busy: Arc<AtomicUsize>,
-    /// How many were taken before it.
+    /// The number of slots that were in use when this one was taken.
     before: usize,
 }
 
-impl Place {
-    fn take(busy: &Arc<AtomicUsize>) -> Place {
-        Place { before: busy.fetch_add(1, Ordering::SeqCst), busy: Arc::clone(busy) }
+impl Slot {
+    fn take(busy: &Arc<AtomicUsize>) -> Slot {
+        Slot { before: busy.fetch_add(1, Ordering::SeqCst), busy: Arc::clone(busy) }
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         self.busy.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
-fn converse(mut stream: UnixStream, desk: &Desk) {
+fn serve_connection(mut stream: UnixStream, handler: &ControlHandler) {
     let served = stream.set_nonblocking(false).and_then(|()| {
         let caller = caller(&stream)?;
         let clock = SystemClock::default();
         let answer = match http::read(&mut stream, &clock) {
-            Err(http::Fault::Gone) => return Ok(()),
-            Err(http::Fault::Bad(status, why)) => wire::bad(status, why, clock.now()),
+            Err(http::RequestError::Gone) => return Ok(()),
+            Err(http::RequestError::Bad(status, why)) => wire::bad(status, why, clock.now()),
             Ok(request) => match wire::command(&request, clock.now()) {
-                Ok(command) => wire::answer(desk(command, caller), clock.now()),
+                Ok(command) => wire::answer(handler(command, caller), clock.now()),
                 Err(answer) => answer,
             },
         };
@@ -106,7 +112,7 @@ fn turn_away(mut stream: UnixStream) {
     let _ = stream.set_nonblocking(false).and_then(|()| send(&mut stream, &answer));
 }
 
-fn send(stream: &mut UnixStream, answer: &wire::Answer) -> io::Result<()> {
+fn send(stream: &mut UnixStream, answer: &wire::JsonResponse) -> io::Result<()> {
     http::answer(stream, answer.status, answer.allow, &answer.body)
 }
 
@@ -124,15 +130,15 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use crate::control::{Command, Desk, Reply, serve};
+    use crate::control::{ControlCommand, ControlHandler, Reply, serve};
     use crate::sys::stoppable_wait::ending;
 
     fn ask(path: &Path, text: &str) -> String {
         let mut stream = UnixStream::connect(path).unwrap();
         stream.write_all(text.as_bytes()).unwrap();
-        let mut said = String::new();
-        stream.read_to_string(&mut said).unwrap();
-        said
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
     }
 
     #[test]
@@ -140,18 +146,21 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("renew.sock");
         let (end, ending) = ending().unwrap();
-        let (tell, told) = channel();
-        let desk: Arc<Desk> = Arc::new(|command, caller| {
+        let (sender, receiver) = channel();
+        let handler: Arc<ControlHandler> = Arc::new(|command, caller| {
             assert_eq!(caller.uid, rustix::process::geteuid().as_raw());
             match command {
-                Command::Sync(service) => Reply::Accepted { service, run: "1".to_owned() },
-                Command::Reload => Reply::Loaded { services: 1 },
-                Command::Health | Command::Status => Reply::Document("{}\n".to_owned()),
+                ControlCommand::Sync(service) => Reply::Accepted { service, run: "1".to_owned() },
+                ControlCommand::Reload => Reply::Loaded { services: 1 },
+                ControlCommand::Health | ControlCommand::Status => {
+                    Reply::Document("{}\n".to_owned())
+                }
             }
         });
         let at = path.clone();
-        let server = thread::spawn(move || serve(&at, &desk, &ending, &|| tell.send(()).unwrap()));
-        told.recv_timeout(Duration::from_secs(30)).unwrap();
+        let server =
+            thread::spawn(move || serve(&at, &handler, &ending, &|| sender.send(()).unwrap()));
+        receiver.recv_timeout(Duration::from_secs(30)).unwrap();
         let dawdle = |_| {
             let mut stream = UnixStream::connect(&path).unwrap();
             // One that was turned away has hung up already.
@@ -159,14 +168,17 @@ mod tests {
             stream
         };
         let mut dawdling: Vec<UnixStream> = (0..5).map(dawdle).collect();
-        let said = ask(&path, "POST /services/app/sync HTTP/1.1\r\n\r\n");
-        assert!(said.starts_with("HTTP/1.1 202 Accepted\r\n"), "{said}");
-        assert!(said.ends_with("{\"service\":\"app\",\"run\":\"1\"}\n"), "{said}");
-        let said = ask(&path, "POST /health HTTP/1.1\r\n\r\n");
-        assert!(said.contains("405 Method") && said.contains("Allow: GET\r\n"), "{said}");
+        let response = ask(&path, "POST /services/app/sync HTTP/1.1\r\n\r\n");
+        assert!(response.starts_with("HTTP/1.1 202 Accepted\r\n"), "{response}");
+        assert!(response.ends_with("{\"service\":\"app\",\"run\":\"1\"}\n"), "{response}");
+        let response = ask(&path, "POST /health HTTP/1.1\r\n\r\n");
+        assert!(
+            response.contains("405 Method") && response.contains("Allow: GET\r\n"),
+            "{response}"
+        );
         dawdling.extend((0..6).map(dawdle));
-        let said = ask(&path, "GET /health HTTP/1.1\r\n\r\n");
-        assert!(said.contains("503 Service") && said.contains("too many"), "{said}");
+        let response = ask(&path, "GET /health HTTP/1.1\r\n\r\n");
+        assert!(response.contains("503 Service") && response.contains("too many"), "{response}");
         drop(dawdling);
         drop(end);
         server.join().unwrap().unwrap();

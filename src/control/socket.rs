@@ -1,5 +1,5 @@
-//! The listening socket: made in a place that only root and its group can reach, never taken from
-//! somebody who still listens there, and removed at the end.
+//! The listening socket. It is created where only root and its group can reach it, is never taken
+//! from a process that still listens, and is removed on drop.
 
 use std::fs;
 use std::io;
@@ -17,15 +17,15 @@ use crate::sys::trust;
 /// Its owner and its group may connect; to connect is to write (unix(7)).
 const MODE: u32 = 0o660;
 
-/// A socket on which we listen.
+/// The bound control socket.
 #[derive(Debug)]
 pub struct Socket {
-    /// Does not block.
+    /// The non-blocking listener.
     pub listener: UnixListener,
     path: PathBuf,
-    /// What we made there.
-    made: Option<(u64, u64)>,
-    /// Two daemons that start at once do not take each other's for a stale one.
+    /// The device and inode of the socket file that this process created.
+    file_id: (u64, u64),
+    /// Keeps two daemons that start together from treating each other's socket as stale.
     _lock: Lock,
 }
 
@@ -33,7 +33,7 @@ impl Socket {
     /// Listens at `path`. A socket that nobody listens on any more is replaced.
     ///
     /// # Errors
-    /// `already_running` when somebody listens there; `control_socket` when nobody can.
+    /// `already_running` if another process listens there; `control_socket` for any other failure.
     pub fn listen(path: &Path) -> Result<Socket, Problem> {
         let fail = |what: &str, cause: io::Error| {
             unusable(format!("cannot {what} {}: {cause}", path.display()))
@@ -48,44 +48,44 @@ impl Socket {
             LockError::Busy(holder) => taken(path, &format!("held by {holder}")),
             LockError::Io(..) => unusable(error.to_string()),
         })?;
-        clear(path)?;
+        remove_stale(path)?;
         let listener = UnixListener::bind(path).map_err(|cause| fail("listen on", cause))?;
-        let mut socket = Socket { listener, path: path.to_owned(), made: None, _lock: lock };
-        let set_up = || -> io::Result<(u64, u64)> {
-            // Whoever may look into the folder may connect.
-            Files::OWN.copy_group(dir, path)?;
-            Files::OWN.set_mode(path, MODE)?;
-            socket.listener.set_nonblocking(true)?;
-            let meta = fs::symlink_metadata(path)?;
-            Ok((meta.dev(), meta.ino()))
-        };
-        let made = set_up().map_err(|cause| fail("set up", cause))?;
-        socket.made = Some(made);
-        Ok(socket)
+        let file_id = set_up(&listener, dir, path).map_err(|cause| fail("set up", cause))?;
+        Ok(Socket { listener, path: path.to_owned(), file_id, _lock: lock })
     }
 }
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        let there = fs::symlink_metadata(&self.path).map(|meta| (meta.dev(), meta.ino())).ok();
-        if self.made.is_some() && there == self.made {
-            // One that stays is a stale one, which the next start replaces.
+        let found = fs::symlink_metadata(&self.path).map(|meta| (meta.dev(), meta.ino())).ok();
+        if found == Some(self.file_id) {
+            // If this fails, the next start replaces the stale socket.
             let _ = Files::OWN.remove(&self.path);
         }
     }
+}
+
+/// Sets the group and mode of a new socket, and returns its device and inode.
+fn set_up(listener: &UnixListener, dir: &Path, path: &Path) -> io::Result<(u64, u64)> {
+    // The group of the folder may connect.
+    Files::OWN.copy_group(dir, path)?;
+    Files::OWN.set_mode(path, MODE)?;
+    listener.set_nonblocking(true)?;
+    let meta = fs::symlink_metadata(path)?;
+    Ok((meta.dev(), meta.ino()))
 }
 
 /// Refuses a folder in which somebody else could put another socket.
 fn check_folder(dir: &Path) -> Result<(), Problem> {
     trust::check_before_making(dir).map_err(|distrust| {
         let message = format!("{} {}", dir.display(), distrust.why);
-        let mend = distrust.fix.unwrap_or_else(|| "name another control.socket".to_owned());
-        Problem::setup(Cause::ControlSocket, message, mend)
+        let resolution = distrust.fix.unwrap_or_else(|| "name another control.socket".to_owned());
+        Problem::setup(Cause::ControlSocket, message, resolution)
     })
 }
 
 /// Removes a socket that nobody listens on.
-fn clear(path: &Path) -> Result<(), Problem> {
+fn remove_stale(path: &Path) -> Result<(), Problem> {
     match fs::symlink_metadata(path) {
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => return Ok(()),
         Ok(meta) if meta.file_type().is_socket() => {}
@@ -96,7 +96,7 @@ fn clear(path: &Path) -> Result<(), Problem> {
         }
         Err(cause) => return Err(unusable(format!("cannot look at {}: {cause}", path.display()))),
     }
-    match call(path) {
+    match try_connect(path) {
         Ok(()) => Err(taken(path, "somebody listens there")),
         Err(cause) if cause.kind() == io::ErrorKind::ConnectionRefused => {
             log::info!("{} is of a daemon that is gone: replaced", path.display());
@@ -104,14 +104,13 @@ fn clear(path: &Path) -> Result<(), Problem> {
                 .remove(path)
                 .map_err(|cause| unusable(format!("cannot remove {}: {cause}", path.display())))
         }
-        // Its queue is full, or it is not ours to ask: somebody is there.
+        // The backlog is full or access is denied, so the socket counts as in use.
         Err(cause) => Err(taken(path, &cause.to_string())),
     }
 }
 
-/// Whether somebody listens. Where the queue of callers is full, connect(2) would wait for as long as it
-/// stays so.
-fn call(path: &Path) -> io::Result<()> {
+/// Connects without blocking: with a full backlog, connect(2) could otherwise wait forever.
+fn try_connect(path: &Path) -> io::Result<()> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     Ok(net::connect(&socket, &SocketAddrUnix::new(path)?)?)
@@ -157,7 +156,8 @@ mod tests {
         assert_eq!(Socket::listen(&path).unwrap_err().cause.key(), "already_running");
         // One that takes no call until its queue is full.
         rustix::net::listen(&stranger, 0).unwrap();
-        let callers: Vec<_> = std::iter::from_fn(|| super::call(&path).ok()).take(64).collect();
+        let callers: Vec<_> =
+            std::iter::from_fn(|| super::try_connect(&path).ok()).take(64).collect();
         assert!(callers.len() < 64);
         assert_eq!(Socket::listen(&path).unwrap_err().cause.key(), "already_running");
         drop(stranger);

@@ -1,19 +1,19 @@
-//! What goes over the wire: which request is which command, and how a reply looks as JSON.
+//! Maps HTTP requests to commands, and replies to JSON responses.
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use super::http::Request;
-use super::{Command, Refused, Reply};
+use super::http::RequestLine;
+use super::protocol::{ControlCommand, Refused, Reply};
 use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
 
-/// An answer as it is sent.
+/// An HTTP response.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct JsonResponse {
     /// The status code.
     pub status: u16,
-    /// What may be asked of a path instead.
+    /// The `Allow` header of a 405 response.
     pub allow: Option<&'static str>,
     /// A JSON document, ended with a line feed.
     pub body: String,
@@ -44,17 +44,19 @@ struct Errors {
 
 const ROUTES: &str = "GET /health, GET /status, POST /services/NAME/sync, POST /reload";
 
-/// The command that a request is.
+/// Maps a request to its command.
 ///
 /// # Errors
-/// The answer to one that is none.
-pub fn command(request: &Request, now: DateTime<Utc>) -> Result<Command, Answer> {
+/// The response for an unknown path or a wrong method.
+pub fn command(request: &RequestLine, now: DateTime<Utc>) -> Result<ControlCommand, JsonResponse> {
     let parts: Vec<&str> = request.path.split('/').skip(1).collect();
     let (method, command) = match parts.as_slice() {
-        ["health"] => ("GET", Command::Health),
-        ["status"] => ("GET", Command::Status),
-        ["reload"] => ("POST", Command::Reload),
-        ["services", name, "sync"] if !name.is_empty() => ("POST", Command::Sync((*name).into())),
+        ["health"] => ("GET", ControlCommand::Health),
+        ["status"] => ("GET", ControlCommand::Status),
+        ["reload"] => ("POST", ControlCommand::Reload),
+        ["services", name, "sync"] if !name.is_empty() => {
+            ("POST", ControlCommand::Sync((*name).into()))
+        }
         _ => {
             let message = format!("there is nothing at {}", request.path);
             return Err(refusal(404, &Problem::setup(Cause::NotFound, message, ROUTES), now));
@@ -63,29 +65,29 @@ pub fn command(request: &Request, now: DateTime<Utc>) -> Result<Command, Answer>
     if request.method != method {
         let message = format!("{} is not for {}", request.path, request.method);
         let problem = Problem::setup(Cause::Method, message, format!("use {method}"));
-        return Err(Answer { allow: Some(method), ..refusal(405, &problem, now) });
+        return Err(JsonResponse { allow: Some(method), ..refusal(405, &problem, now) });
     }
     Ok(command)
 }
 
-/// The answer to a request that is none.
-pub fn bad(status: u16, why: &str, now: DateTime<Utc>) -> Answer {
+/// The response to a malformed request.
+pub fn bad(status: u16, why: &str, now: DateTime<Utc>) -> JsonResponse {
     refusal(status, &Problem::setup(Cause::BadRequest, why, ROUTES), now)
 }
 
-/// A refusal for one reason that arose `now`.
-pub fn refusal(status: u16, problem: &Problem, now: DateTime<Utc>) -> Answer {
+/// An error response with one problem that arose `now`.
+pub fn refusal(status: u16, problem: &Problem, now: DateTime<Utc>) -> JsonResponse {
     errors(status, std::slice::from_ref(problem), now)
 }
 
-/// The answer that a reply is.
-pub fn answer(reply: Reply, now: DateTime<Utc>) -> Answer {
+/// Maps a reply to its response.
+pub fn answer(reply: Reply, now: DateTime<Utc>) -> JsonResponse {
     match reply {
         Reply::Health { since, why } => {
             let status = if why.is_none() { 200 } else { 503 };
             document(status, &Health { ok: why.is_none(), since, why })
         }
-        Reply::Document(body) => Answer { status: 200, allow: None, body },
+        Reply::Document(body) => JsonResponse { status: 200, allow: None, body },
         Reply::Accepted { service, run } => document(202, &Accepted { service, run }),
         Reply::Loaded { services } => document(200, &Loaded { services }),
         Reply::Refused(why, problems) => {
@@ -99,40 +101,40 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> Answer {
     }
 }
 
-fn errors(status: u16, problems: &[Problem], now: DateTime<Utc>) -> Answer {
+fn errors(status: u16, problems: &[Problem], now: DateTime<Utc>) -> JsonResponse {
     document(
         status,
         &Errors { errors: problems.iter().map(|p| ProblemSince::new(p, now)).collect() },
     )
 }
 
-fn document(status: u16, document: &impl Serialize) -> Answer {
+fn document(status: u16, document: &impl Serialize) -> JsonResponse {
     let mut body = serde_json::to_string(document).unwrap_or_default();
     body.push('\n');
-    Answer { status, allow: None, body }
+    JsonResponse { status, allow: None, body }
 }
 
 #[cfg(test)]
 mod tests {
     use chrono::DateTime;
 
-    use super::{Answer, answer, command};
-    use crate::control::http::Request;
-    use crate::control::{Command, Refused, Reply};
+    use super::{JsonResponse, answer, command};
+    use crate::control::http::RequestLine;
+    use crate::control::{ControlCommand, Refused, Reply};
     use crate::problem::{Cause, Problem};
 
-    fn asked(method: &str, path: &str) -> Result<Command, Answer> {
-        let request = Request { method: method.to_owned(), path: path.to_owned() };
+    fn asked(method: &str, path: &str) -> Result<ControlCommand, JsonResponse> {
+        let request = RequestLine { method: method.to_owned(), path: path.to_owned() };
         command(&request, DateTime::UNIX_EPOCH)
     }
 
     #[test]
     fn requests_are_commands() {
         for (method, path, expected) in [
-            ("GET", "/health", Command::Health),
-            ("GET", "/status", Command::Status),
-            ("POST", "/reload", Command::Reload),
-            ("POST", "/services/app/sync", Command::Sync("app".to_owned())),
+            ("GET", "/health", ControlCommand::Health),
+            ("GET", "/status", ControlCommand::Status),
+            ("POST", "/reload", ControlCommand::Reload),
+            ("POST", "/services/app/sync", ControlCommand::Sync("app".to_owned())),
         ] {
             assert_eq!(asked(method, path), Ok(expected), "{method} {path}");
         }

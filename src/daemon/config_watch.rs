@@ -1,5 +1,5 @@
-//! Whether the configuration file has changed: asked of its metadata every few seconds, and of its
-//! content where the metadata cannot tell. Never takes a file that is just being written.
+//! Detects changes of the configuration file by its metadata, or by its content where the metadata
+//! is not conclusive. Never reports a file that is still being written as changed.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,11 @@ use sha2::{Digest, Sha256};
 use crate::config::FILE_BYTES_MAX;
 use crate::sys;
 
-/// A file system may keep times in steps as long as this (FAT: two seconds). A file that is younger may
-/// change once more without showing it.
+/// A bound for the resolution of file times (FAT: two seconds). A younger file may change again
+/// without a change of its metadata.
 const YOUNG: TimeDelta = TimeDelta::seconds(3);
 
-/// What metadata tells of a file, symbolic links followed.
+/// The metadata of a file, with symbolic links followed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stamp {
     dev: u64,
@@ -26,7 +26,7 @@ struct Stamp {
 }
 
 impl Stamp {
-    fn of(path: &Path) -> Option<Stamp> {
+    fn read(path: &Path) -> Option<Stamp> {
         let meta = fs::metadata(path).ok()?;
         Some(Stamp {
             dev: meta.dev(),
@@ -39,70 +39,76 @@ impl Stamp {
 
     fn is_young(self, now: DateTime<Utc>) -> bool {
         let at = self.modified.0.max(self.changed.0);
-        // Also one of the future: somebody set a clock.
+        // A time in the future, after a clock change, counts as young too.
         DateTime::from_timestamp(at, 0).is_none_or(|at| now - at < YOUNG)
     }
 }
 
-/// What a look found.
+/// The result of a poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Seen {
-    /// The same as before.
+pub enum FileState {
+    /// The content is unchanged.
     Same,
-    /// Something else than before, perhaps not yet all of it: look again soon.
-    Moving,
-    /// Another content, and the same as at the last look.
+    /// The content has changed and may be incomplete: poll again soon.
+    BeingWritten,
+    /// The content has changed, and was the same in two polls in a row.
     Changed,
-    /// It is not there any more.
+    /// The file has disappeared.
     Gone,
 }
 
-/// A file that is looked at again and again.
+/// A file that is polled for changes.
 #[derive(Debug)]
-pub struct Watch {
+pub struct FileWatch {
     path: PathBuf,
     stamp: Option<Stamp>,
-    /// Whether the file was old enough at the last look for its stamp to show every change since.
-    rested: bool,
+    /// True if the file was old enough at the last poll for its stamp to show any later change.
+    stamp_reliable: bool,
     hash: Option<[u8; 32]>,
-    /// What a look found that nobody was told of yet.
-    moving: Option<Option<[u8; 32]>>,
+    /// A new hash that one poll has found and the next has to confirm.
+    unconfirmed: Option<Option<[u8; 32]>>,
 }
 
-impl Watch {
-    /// Takes the file as it is now for known.
+impl FileWatch {
+    /// Starts from the present content of the file.
     #[must_use]
-    pub fn begin(path: &Path) -> Watch {
-        let stamp = Stamp::of(path);
-        Watch { path: path.to_owned(), stamp, rested: false, hash: hash(path), moving: None }
+    pub fn begin(path: &Path) -> FileWatch {
+        let stamp = Stamp::read(path);
+        FileWatch {
+            path: path.to_owned(),
+            stamp,
+            stamp_reliable: false,
+            hash: hash(path),
+            unconfirmed: None,
+        }
     }
 
-    /// Looks.
-    pub fn look(&mut self, now: DateTime<Utc>) -> Seen {
-        let stamp = Stamp::of(&self.path);
-        let certain = stamp == self.stamp && self.rested;
-        self.rested = !stamp.is_some_and(|stamp| stamp.is_young(now));
-        if certain && self.moving.is_none() {
-            return Seen::Same;
+    /// Checks the file for a change.
+    pub fn poll(&mut self, now: DateTime<Utc>) -> FileState {
+        let stamp = Stamp::read(&self.path);
+        let certain = stamp == self.stamp && self.stamp_reliable;
+        self.stamp_reliable = !stamp.is_some_and(|stamp| stamp.is_young(now));
+        if certain && self.unconfirmed.is_none() {
+            return FileState::Same;
         }
         self.stamp = stamp;
         let found = hash(&self.path);
         if found == self.hash {
-            self.moving = None;
-            return Seen::Same;
+            self.unconfirmed = None;
+            return FileState::Same;
         }
-        if self.moving != Some(found) {
-            self.moving = Some(found);
-            return Seen::Moving;
+        if self.unconfirmed != Some(found) {
+            self.unconfirmed = Some(found);
+            return FileState::BeingWritten;
         }
-        self.moving = None;
+        self.unconfirmed = None;
         self.hash = found;
-        if found.is_some() { Seen::Changed } else { Seen::Gone }
+        if found.is_some() { FileState::Changed } else { FileState::Gone }
     }
 }
 
-/// Of the content, or of why that cannot be read: it may be too large, or no file at all. Nothing if
-/// nothing is there.
+/// Hashes the content, or the error if it is unreadable (too large, not a file). `None` if the path
+/// does not exist.
 fn hash(path: &Path) -> Option<[u8; 32]> {
     match sys::fs::read_bounded(path, FILE_BYTES_MAX) {
         Ok(text) => Some(Sha256::digest(text).into()),
@@ -118,14 +124,15 @@ mod tests {
 
     use chrono::{TimeDelta, Utc};
 
-    use super::{Seen, Watch};
+    use super::{FileState, FileWatch};
 
     /// Looks until there is news, at most three times.
     #[expect(clippy::disallowed_methods, reason = "files have the time of the system's clock")]
-    fn news(watch: &mut Watch) -> Seen {
-        let looks = (0..3).map(|_| watch.look(Utc::now()));
-        let mut looks = looks.filter(|seen| !matches!(seen, Seen::Same | Seen::Moving));
-        looks.next().unwrap_or(Seen::Same)
+    fn news(watch: &mut FileWatch) -> FileState {
+        let polls = (0..3).map(|_| watch.poll(Utc::now()));
+        let mut polls =
+            polls.filter(|seen| !matches!(seen, FileState::Same | FileState::BeingWritten));
+        polls.next().unwrap_or(FileState::Same)
     }
 
     #[test]
@@ -134,24 +141,24 @@ mod tests {
         let path = dir.path().join("renew.json");
         let write = |text: &str| fs::write(&path, text).unwrap();
         write("one");
-        let mut watch = Watch::begin(&path);
-        assert_eq!(news(&mut watch), Seen::Same);
+        let mut watch = FileWatch::begin(&path);
+        assert_eq!(news(&mut watch), FileState::Same);
         write("two");
-        assert_eq!(news(&mut watch), Seen::Changed, "in place, of the same size, at once");
+        assert_eq!(news(&mut watch), FileState::Changed, "in place, of the same size, at once");
         write("two");
-        assert_eq!(news(&mut watch), Seen::Same, "touched");
+        assert_eq!(news(&mut watch), FileState::Same, "touched");
         fs::write(dir.path().join("new"), "owt").unwrap();
         fs::rename(dir.path().join("new"), &path).unwrap();
-        assert_eq!(news(&mut watch), Seen::Changed, "renamed over");
+        assert_eq!(news(&mut watch), FileState::Changed, "renamed over");
         fs::remove_file(&path).unwrap();
-        assert_eq!(news(&mut watch), Seen::Gone);
-        assert_eq!(news(&mut watch), Seen::Same);
+        assert_eq!(news(&mut watch), FileState::Gone);
+        assert_eq!(news(&mut watch), FileState::Same);
         write("owt");
-        assert_eq!(news(&mut watch), Seen::Changed, "back");
+        assert_eq!(news(&mut watch), FileState::Changed, "back");
         fs::write(dir.path().join("other"), "three").unwrap();
         fs::remove_file(&path).unwrap();
         symlink(dir.path().join("other"), &path).unwrap();
-        assert_eq!(news(&mut watch), Seen::Changed, "a link to another one");
+        assert_eq!(news(&mut watch), FileState::Changed, "a link to another one");
     }
 
     #[test]
@@ -160,16 +167,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("renew.json");
         fs::write(&path, "whole").unwrap();
-        let mut watch = Watch::begin(&path);
+        let mut watch = FileWatch::begin(&path);
         fs::write(&path, "").unwrap();
-        assert_eq!(watch.look(Utc::now()), Seen::Moving);
+        assert_eq!(watch.poll(Utc::now()), FileState::BeingWritten);
         fs::write(&path, "wh").unwrap();
-        assert_eq!(watch.look(Utc::now()), Seen::Moving);
+        assert_eq!(watch.poll(Utc::now()), FileState::BeingWritten);
         fs::write(&path, "whole").unwrap();
-        assert_eq!(watch.look(Utc::now()), Seen::Same, "truncated for a moment");
+        assert_eq!(watch.poll(Utc::now()), FileState::Same, "truncated for a moment");
         // An old file is not even read.
         let later = Utc::now() + TimeDelta::hours(1);
-        assert_eq!(watch.look(later), Seen::Same);
-        assert!(watch.rested);
+        assert_eq!(watch.poll(later), FileState::Same);
+        assert!(watch.stamp_reliable);
     }
 }

@@ -1,5 +1,4 @@
-//! What is said of trouble that stays: at once when it begins, changes or ends, and in between less and
-//! less often.
+//! Logs a lasting problem when it begins, changes or ends, and in between at growing intervals.
 
 use std::collections::BTreeMap;
 
@@ -8,64 +7,80 @@ use chrono::{DateTime, Utc};
 use crate::decide::repeat::{gist, goes_on, is_due};
 use crate::problem::Problem;
 
-/// What is worth a line now.
+/// The log line that is due after a run.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Say {
-    /// Nothing: it is as it was.
+enum DueLine {
+    /// None, because nothing has changed.
     Nothing,
-    /// This trouble, seen so many times in a row.
-    Trouble(u64),
-    /// What was wrong is no longer, after so many times.
-    Over(u64),
+    /// The problem, which occurred this many times in a row.
+    Problem(u64),
+    /// The recovery, after this many failed runs.
+    Recovered(u64),
 }
 
-/// The trouble of each service.
+/// The current problem of each service.
 #[derive(Debug, Default)]
-pub struct Repeats {
-    seen: BTreeMap<String, Seen>,
+pub struct ProblemLog {
+    streaks: BTreeMap<String, Streak>,
 }
 
-/// Trouble that goes on.
+/// A lasting problem.
 #[derive(Debug)]
-struct Seen {
+struct Streak {
     gist: String,
     times: u64,
     since: DateTime<Utc>,
-    told: DateTime<Utc>,
+    logged_at: DateTime<Utc>,
 }
 
-impl Repeats {
-    /// Takes in how a run ended. The same trouble is told again after pauses that grow.
-    pub fn take(&mut self, service: &str, trouble: Option<&Problem>, now: DateTime<Utc>) -> Say {
-        let Some(trouble) = trouble else {
-            return self.seen.remove(service).map_or(Say::Nothing, |seen| Say::Over(seen.times));
+impl ProblemLog {
+    /// Records the end of a run, and logs its problem or the recovery if a line is due.
+    pub fn log(&mut self, service: &str, problem: Option<&Problem>, now: DateTime<Utc>) {
+        match (self.record(service, problem, now), problem) {
+            (DueLine::Problem(1), Some(problem)) => log::warn!("{service}: {problem}"),
+            (DueLine::Problem(times), Some(problem)) => {
+                log::warn!("{service}: {problem} ({times} times in a row)");
+            }
+            (DueLine::Recovered(times), _) => {
+                log::info!("{service}: well again, after {times} bad runs")
+            }
+            (DueLine::Problem(_) | DueLine::Nothing, _) => {}
+        }
+    }
+
+    fn record(&mut self, service: &str, problem: Option<&Problem>, now: DateTime<Utc>) -> DueLine {
+        let Some(problem) = problem else {
+            return self
+                .streaks
+                .remove(service)
+                .map_or(DueLine::Nothing, |streak| DueLine::Recovered(streak.times));
         };
-        let gist = gist(&trouble.message);
-        match self.seen.get_mut(service) {
-            Some(seen) if goes_on(&seen.gist, &gist) => {
-                seen.times += 1;
-                if !is_due(seen.since, seen.told, now) {
-                    return Say::Nothing;
+        let gist = gist(&problem.message);
+        match self.streaks.get_mut(service) {
+            Some(streak) if goes_on(&streak.gist, &gist) => {
+                streak.times += 1;
+                if !is_due(streak.since, streak.logged_at, now) {
+                    return DueLine::Nothing;
                 }
-                seen.told = now;
-                Say::Trouble(seen.times)
+                streak.logged_at = now;
+                DueLine::Problem(streak.times)
             }
             Some(_) | None => {
-                let seen = Seen { gist, times: 1, since: now, told: now };
-                self.seen.insert(service.to_owned(), seen);
-                Say::Trouble(1)
+                let streak = Streak { gist, times: 1, since: now, logged_at: now };
+                self.streaks.insert(service.to_owned(), streak);
+                DueLine::Problem(1)
             }
         }
     }
 
-    /// Whoever has trouble now.
-    pub fn troubled(&self) -> impl Iterator<Item = &str> {
-        self.seen.keys().map(String::as_str)
+    /// The services that have a problem now.
+    pub fn failing(&self) -> impl Iterator<Item = &str> {
+        self.streaks.keys().map(String::as_str)
     }
 
-    /// Forgets whoever is not known any more.
+    /// Forgets the services for which `known` returns false.
     pub fn retain(&mut self, known: impl Fn(&str) -> bool) {
-        self.seen.retain(|service, _| known(service));
+        self.streaks.retain(|service, _| known(service));
     }
 }
 
@@ -73,12 +88,12 @@ impl Repeats {
 mod tests {
     use chrono::{DateTime, TimeDelta};
 
-    use super::{Repeats, Say};
+    use super::{DueLine, ProblemLog};
     use crate::problem::{Cause, Problem};
 
     #[test]
     fn the_same_again_is_said_less_and_less_often() {
-        let mut repeats = Repeats::default();
+        let mut problems = ProblemLog::default();
         let at = |run: u64| {
             DateTime::UNIX_EPOCH + TimeDelta::minutes(3 * i64::try_from(run).unwrap_or_default())
         };
@@ -86,19 +101,23 @@ mod tests {
         let waits =
             Problem::engine(Cause::Quarantined, "not tried again: web exited", "push another");
         let other = Problem::engine(Cause::Exited, "db exited", "look");
-        let mut said = Vec::new();
+        let mut logged = Vec::new();
         for run in 1..=100 {
-            let trouble = if run == 1 { &down } else { &waits };
-            match repeats.take("app", Some(trouble), at(run)) {
-                Say::Trouble(count) => said.push((run, count)),
-                Say::Nothing => {}
-                Say::Over(_) => panic!("it is not over"),
+            let problem = if run == 1 { &down } else { &waits };
+            match problems.record("app", Some(problem), at(run)) {
+                DueLine::Problem(count) => logged.push((run, count)),
+                DueLine::Nothing => {}
+                DueLine::Recovered(_) => panic!("it is not over"),
             }
         }
-        assert_eq!(said, [1, 21, 41, 81].map(|n| (n, n)), "after 1, 2 and 4 hours");
-        assert_eq!(repeats.take("app", Some(&other), at(101)), Say::Trouble(1), "something else");
-        assert_eq!(repeats.take("side", None, at(101)), Say::Nothing);
-        assert_eq!(repeats.take("app", None, at(102)), Say::Over(1));
-        assert_eq!(repeats.take("app", None, at(103)), Say::Nothing);
+        assert_eq!(logged, [1, 21, 41, 81].map(|n| (n, n)), "after 1, 2 and 4 hours");
+        assert_eq!(
+            problems.record("app", Some(&other), at(101)),
+            DueLine::Problem(1),
+            "something else"
+        );
+        assert_eq!(problems.record("side", None, at(101)), DueLine::Nothing);
+        assert_eq!(problems.record("app", None, at(102)), DueLine::Recovered(1));
+        assert_eq!(problems.record("app", None, at(103)), DueLine::Nothing);
     }
 }

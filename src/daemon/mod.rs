@@ -1,8 +1,9 @@
-//! The daemon: one thread that owns the scheduler and waits for the next thing to happen, and a fixed
-//! pool of workers that carry out what is due. It never looks at a repository or an engine itself.
+//! The daemon: a main thread that owns the scheduler and waits for events, and a pool of workers
+//! that carry out the runs. It never accesses a repository or an engine itself.
 
 mod config_watch;
 mod dedup;
+mod handlers;
 mod pool;
 mod reload;
 mod requests;
@@ -21,79 +22,58 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, Utc};
 
-use crate::config::{Config, Loaded};
+use crate::config::Config;
 use crate::control;
 use crate::decide::scheduler::{Action, Event, First, Now, Scheduler, Trigger};
 use crate::decide::supervisor::Pauses;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Restart;
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
-use crate::sys::notify::SystemdNotifier;
 use crate::sys::stop::Stop;
-use dedup::Repeats;
-use pool::Pool;
-use reload::Follow;
-use requests::Request;
-use run_ids::Books;
-use shutdown::Drain;
-use snapshot::{Board, Snapshot, Underway};
+use dedup::ProblemLog;
+use pool::WorkerPool;
+use reload::Reloader;
+use run_ids::RunTracker;
+use shutdown::Shutdown;
+use snapshot::{ActiveRun, SharedStatus, Snapshot};
 use supervisor::Supervisor;
+use systemd::{Systemd, count_services};
 
-pub use pool::{Ended, Job, Outcome, Work};
+pub use pool::{Ended, JobResult, JobRunner, RunJob};
+pub use reload::LoadConfig;
+pub use requests::Message;
 pub use shutdown::{CANCELLED, DRAIN};
 
-/// Messages on their way to the main thread, which never sends any itself. Whoever sends more waits: a
-/// worker has one at a time, and a caller at the control socket is turned away.
+/// Capacity of the main thread's inbox, to which that thread never sends. If it is full, a worker
+/// waits and a caller on the control socket is turned away.
 const INBOX_MAX: usize = 64;
 
-/// What the main thread is told.
-#[derive(Debug)]
-pub enum Message {
-    /// A run is over.
-    Ended(Ended),
-    /// Stop; the second time, at once.
-    Stop,
-    /// Load the configuration now.
-    Reload,
-    /// Somebody at the control socket asks for something.
-    Asked(Request),
-}
+/// Stores a configuration and its text as the last good copy.
+pub type KeepConfig<'a> = dyn Fn(&Config, &str) + 'a;
 
-impl From<Ended> for Message {
-    fn from(ended: Ended) -> Message {
-        Message::Ended(ended)
-    }
-}
-
-/// Loads the configuration file as it is now.
-pub type Load<'a> = dyn Fn() -> Result<Loaded, Vec<Problem>> + 'a;
-
-/// Keeps a configuration and its text for a start at which the file does not load.
-pub type Keep<'a> = dyn Fn(&Config, &str) + 'a;
-
-/// What the daemon stands on.
+/// The inputs of the daemon.
 pub struct Setup<'a> {
     /// The configuration file.
     pub path: &'a Path,
-    /// The configuration that it begins with.
+    /// The initial configuration.
     pub config: Config,
-    /// Whether that is only the copy of the last one that loaded.
+    /// True if the file does not load and `config` is its last good copy.
     pub rejected: bool,
-    /// Loads another one.
-    pub load: &'a Load<'a>,
-    /// Keeps it.
-    pub keep: &'a Keep<'a>,
+    /// Reloads the file.
+    pub load: &'a LoadConfig<'a>,
+    /// Stores the last good copy.
+    pub keep: &'a KeepConfig<'a>,
     /// Runs a service.
-    pub work: Arc<Work>,
-    /// Tells the time.
+    pub work: Arc<JobRunner>,
+    /// The source of time.
     pub clock: Arc<dyn Clock>,
-    /// What is told to the main thread, and by whom.
+    /// Both ends of the main thread's inbox.
     pub inbox: (SyncSender<Message>, Receiver<Message>),
 }
 
 impl Setup<'_> {
-    /// An inbox.
+    /// Creates an inbox.
     #[must_use]
     pub fn inbox() -> (SyncSender<Message>, Receiver<Message>) {
         sync_channel(INBOX_MAX)
@@ -103,65 +83,63 @@ impl Setup<'_> {
 /// Runs until it is asked to stop and all runs have ended.
 ///
 /// # Errors
-/// When another daemon listens on the control socket, or the system has no threads for us.
+/// Fails if another daemon listens on the control socket, or if no worker thread can be started.
 pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
-    let first = Snapshot::of_a_start(&config, setup.path, since);
-    let board = Arc::new(Board::new(Arc::clone(&clock), supervisor.components(), first));
-    listen(&mut supervisor, &config, &board, &clock, &sender)?;
+    let first = Snapshot::initial(&config, setup.path, since);
+    let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
+    listen(&mut supervisor, &config, &shared, &clock, &sender)?;
+    let rejected_since = setup.rejected.then_some(since);
     let mut daemon = Daemon {
-        follow: Follow::begin(setup.path, setup.rejected.then_some(since)),
+        reloader: Reloader::new(setup.path, setup.load, Arc::clone(&clock), rejected_since),
         config,
-        load: setup.load,
         keep: setup.keep,
         clock,
         since,
-        pool: Pool::new(setup.work),
+        pool: WorkerPool::new(setup.work),
         sender,
         scheduler: Scheduler::new(Local),
         jobs: BTreeMap::new(),
-        books: Books::begin(since),
-        board,
-        repeats: Repeats::default(),
-        notify: SystemdNotifier::find(),
-        status: String::new(),
-        told_alive: None,
-        resumed: BTreeMap::new(),
+        runs: RunTracker::begin(since),
+        shared,
+        problems: ProblemLog::default(),
+        systemd: Systemd::find(),
+        restarted: BTreeMap::new(),
         moved: Arc::default(),
         stopping: None,
-        over: false,
+        finished: false,
     };
     daemon.begin()?;
-    while !daemon.over {
-        match inbox.recv_timeout(daemon.patience()) {
-            Ok(message) => daemon.take(message),
-            // The other end is ours as well, so that it is never gone.
+    while !daemon.finished {
+        match inbox.recv_timeout(daemon.idle_time()) {
+            Ok(message) => daemon.handle(message),
+            // The daemon holds a sender itself, so the channel never disconnects.
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {}
         }
-        daemon.look_at_config();
+        daemon.poll_config();
         daemon.on(Event::Woken);
-        daemon.hurry();
-        daemon.show();
+        daemon.enforce_deadline();
+        daemon.publish();
     }
-    daemon.notify.send("STOPPING=1\nSTATUS=stopped");
+    daemon.systemd.stopped();
     log::info!("stopped");
     Ok(())
 }
 
-/// Opens the control socket. Without one the daemon works all the same, and tries again; but never
-/// beside another daemon.
+/// Opens the control socket. Only another daemon on it is fatal; after any other failure the daemon
+/// runs without the socket while the supervisor retries.
 fn listen(
     supervisor: &mut Supervisor,
     config: &Config,
-    board: &Arc<Board>,
+    shared: &Arc<SharedStatus>,
     clock: &Arc<dyn Clock>,
     inbox: &SyncSender<Message>,
 ) -> Result<(), Problem> {
-    let desk = requests::open(Arc::clone(board), Arc::clone(clock), inbox.clone());
+    let handler = requests::handler(Arc::clone(shared), Arc::clone(clock), inbox.clone());
     let path = config.control_socket.clone();
-    let serve = move |ending: &_, ready: &dyn Fn()| control::serve(&path, &desk, ending, ready);
+    let serve = move |ending: &_, ready: &dyn Fn()| control::serve(&path, &handler, ending, ready);
     match supervisor.start("control", Box::new(serve)) {
         Ok(()) => Ok(()),
         Err(problem) if problem.cause == Cause::AlreadyRunning => Err(problem),
@@ -172,33 +150,28 @@ fn listen(
     }
 }
 
+/// The state of the main thread.
 struct Daemon<'a> {
-    follow: Follow<'a>,
+    reloader: Reloader<'a>,
     config: Arc<Config>,
-    load: &'a Load<'a>,
-    keep: &'a Keep<'a>,
+    keep: &'a KeepConfig<'a>,
     clock: Arc<dyn Clock>,
     since: DateTime<Utc>,
-    pool: Pool,
+    pool: WorkerPool,
     sender: SyncSender<Message>,
     scheduler: Scheduler<Local>,
-    /// The runs that go on, by service.
-    jobs: BTreeMap<String, Underway>,
-    books: Books,
-    board: Arc<Board>,
-    repeats: Repeats,
-    notify: SystemdNotifier,
-    /// What systemd was told last.
-    status: String,
-    /// When it was told that we are alive, on the monotonic clock.
-    told_alive: Option<Duration>,
-    /// Why runs begin that go on with another configuration.
-    resumed: BTreeMap<String, Trigger>,
-    /// Whether a run brought another configuration than the one that the runs have.
+    /// The runs in progress, by service.
+    jobs: BTreeMap<String, ActiveRun>,
+    runs: RunTracker,
+    shared: Arc<SharedStatus>,
+    problems: ProblemLog,
+    systemd: Systemd,
+    /// The original triggers of runs that restart because they fetched a new configuration.
+    restarted: BTreeMap<String, Trigger>,
+    /// Set once a run has fetched a newer configuration than the one that the runs use.
     moved: Arc<AtomicBool>,
-    /// Until when, on the monotonic clock, runs may go on; and whether they are cancelled by now.
-    stopping: Option<(Duration, Drain)>,
-    over: bool,
+    stopping: Option<Shutdown>,
+    finished: bool,
 }
 
 impl Daemon<'_> {
@@ -212,11 +185,11 @@ impl Daemon<'_> {
         log::info!(
             "renew {} runs: {}, at most {} at once",
             env!("CARGO_PKG_VERSION"),
-            self.counted(),
+            count_services(&self.config),
             self.config.workers
         );
-        self.show();
-        self.notify.send("READY=1");
+        self.publish();
+        self.systemd.ready();
         Ok(())
     }
 
@@ -224,110 +197,138 @@ impl Daemon<'_> {
         Now { wall: self.clock.now(), monotonic: self.clock.monotonic() }
     }
 
-    /// How long there is nothing to do, unless a message comes.
-    fn patience(&self) -> Duration {
-        let wall = self.clock.now();
-        let due = self.scheduler.wake_at().map(|at| (at - wall).to_std().unwrap_or_default());
-        let end = self.stopping.map(|(until, _)| until.saturating_sub(self.clock.monotonic()));
-        let times = [due, end, self.alive_in()];
-        times.into_iter().flatten().fold(self.follow.patience(), Duration::min)
+    /// The time until something is due, unless a message comes first.
+    fn idle_time(&self) -> Duration {
+        let Now { wall, monotonic } = self.now();
+        let tick = self.scheduler.wake_at().map(|at| (at - wall).to_std().unwrap_or_default());
+        let deadline = self.stopping.map(|shutdown| shutdown.deadline.saturating_sub(monotonic));
+        let times = [tick, deadline, self.systemd.ping_due_in(monotonic)];
+        times.into_iter().flatten().fold(self.reloader.poll_interval(), Duration::min)
     }
 
-    fn take(&mut self, message: Message) {
+    fn handle(&mut self, message: Message) {
         match message {
             Message::Ended(ended) => self.ended(ended),
             Message::Reload => drop(self.reload()),
             Message::Stop => self.stop(),
-            Message::Asked(request) => self.obey(request),
+            Message::Control(request) => self.handle_request(request),
         }
     }
 
-    /// Tells the scheduler, and does what it says.
+    /// Passes an event to the scheduler and carries out its actions.
     fn on(&mut self, event: Event) {
         for action in self.scheduler.on(self.now(), event) {
             match action {
                 Action::Run { service, trigger } => self.start(service, trigger),
                 Action::Skipped { service, count } => {
-                    self.books.skipped(&service);
+                    self.runs.skipped(&service);
                     if count.is_power_of_two() {
                         log::warn!("{service}: its last run goes on, ticks skipped: {count}");
                     }
                 }
-                Action::Stopped => self.over = true,
+                Action::Stopped => self.finished = true,
             }
         }
     }
 
     fn start(&mut self, service: String, trigger: Trigger) {
-        let resumed = self.resumed.remove(&service);
-        // Once is enough: a repository that always brings another one would be run for ever.
-        let restart = if resumed.is_some() { Restart::Done } else { Restart::Allowed };
-        let trigger = resumed.unwrap_or(trigger);
-        let id = self.books.begins(&service, trigger.name(), self.clock.now());
+        let restarted = self.restarted.remove(&service);
+        // Restart only once, or a repository whose configuration keeps changing would loop forever.
+        let restart = if restarted.is_some() { Restart::Done } else { Restart::Allowed };
+        let trigger = restarted.unwrap_or(trigger);
+        let id = self.runs.begins(&service, trigger.name(), self.clock.now());
         log::debug!("{service}: run {id} begins ({})", trigger.name());
         let stop = Stop::default();
-        let patience = self.config.service(&service).map(reload::patience_with).unwrap_or_default();
-        let underway = Underway { service: service.clone(), trigger, stop: stop.clone(), patience };
-        self.jobs.insert(service.clone(), underway);
+        let silence_max =
+            self.config.service(&service).map(snapshot::silence_max).unwrap_or_default();
+        let active =
+            ActiveRun { service: service.clone(), trigger, stop: stop.clone(), silence_max };
+        self.jobs.insert(service.clone(), active);
         let config = Arc::clone(&self.config);
         let moved = Arc::clone(&self.moved);
-        self.pool.run(Job { service, config, trigger, restart, moved, stop });
+        self.pool.run(RunJob { service, config, trigger, restart, moved, stop });
     }
 
     fn ended(&mut self, ended: Ended) {
         let Ended { service, outcome } = ended;
-        let underway = self.jobs.remove(&service);
+        let active = self.jobs.remove(&service);
         let (result, error) = match outcome {
-            Outcome::Done(report) => {
-                let of_service = report.services.iter().find(|one| one.name == service);
-                let result = of_service.and_then(|one| one.result).map(|result| result.name());
-                let error = self.tell(&service, &report);
-                (result.unwrap_or("failed"), error)
+            JobResult::Done(report) => {
+                let own = report.services.iter().find(|entry| entry.name == service);
+                let result = own.and_then(|entry| entry.result);
+                let error = report.services.iter().find_map(|entry| entry.error.as_ref());
+                let error = error.or(report.problems.first());
+                // A locked service is no problem. One that stays locked too long has its own cause.
+                let is_busy = error.is_some_and(|problem| problem.trouble == Trouble::Busy);
+                if self.stopping.is_none() && !is_busy {
+                    self.log_problem(&service, error);
+                }
+                (result.map_or("failed", |result| result.name()), error.cloned())
             }
-            Outcome::Panicked(words) => {
-                let message = format!("{service}: a fault in renew ended its run: {words}");
+            JobResult::Panicked(panic) => {
+                let message = format!("{service}: a fault in renew ended its run: {panic}");
                 let resolution = "it is tried again at its next time; please report it";
                 let problem = Problem::engine(Cause::Panic, message, resolution);
-                self.say(&service, Some(&problem));
+                self.log_problem(&service, Some(&problem));
                 ("panicked", Some(problem))
             }
-            Outcome::ConfigMoved => {
-                log::info!("{}: the fetch brought another {}", service, self.follow.path.display());
-                // What is wrong with it is said there.
+            JobResult::ConfigMoved => {
+                log::info!(
+                    "{}: the fetch brought another {}",
+                    service,
+                    self.reloader.path.display()
+                );
+                // `reload` logs the errors.
                 let _ = self.reload();
                 self.moved = Arc::default();
-                self.books.restarts(&service);
-                self.resumed.extend(underway.map(|one| (service.clone(), one.trigger)));
+                self.runs.restarts(&service);
+                self.restarted.extend(active.map(|run| (service.clone(), run.trigger)));
                 self.on(Event::Wanted(service.clone()));
                 return self.on(Event::Ended(service));
             }
         };
-        self.books.ended(&service, result, error.as_ref(), self.clock.now());
+        self.runs.ended(&service, result, error.as_ref(), self.clock.now());
         self.on(Event::Ended(service));
     }
 
-    /// Shows others how all is.
-    fn show(&mut self) {
-        self.board.beat();
-        let of_service =
-            |name: &str| self.books.live(name, self.scheduler.next_of(&name.to_owned()));
+    /// Logs the problem of a run or its end, unless the service left the configuration meanwhile.
+    fn log_problem(&mut self, service: &str, problem: Option<&Problem>) {
+        if self.config.here().any(|known| known.name.as_str() == service) {
+            self.problems.log(service, problem, self.clock.now());
+        }
+    }
+
+    /// Publishes the daemon's state to the other threads and to systemd.
+    fn publish(&mut self) {
+        self.shared.beat();
+        let mut services = Vec::new();
+        for service in self.config.here() {
+            let name = service.name.to_string();
+            services.push(self.runs.live(&name, self.scheduler.next_of(&name)));
+        }
         let live = Live {
             stopping: self.stopping.is_some(),
             config: LiveConfig {
-                path: self.follow.path.display().to_string(),
-                rejected_since: self.follow.rejected_since,
+                path: self.reloader.path.display().to_string(),
+                rejected_since: self.reloader.rejected_since,
             },
             workers: LiveWorkers {
                 size: self.pool.size().min(self.config.workers).min(self.config.here().count()),
                 busy: self.jobs.len(),
                 waiting: self.scheduler.waiting(),
             },
-            services: self.config.here().map(|one| of_service(one.name.as_str())).collect(),
+            services,
             ..Live::of_this_process(self.since)
         };
         let jobs = self.jobs.values().cloned().collect();
-        self.board.put_up(Snapshot { config: Arc::clone(&self.config), live, jobs });
-        self.tell_systemd();
+        self.shared.publish(Snapshot { config: Arc::clone(&self.config), live, jobs });
+        let failing: Vec<&str> = self.problems.failing().collect();
+        self.systemd.set_status(&self.config, &failing, self.reloader.rejected_since.is_some());
+        // One stuck worker delays only its service. If all are stuck, systemd should restart renew.
+        let now = self.clock.monotonic();
+        if self.systemd.ping_due_in(now) == Some(Duration::ZERO) && !self.shared.all_stuck() {
+            self.systemd.ping(now);
+        }
     }
 }
 

@@ -1,5 +1,4 @@
-//! The worker threads. Each runs one service at a time; a panic is told as the end of that run and
-//! costs nobody else anything.
+//! The worker threads. Each runs one service at a time; a panic ends only that run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
@@ -14,111 +13,117 @@ use crate::sys::stop::Stop;
 
 /// A run of one service.
 #[derive(Debug, Clone)]
-pub struct Job {
-    /// Its name.
+pub struct RunJob {
+    /// The name of the service.
     pub service: String,
-    /// The configuration that it runs by.
+    /// The configuration of the run.
     pub config: Arc<Config>,
-    /// Why it runs.
+    /// The event that caused the run.
     pub trigger: Trigger,
-    /// Whether another configuration that it brings starts it anew.
+    /// Allows or forbids a restart if the fetch brings a new configuration.
     pub restart: Restart,
-    /// Whether a run with this configuration brought another one.
+    /// Set once any run with this configuration has fetched a new one.
     pub moved: Arc<AtomicBool>,
-    /// With which it is asked to stop.
+    /// The handle that stops the run.
     pub stop: Stop,
 }
 
-/// How a run ended.
+/// The result of a job.
 #[derive(Debug)]
-pub enum Outcome {
-    /// With this report.
+pub enum JobResult {
+    /// The run finished with this report.
     Done(Report),
-    /// It brought another configuration file, which is in place now.
+    /// The run fetched a new configuration file, which is in place now.
     ConfigMoved,
-    /// In a panic, with these words.
+    /// The run panicked with this message.
     Panicked(String),
 }
 
-/// A run that is over.
+/// A finished job.
 #[derive(Debug)]
 pub struct Ended {
-    /// Whose.
+    /// The name of the service.
     pub service: String,
-    /// How.
-    pub outcome: Outcome,
+    /// The result.
+    pub outcome: JobResult,
 }
 
-/// What a worker does with a job.
-pub type Work = dyn Fn(&Job) -> Outcome + Send + Sync;
+/// The function that carries out a job.
+pub type JobRunner = dyn Fn(&RunJob) -> JobResult + Send + Sync;
 
-/// A number of workers, each waiting for a job.
-pub struct Pool {
-    jobs: SyncSender<Job>,
-    queue: Arc<Mutex<Receiver<Job>>>,
-    work: Arc<Work>,
+/// Worker threads that take jobs from one queue.
+pub struct WorkerPool {
+    jobs: SyncSender<RunJob>,
+    queue: Arc<Mutex<Receiver<RunJob>>>,
+    work: Arc<JobRunner>,
     size: usize,
 }
 
-/// More jobs than this are never on their way: who hands them out knows how many workers there are.
+/// Capacity of the queue. The scheduler never starts more jobs than there are workers.
 const QUEUE_MAX: usize = 256;
 
-impl Pool {
+impl WorkerPool {
     /// A pool without a worker.
     #[must_use]
-    pub fn new(work: Arc<Work>) -> Pool {
+    pub fn new(work: Arc<JobRunner>) -> WorkerPool {
         let (jobs, queue) = sync_channel(QUEUE_MAX);
-        Pool { jobs, queue: Arc::new(Mutex::new(queue)), work, size: 0 }
+        WorkerPool { jobs, queue: Arc::new(Mutex::new(queue)), work, size: 0 }
     }
 
-    /// Sees to it that there are at least so many workers; `tell` is handed what became of each job.
+    /// Starts workers until there are at least `size`. They send each finished job to `results`.
     ///
     /// # Errors
-    /// When the system has no more threads for us.
+    /// Fails if a thread cannot be started.
     pub fn grow<T: From<Ended> + Send + 'static>(
         &mut self,
         size: usize,
-        tell: &SyncSender<T>,
+        results: &SyncSender<T>,
     ) -> std::io::Result<()> {
         while self.size < size {
-            let (queue, work, tell) =
-                (Arc::clone(&self.queue), Arc::clone(&self.work), tell.clone());
+            let (queue, work, results) =
+                (Arc::clone(&self.queue), Arc::clone(&self.work), results.clone());
             let name = format!("worker {}", self.size + 1);
-            thread::Builder::new().name(name).spawn(move || serve(&queue, work.as_ref(), &tell))?;
+            thread::Builder::new()
+                .name(name)
+                .spawn(move || serve(&queue, work.as_ref(), &results))?;
             self.size += 1;
         }
         Ok(())
     }
 
-    /// How many workers there are.
+    /// The number of workers.
     #[must_use]
     pub fn size(&self) -> usize {
         self.size
     }
 
     /// Hands a job to the next worker that is free.
-    pub fn run(&self, job: Job) {
-        // The queue is as long as there are ever jobs, and this end of it lives as long as we do.
+    pub fn run(&self, job: RunJob) {
+        // This should never fail: the queue has room for all jobs, and the pool owns its receiver.
         if self.jobs.try_send(job).is_err() {
             log::error!("a run was lost: more were begun than there are workers");
         }
     }
 }
 
-fn serve<T: From<Ended>>(queue: &Mutex<Receiver<Job>>, work: &Work, tell: &SyncSender<T>) {
+fn serve<T: From<Ended>>(
+    queue: &Mutex<Receiver<RunJob>>,
+    work: &JobRunner,
+    results: &SyncSender<T>,
+) {
     loop {
         let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
         let Ok(job) = next else { return };
         let outcome = catch_unwind(AssertUnwindSafe(|| work(&job)))
-            .unwrap_or_else(|panic| Outcome::Panicked(words(panic.as_ref())));
-        if tell.send(Ended { service: job.service, outcome }.into()).is_err() {
+            .unwrap_or_else(|panic| JobResult::Panicked(panic_message(panic.as_ref())));
+        if results.send(Ended { service: job.service, outcome }.into()).is_err() {
             return;
         }
     }
 }
 
-/// What a panic said.
-pub(super) fn words(panic: &(dyn std::any::Any + Send)) -> String {
+/// The message of a panic.
+pub(super) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "panic".to_owned())
 }

@@ -1,5 +1,5 @@
-//! Answers what the control socket is asked: what is to be read from the board, what is to be done by
-//! way of the main thread.
+//! The messages to the main thread, and the handler of the control socket. The handler answers
+//! queries from the latest snapshot and forwards all other commands as messages.
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -7,55 +7,77 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use super::snapshot::Board;
-use super::{Daemon, Message};
+use super::pool::Ended;
+use super::snapshot::SharedStatus;
 use crate::config::Config;
-use crate::control::{Caller, Command, Desk, Refused, Reply};
-use crate::decide::scheduler::Event;
+use crate::control::{Caller, ControlCommand, ControlHandler, Refused, Reply};
 use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
 use crate::state::{StateDir, skipped};
 use crate::status::HostStatus;
 use crate::sys::clock::Clock;
 
-/// How long the main thread may take to answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Time that the main thread gets to reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the main thread is asked to do.
+/// A message to the main thread.
 #[derive(Debug)]
-pub struct Request {
-    /// What.
-    pub command: Command,
-    /// By whom.
+pub enum Message {
+    /// A run has ended.
+    Ended(Ended),
+    /// Stop; the second time, at once.
+    Stop,
+    /// Reload the configuration now.
+    Reload,
+    /// A command from the control socket.
+    Control(ControlRequest),
+}
+
+impl From<Ended> for Message {
+    fn from(ended: Ended) -> Message {
+        Message::Ended(ended)
+    }
+}
+
+/// A command from the control socket that needs the main thread.
+#[derive(Debug)]
+pub struct ControlRequest {
+    /// The command.
+    pub command: ControlCommand,
+    /// Its sender.
     pub caller: Caller,
-    /// Where the answer goes.
+    /// The channel for the reply.
     pub reply: SyncSender<Reply>,
 }
 
-/// A desk that reads from `board` and sends everything else to the main thread.
-pub fn open(board: Arc<Board>, clock: Arc<dyn Clock>, inbox: SyncSender<Message>) -> Arc<Desk> {
+/// Creates the handler of the control socket.
+pub fn handler(
+    shared: Arc<SharedStatus>,
+    clock: Arc<dyn Clock>,
+    inbox: SyncSender<Message>,
+) -> Arc<ControlHandler> {
     Arc::new(move |command, caller| match command {
-        Command::Health => {
-            let (since, why) = board.health();
+        ControlCommand::Health => {
+            let (since, why) = shared.health();
             if why.is_none()
-                && let Some(late) = longest_overdue(&board.read().config, clock.now())
+                && let Some(late) = longest_overdue(&shared.read().config, clock.now())
             {
                 return Reply::Health { since: late.since, why: Some(late.told.message) };
             }
             Reply::Health { since, why }
         }
-        Command::Status => {
-            let config = board.read().config;
-            let seen = HostStatus::look(&config, clock.now(), Some(board.live()));
-            let mut text = serde_json::to_string(&seen.document()).unwrap_or_default();
+        ControlCommand::Status => {
+            let config = shared.read().config;
+            let status = HostStatus::look(&config, clock.now(), Some(shared.live()));
+            let mut text = serde_json::to_string(&status.document()).unwrap_or_default();
             text.push('\n');
             Reply::Document(text)
         }
-        Command::Reload | Command::Sync(_) => {
+        ControlCommand::Reload | ControlCommand::Sync(_) => {
             let (reply, answer) = sync_channel(1);
-            let request = Request { command, caller, reply };
-            let sent = inbox.try_send(Message::Asked(request));
-            let answer = sent.ok().and_then(|()| answer.recv_timeout(PATIENCE).ok());
+            let request = ControlRequest { command, caller, reply };
+            let sent = inbox.try_send(Message::Control(request));
+            let answer = sent.ok().and_then(|()| answer.recv_timeout(REPLY_TIMEOUT).ok());
             answer.unwrap_or_else(|| {
                 let message = "the main thread does not answer";
                 unavailable(Cause::Busy, message, "ask GET /health")
@@ -64,8 +86,8 @@ pub fn open(board: Arc<Board>, clock: Arc<dyn Clock>, inbox: SyncSender<Message>
     })
 }
 
-/// Of the services that have been skipped for too long, the first. It is kept off the board, which the
-/// watchdog goes by: a restart would not end the process that is in the way.
+/// The problem of the service that has been overdue the longest. It is not part of the snapshot,
+/// which steers the watchdog: a restart would not end the process that holds the lock.
 fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<ProblemSince> {
     let state = StateDir::at(&config.state_dir);
     let overdue = config.here().filter_map(|service| {
@@ -74,45 +96,9 @@ fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<ProblemSince> 
     overdue.min_by_key(|complaint| complaint.since)
 }
 
-fn unavailable(reason: Cause, message: &str, resolution: &str) -> Reply {
+/// The reply to a command that cannot be carried out now.
+pub fn unavailable(reason: Cause, message: &str, resolution: &str) -> Reply {
     Reply::Refused(Refused::Unavailable, vec![Problem::setup(reason, message, resolution)])
-}
-
-impl Daemon<'_> {
-    /// Does what the control socket was asked, and answers.
-    pub(super) fn obey(&mut self, request: Request) {
-        let Request { command, caller, reply } = request;
-        let answer = match command {
-            _ if self.stopping.is_some() => {
-                unavailable(Cause::Stopping, "renew is stopping", "ask the next one")
-            }
-            Command::Sync(service) => self.wanted(service, caller),
-            Command::Reload => {
-                log::info!("the configuration is to be loaded, asked by uid {}", caller.uid);
-                match self.reload() {
-                    Ok(()) => Reply::Loaded { services: self.config.here().count() },
-                    Err(problems) => Reply::Refused(Refused::Invalid, problems),
-                }
-            }
-            Command::Health | Command::Status => {
-                unavailable(Cause::Busy, "read it from the board", "")
-            }
-        };
-        // Who has the answer finds what it says on the board.
-        self.show();
-        // Whoever asked may have gone.
-        let _ = reply.send(answer);
-    }
-
-    fn wanted(&mut self, service: String, caller: Caller) -> Reply {
-        if let Err(problem) = self.config.service_here(&service) {
-            return Reply::Refused(Refused::Unknown, vec![problem]);
-        }
-        let run = self.books.wanted(&service);
-        log::info!("{service}: run {run} is wanted, asked by uid {}", caller.uid);
-        self.on(Event::Wanted(service.clone()));
-        Reply::Accepted { service, run }
-    }
 }
 
 #[cfg(test)]
@@ -124,8 +110,8 @@ mod tests {
     use chrono::DateTime;
 
     use crate::config;
-    use crate::control::{Caller, Command, Reply};
-    use crate::daemon::snapshot::{Board, Snapshot};
+    use crate::control::{Caller, ControlCommand, Reply};
+    use crate::daemon::snapshot::{SharedStatus, Snapshot};
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::supervisor::Pauses;
     use crate::state::{StateDir, skipped};
@@ -143,10 +129,11 @@ mod tests {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let (start, long_ago) = (clock.now(), DateTime::UNIX_EPOCH);
         let supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
-        let first = Snapshot::of_a_start(&config, &path, start);
-        let board = Arc::new(Board::new(Arc::clone(&clock), supervisor.components(), first));
-        let desk = super::open(Arc::clone(&board), clock, sync_channel(1).0);
-        let health = || match desk(Command::Health, Caller { uid: 0 }) {
+        let first = Snapshot::initial(&config, &path, start);
+        let shared =
+            Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
+        let handler = super::handler(Arc::clone(&shared), clock, sync_channel(1).0);
+        let health = || match handler(ControlCommand::Health, Caller { uid: 0 }) {
             Reply::Health { since, why } => (since, why),
             other => panic!("{other:?}"),
         };
@@ -159,7 +146,7 @@ mod tests {
         let (since, why) = health();
         assert_eq!(since, long_ago);
         assert!(why.unwrap().contains("runs of a have been skipped"));
-        assert!(!board.all_stuck(), "the watchdog is told that we live");
+        assert!(!shared.all_stuck(), "the watchdog is told that we live");
         skipped::clear(&state, &lock);
         assert_eq!(health(), (start, None));
         skip(start);

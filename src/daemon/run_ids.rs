@@ -1,4 +1,4 @@
-//! What the daemon keeps of its runs: their ids, which go on, how the last ones ended.
+//! Assigns ids to runs, and tracks the requested, current and last run of each service.
 
 use std::collections::BTreeMap;
 
@@ -8,44 +8,43 @@ use crate::problem::Problem;
 use crate::state::history::ProblemSince;
 use crate::status::{LiveEnd, LiveRun, LiveService};
 
-/// The books of one daemon.
+/// The runs of one daemon process.
 #[derive(Debug)]
-pub struct Books {
-    /// What its ids begin with.
+pub struct RunTracker {
+    /// The prefix of all ids.
     start: String,
     count: u64,
-    services: BTreeMap<String, Book>,
+    services: BTreeMap<String, ServiceRuns>,
 }
 
 #[derive(Debug, Default)]
-struct Book {
+struct ServiceRuns {
     wanted: Option<String>,
     running: Option<LiveRun>,
     skipped: u64,
     last: Option<LiveEnd>,
 }
 
-impl Books {
-    /// Empty ones of a daemon that began then: so the ids of two daemons differ.
+impl RunTracker {
+    /// Creates a tracker whose ids begin with the start time, so they differ between processes.
     #[must_use]
-    pub fn begin(at: DateTime<Utc>) -> Books {
+    pub fn begin(at: DateTime<Utc>) -> RunTracker {
         let start = at.format("%Y%m%dT%H%M%SZ").to_string();
-        Books { start, count: 0, services: BTreeMap::new() }
+        RunTracker { start, count: 0, services: BTreeMap::new() }
     }
 
-    /// Keeps books of these services and no others.
+    /// Tracks these services and forgets all others.
     pub fn keep<'s>(&mut self, services: impl Iterator<Item = &'s str>) {
         let mut before = std::mem::take(&mut self.services);
         let kept = services.map(|name| (name.to_owned(), before.remove(name).unwrap_or_default()));
         self.services = kept.collect();
-        // Whoever left while it ran is written down until it ends.
-        self.services.extend(before.into_iter().filter(|(_, book)| book.running.is_some()));
+        // A removed service is tracked until its run ends.
+        self.services.extend(before.into_iter().filter(|(_, entry)| entry.running.is_some()));
     }
 
-    /// Somebody wants a run: the id it will have, which is the same for all who want it before it
-    /// begins.
+    /// Records a request for a run and returns the run's id. All requests before it begins share it.
     pub fn wanted(&mut self, service: &str) -> String {
-        if let Some(id) = self.services.get(service).and_then(|book| book.wanted.clone()) {
+        if let Some(id) = self.services.get(service).and_then(|entry| entry.wanted.clone()) {
             return id;
         }
         let id = self.id();
@@ -53,49 +52,56 @@ impl Books {
         id
     }
 
-    /// A run begins: its id.
+    /// Records the start of a run and returns its id.
     pub fn begins(&mut self, service: &str, trigger: &str, at: DateTime<Utc>) -> String {
-        let wanted = self.services.get_mut(service).and_then(|book| book.wanted.take());
+        let wanted = self.services.get_mut(service).and_then(|entry| entry.wanted.take());
         let id = wanted.unwrap_or_else(|| self.id());
         let run = LiveRun { run: id.clone(), trigger: trigger.to_owned(), since: at };
         self.services.entry(service.to_owned()).or_default().running = Some(run);
         id
     }
 
-    /// A tick came to nothing.
+    /// Counts a skipped tick.
     pub fn skipped(&mut self, service: &str) {
         self.services.entry(service.to_owned()).or_default().skipped += 1;
     }
 
-    /// A run ended. What was wrong before already is so since then.
-    pub fn ended(&mut self, service: &str, result: &str, bad: Option<&Problem>, at: DateTime<Utc>) {
-        let Some(book) = self.services.get_mut(service) else { return };
-        if let Some(run) = book.running.take() {
-            let known = book.last.take().and_then(|last| last.error);
-            let error = bad.map(|problem| ProblemSince::continuing(known.as_slice(), problem, at));
-            book.last = Some(LiveEnd { run: run.run, result: result.to_owned(), at, error });
+    /// Records the end of a run. A repeated problem keeps the time of its first occurrence.
+    pub fn ended(
+        &mut self,
+        service: &str,
+        result: &str,
+        problem: Option<&Problem>,
+        at: DateTime<Utc>,
+    ) {
+        let Some(entry) = self.services.get_mut(service) else { return };
+        if let Some(run) = entry.running.take() {
+            let known = entry.last.take().and_then(|last| last.error);
+            let error =
+                problem.map(|problem| ProblemSince::continuing(known.as_slice(), problem, at));
+            entry.last = Some(LiveEnd { run: run.run, result: result.to_owned(), at, error });
         }
     }
 
-    /// A run begins anew, under the same id.
+    /// Records that a run starts over under the same id.
     pub fn restarts(&mut self, service: &str) {
-        let Some(book) = self.services.get_mut(service) else { return };
-        if let Some(run) = book.running.take() {
-            book.wanted.get_or_insert(run.run);
+        let Some(entry) = self.services.get_mut(service) else { return };
+        if let Some(run) = entry.running.take() {
+            entry.wanted.get_or_insert(run.run);
         }
     }
 
-    /// What is known of a service that is due `next`.
+    /// The live status of a service whose next tick is `next`.
     #[must_use]
     pub fn live(&self, name: &str, next: Option<DateTime<Utc>>) -> LiveService {
-        let book = self.services.get(name);
+        let entry = self.services.get(name);
         LiveService {
             name: name.to_owned(),
             next,
-            running: book.and_then(|book| book.running.clone()),
-            wanted: book.and_then(|book| book.wanted.clone()),
-            skipped: book.map_or(0, |book| book.skipped),
-            last: book.and_then(|book| book.last.clone()),
+            running: entry.and_then(|entry| entry.running.clone()),
+            wanted: entry.and_then(|entry| entry.wanted.clone()),
+            skipped: entry.map_or(0, |entry| entry.skipped),
+            last: entry.and_then(|entry| entry.last.clone()),
         }
     }
 
@@ -109,15 +115,15 @@ impl Books {
 mod tests {
     use chrono::DateTime;
 
-    use super::Books;
+    use super::RunTracker;
     use crate::problem::{Cause, Problem};
 
     #[test]
     fn what_goes_on_being_wrong_is_so_since_it_began() {
-        let mut books = Books::begin(DateTime::UNIX_EPOCH);
+        let mut runs = RunTracker::begin(DateTime::UNIX_EPOCH);
         let [gone, full] =
             ["gone", "full"].map(|reason| Problem::engine(Cause::from_key(reason), reason, "wait"));
-        for (second, bad, since) in [
+        for (second, problem, since) in [
             (10, Some(&gone), Some(10)),
             (20, Some(&gone), Some(10)),
             (30, Some(&full), Some(30)),
@@ -125,9 +131,9 @@ mod tests {
             (50, Some(&full), Some(50)),
         ] {
             let at = DateTime::from_timestamp(second, 0).unwrap();
-            books.begins("app", "schedule", at);
-            books.ended("app", "failed", bad, at);
-            let error = books.live("app", None).last.and_then(|last| last.error);
+            runs.begins("app", "schedule", at);
+            runs.ended("app", "failed", problem, at);
+            let error = runs.live("app", None).last.and_then(|last| last.error);
             assert_eq!(error.map(|error| error.since.timestamp()), since, "{second}");
         }
     }
@@ -135,28 +141,28 @@ mod tests {
     #[test]
     fn who_asks_before_a_run_begins_gets_that_one_and_who_asks_later_the_next() {
         let at = DateTime::UNIX_EPOCH;
-        let mut books = Books::begin(at);
-        books.keep(["app", "side"].into_iter());
-        let first = books.wanted("app");
+        let mut runs = RunTracker::begin(at);
+        runs.keep(["app", "side"].into_iter());
+        let first = runs.wanted("app");
         assert_eq!(first, "19700101T000000Z-1");
-        assert_eq!(books.wanted("app"), first);
-        assert_eq!(books.begins("app", "request", at), first);
-        let second = books.wanted("app");
+        assert_eq!(runs.wanted("app"), first);
+        assert_eq!(runs.begins("app", "request", at), first);
+        let second = runs.wanted("app");
         assert_ne!(second, first);
-        books.skipped("app");
-        books.ended("app", "changed", None, at);
-        let live = books.live("app", None);
+        runs.skipped("app");
+        runs.ended("app", "changed", None, at);
+        let live = runs.live("app", None);
         assert_eq!(live.last.map(|end| (end.run, end.result)), Some((first, "changed".into())));
         assert_eq!((live.wanted.as_ref(), live.skipped), (Some(&second), 1));
-        assert_eq!(books.begins("app", "schedule", at), second);
-        books.restarts("app");
-        assert!(books.live("app", None).running.is_none());
-        assert_eq!(books.begins("app", "schedule", at), second, "it goes on under its id");
+        assert_eq!(runs.begins("app", "schedule", at), second);
+        runs.restarts("app");
+        assert!(runs.live("app", None).running.is_none());
+        assert_eq!(runs.begins("app", "schedule", at), second, "it goes on under its id");
         // It leaves the configuration while it runs.
-        books.keep(["side"].into_iter());
-        assert!(books.live("app", None).running.is_some());
-        books.ended("app", "changed", None, at);
-        books.keep(["side"].into_iter());
-        assert!(books.live("app", None).last.is_none());
+        runs.keep(["side"].into_iter());
+        assert!(runs.live("app", None).running.is_some());
+        runs.ended("app", "changed", None, at);
+        runs.keep(["side"].into_iter());
+        assert!(runs.live("app", None).last.is_none());
     }
 }

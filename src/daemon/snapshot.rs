@@ -1,5 +1,5 @@
-//! What other threads may know of the daemon: a snapshot that the main thread puts up after each turn,
-//! so that whoever reads it waits for no work, and the sign of life of that thread.
+//! The daemon's state as other threads see it. The main thread publishes a snapshot and a heartbeat
+//! after each turn of its loop, so readers never wait for its work.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::supervisor::Components;
-use crate::config::Config;
+use crate::config::{Config, Service};
 use crate::decide::scheduler::Trigger;
 use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
@@ -17,24 +17,26 @@ use crate::status::{Live, LiveComponent};
 use crate::sys::clock::Clock;
 use crate::sys::stop::Stop;
 
-/// The main thread looks at its file every two seconds; silent for this long it is stuck.
+/// The main thread wakes at least every two seconds. After this long a silence it counts as stuck.
 const SILENT: Duration = Duration::from_secs(30);
+/// Time past its longest deadline after which a run counts as stuck.
+const LATE: Duration = Duration::from_secs(60);
 
 /// The daemon as it was after the last turn of the main thread.
 #[derive(Debug, Clone)]
 pub struct Snapshot {
-    /// What it works from.
+    /// The configuration in use.
     pub config: Arc<Config>,
-    /// What it says of itself, but for its components.
+    /// The live status, without the components.
     pub live: Live,
-    /// The runs that go on.
-    pub jobs: Vec<Underway>,
+    /// The runs in progress.
+    pub jobs: Vec<ActiveRun>,
 }
 
 impl Snapshot {
-    /// What is true before anything has begun.
+    /// The snapshot before the first turn.
     #[must_use]
-    pub fn of_a_start(config: &Arc<Config>, path: &Path, since: DateTime<Utc>) -> Snapshot {
+    pub fn initial(config: &Arc<Config>, path: &Path, since: DateTime<Utc>) -> Snapshot {
         let mut live = Live::of_this_process(since);
         live.config.path = path.display().to_string();
         live.workers.size = config.workers;
@@ -42,72 +44,76 @@ impl Snapshot {
     }
 }
 
-/// A run that goes on.
+/// A run in progress.
 #[derive(Debug, Clone)]
-pub struct Underway {
-    /// Whose.
+pub struct ActiveRun {
+    /// The name of the service.
     pub service: String,
-    /// Why it began.
+    /// The event that caused the run.
     pub trigger: Trigger,
-    /// With which it shows that it is alive.
+    /// The handle that stops the run. Each check of it by the run is a sign of life.
     pub stop: Stop,
-    /// For how long it may be silent: see [`super::reload::patience_with`].
-    pub patience: Duration,
+    /// The longest time without a sign of life: see [`silence_max`].
+    pub silence_max: Duration,
 }
 
-impl Underway {
-    /// Whether it is in no wait that it could be in: every wait has a deadline, and before and after
-    /// each a run looks whether it is to stop.
+impl ActiveRun {
     fn is_stuck(&self) -> bool {
-        self.stop.cancel().unseen_for() > self.patience
+        self.stop.cancel().unseen_for() > self.silence_max
     }
 }
 
-/// The board.
-pub struct Board {
+/// The longest time that a run of the service may show no sign of life. A run checks for a stop
+/// before and after each wait, and every wait has a deadline.
+pub fn silence_max(service: &Service) -> Duration {
+    service.longest_wait() + LATE
+}
+
+/// The latest snapshot and heartbeat, shared between threads.
+pub struct SharedStatus {
     clock: Arc<dyn Clock>,
     components: Components,
-    up: Mutex<Snapshot>,
+    latest: Mutex<Snapshot>,
     beat_ms: AtomicU64,
-    well_since: Mutex<DateTime<Utc>>,
+    healthy_since: Mutex<DateTime<Utc>>,
 }
 
-impl Board {
-    /// One with a first snapshot on it.
+impl SharedStatus {
+    /// Starts with a first snapshot and heartbeat.
     #[must_use]
-    pub fn new(clock: Arc<dyn Clock>, components: Components, first: Snapshot) -> Board {
-        let well_since = Mutex::new(first.live.since);
-        let board = Board {
+    pub fn new(clock: Arc<dyn Clock>, components: Components, first: Snapshot) -> SharedStatus {
+        let healthy_since = Mutex::new(first.live.since);
+        let shared = SharedStatus {
             clock,
             components,
-            up: Mutex::new(first),
+            latest: Mutex::new(first),
             beat_ms: AtomicU64::new(0),
-            well_since,
+            healthy_since,
         };
-        board.beat();
-        board
+        shared.beat();
+        shared
     }
 
-    /// The main thread is alive.
+    /// Records a heartbeat of the main thread.
     pub fn beat(&self) {
         if self.silence() > SILENT {
-            *lock(&self.well_since) = self.clock.now();
+            *lock(&self.healthy_since) = self.clock.now();
         }
         self.beat_ms.store(self.age_ms(), Ordering::SeqCst);
     }
 
-    /// Puts up what is true now.
-    pub fn put_up(&self, snapshot: Snapshot) {
-        *lock(&self.up) = snapshot;
+    /// Replaces the snapshot.
+    pub fn publish(&self, snapshot: Snapshot) {
+        *lock(&self.latest) = snapshot;
     }
 
-    /// What is up.
+    /// A copy of the latest snapshot.
     #[must_use]
     pub fn read(&self) -> Snapshot {
-        lock(&self.up).clone()
+        lock(&self.latest).clone()
     }
 
-    /// The daemon now.
+    /// The live status, including the components.
     #[must_use]
     pub fn live(&self) -> Live {
         let Snapshot { mut live, jobs, .. } = self.read();
@@ -116,7 +122,7 @@ impl Board {
         live
     }
 
-    /// Since when all is well, or what is wrong since when.
+    /// The time since which the daemon has been healthy or unhealthy, and the reason if unhealthy.
     #[must_use]
     pub fn health(&self) -> (DateTime<Utc>, Option<String>) {
         let silence = self.silence();
@@ -127,40 +133,42 @@ impl Board {
         }
         let jobs = self.read().jobs;
         match (self.all_stuck(), stuck(&jobs)) {
-            (true, names) => (self.oldest(&jobs), Some(format!("all workers are stuck: {names}"))),
-            (false, names) if names.is_empty() => (*lock(&self.well_since), None),
-            (false, names) => (self.oldest(&jobs), Some(format!("no sign of life: {names}"))),
+            (true, names) => {
+                (self.stuck_since(&jobs), Some(format!("all workers are stuck: {names}")))
+            }
+            (false, names) if names.is_empty() => (*lock(&self.healthy_since), None),
+            (false, names) => (self.stuck_since(&jobs), Some(format!("no sign of life: {names}"))),
         }
     }
 
-    /// Whether no worker is left that could run anything.
+    /// Returns true if every worker is stuck.
     #[must_use]
     pub fn all_stuck(&self) -> bool {
-        let up = lock(&self.up);
-        let stuck = up.jobs.iter().filter(|job| job.is_stuck()).count();
-        stuck > 0 && stuck >= up.live.workers.size
+        let latest = lock(&self.latest);
+        let stuck = latest.jobs.iter().filter(|job| job.is_stuck()).count();
+        stuck > 0 && stuck >= latest.live.workers.size
     }
 
     /// The pool as a component: with a stuck worker it is `degraded`.
-    fn workers(&self, live: &Live, jobs: &[Underway]) -> LiveComponent {
+    fn workers(&self, live: &Live, jobs: &[ActiveRun]) -> LiveComponent {
         let names = stuck(jobs);
         let bad = !names.is_empty();
-        let problem = || {
+        let since = if bad { self.stuck_since(jobs) } else { live.since };
+        let error = bad.then(|| {
             let message = format!("no sign of life: {names}");
-            let mend = "see what it waits for with `cat /proc/PID/task/*/stack`, or restart renew";
-            Problem::engine(Cause::WorkerStuck, message, mend)
-        };
-        let since = if bad { self.oldest(jobs) } else { live.since };
+            let fix = "see what it waits for with `cat /proc/PID/task/*/stack`, or restart renew";
+            ProblemSince::new(&Problem::engine(Cause::WorkerStuck, message, fix), since)
+        });
         LiveComponent {
             name: "workers".to_owned(),
             state: if bad { "degraded" } else { "running" }.to_owned(),
             since,
-            error: bad.then(|| ProblemSince::new(&problem(), since)),
+            error,
         }
     }
 
-    /// When the first of those that are stuck was last seen alive.
-    fn oldest(&self, jobs: &[Underway]) -> DateTime<Utc> {
+    /// The last sign of life of the run that has been stuck the longest.
+    fn stuck_since(&self, jobs: &[ActiveRun]) -> DateTime<Utc> {
         let stuck = jobs.iter().filter(|job| job.is_stuck());
         let silent = stuck.map(|job| job.stop.cancel().unseen_for()).max().unwrap_or_default();
         self.clock.now() - TimeDelta::from_std(silent).unwrap_or_default()
@@ -176,7 +184,7 @@ impl Board {
     }
 }
 
-fn stuck(jobs: &[Underway]) -> String {
+fn stuck(jobs: &[ActiveRun]) -> String {
     let names = jobs.iter().filter(|job| job.is_stuck()).map(|job| job.service.as_str());
     names.collect::<Vec<_>>().join(", ")
 }
@@ -194,7 +202,7 @@ mod tests {
 
     use chrono::{DateTime, TimeDelta, Utc};
 
-    use super::{Board, Snapshot, Underway};
+    use super::{ActiveRun, SharedStatus, Snapshot};
     use crate::config;
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::scheduler::Trigger;
@@ -219,23 +227,23 @@ mod tests {
     }
 
     /// A board with two workers and these runs, which have not shown themselves for so long.
-    fn board(clock: &Arc<Set>, silent_for: &[Duration]) -> Board {
+    fn shared(clock: &Arc<Set>, silent_for: &[Duration]) -> SharedStatus {
         let path = Path::new("/etc/renew/renew.json");
         let text = br#"{"workers": 2, "services": [{"name": "a", "compose_files": ["a.yaml"]}]}"#;
         let config = Arc::new(config::parse(text, path).unwrap().config);
-        let mut snapshot = Snapshot::of_a_start(&config, path, clock.now());
-        let underway = |(at, silent): (usize, &Duration)| Underway {
+        let mut snapshot = Snapshot::initial(&config, path, clock.now());
+        let active = |(at, silent): (usize, &Duration)| ActiveRun {
             service: format!("s{at}"),
             trigger: Trigger::Schedule,
             stop: Stop::default(),
             // As if that much more had passed.
-            patience: Duration::from_secs(960).saturating_sub(*silent),
+            silence_max: Duration::from_secs(960).saturating_sub(*silent),
         };
-        snapshot.jobs = silent_for.iter().enumerate().map(underway).collect();
+        snapshot.jobs = silent_for.iter().enumerate().map(active).collect();
         SystemClock::default().sleep(Duration::from_millis(5));
         let clock: Arc<dyn Clock> = Arc::clone(clock) as _;
         let supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
-        Board::new(clock, supervisor.components(), snapshot)
+        SharedStatus::new(clock, supervisor.components(), snapshot)
     }
 
     #[test]
@@ -248,37 +256,37 @@ mod tests {
             (&[well, stuck], "degraded", false),
             (&[stuck, stuck], "degraded", true),
         ] {
-            let board = board(&clock, runs);
-            let live = board.live();
+            let shared = shared(&clock, runs);
+            let live = shared.live();
             let workers = live.components.last().unwrap();
             assert_eq!((workers.name.as_str(), workers.state.as_str()), ("workers", state));
             assert_eq!(workers.error.is_some(), state == "degraded");
-            assert_eq!(board.all_stuck(), all, "{runs:?}");
-            let why = board.health().1;
-            let said = ["", "no sign of life: s1", "all workers are stuck: s0, s1"];
-            let said = said[usize::from(state == "degraded") + usize::from(all)];
-            assert_eq!(why.unwrap_or_default(), said);
+            assert_eq!(shared.all_stuck(), all, "{runs:?}");
+            let why = shared.health().1;
+            let expected = ["", "no sign of life: s1", "all workers are stuck: s0, s1"];
+            let expected = expected[usize::from(state == "degraded") + usize::from(all)];
+            assert_eq!(why.unwrap_or_default(), expected);
         }
     }
 
     #[test]
     fn a_silent_main_thread_is_not_well_and_one_that_comes_back_is_since_then() {
         let clock = Arc::new(Set::default());
-        let board = board(&clock, &[]);
+        let shared = shared(&clock, &[]);
         let at = |seconds| {
             clock.0.store(seconds, Ordering::SeqCst);
             clock.now()
         };
         let start = at(0);
         at(30);
-        assert_eq!(board.health(), (start, None));
+        assert_eq!(shared.health(), (start, None));
         at(31);
-        let (since, why) = board.health();
+        let (since, why) = shared.health();
         assert_eq!(since, start);
         assert!(why.unwrap().contains("silent for 31 s"));
         let back = at(40);
-        board.beat();
+        shared.beat();
         at(50);
-        assert_eq!(board.health(), (back, None));
+        assert_eq!(shared.health(), (back, None));
     }
 }

@@ -1,5 +1,5 @@
-//! Keeps the internal services of the daemon going: each in a thread of its own, started again after
-//! it failed or panicked. The runs of services do not depend on any of them.
+//! Runs each component of the daemon on its own thread, and restarts it after a failure or a panic.
+//! The runs of services depend on no component.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -9,7 +9,7 @@ use std::{io, thread};
 
 use chrono::{DateTime, Utc};
 
-use super::pool::words;
+use super::pool::panic_message;
 use crate::decide::supervisor::{Pauses, Supervision};
 use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
@@ -17,32 +17,32 @@ use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
 use crate::sys::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
 
-/// How long the daemon waits for an internal service before it goes on without it.
+/// Time that a component gets to become ready before the daemon continues without it.
 const FIRST_TRY: Duration = Duration::from_secs(5);
 
-/// An internal service: works until it is to end, and calls the second once it is ready.
+/// A component. It works until the wait is stopped, and calls its second argument once it is ready.
 pub type Component = dyn Fn(&StoppableWait, &dyn Fn()) -> Result<(), Problem> + Send;
 
-/// How long the daemon waits for an internal service to end.
+/// Time that a component gets to end.
 const LAST_WAIT: Duration = Duration::from_secs(2);
 
-/// The internal services and how they are. Dropping it ends them and waits a moment for them.
+/// The owner of the components. Dropping it stops them and waits briefly for each.
 pub struct Supervisor {
     clock: Arc<dyn Clock>,
     pauses: Pauses,
-    known: Arc<Mutex<Vec<Known>>>,
-    /// What ends each of them, and a channel that closes once it has.
+    known: Arc<Mutex<Vec<Supervised>>>,
+    /// For each component, the handle that stops it and a channel that closes once it has ended.
     threads: Vec<(WaitStopper, Receiver<()>)>,
 }
 
-/// The list that is read by others.
+/// A shared view of the components' states.
 #[derive(Clone)]
 pub struct Components {
     clock: Arc<dyn Clock>,
-    known: Arc<Mutex<Vec<Known>>>,
+    known: Arc<Mutex<Vec<Supervised>>>,
 }
 
-struct Known {
+struct Supervised {
     name: &'static str,
     supervision: Supervision,
     since: DateTime<Utc>,
@@ -50,44 +50,44 @@ struct Known {
 }
 
 impl Supervisor {
-    /// One without any service yet.
+    /// Creates a supervisor without components.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, pauses: Pauses) -> Supervisor {
         Supervisor { clock, pauses, known: Arc::default(), threads: Vec::new() }
     }
 
-    /// How the services are, for other threads.
+    /// A view of the components for other threads.
     #[must_use]
     pub fn components(&self) -> Components {
         Components { clock: Arc::clone(&self.clock), known: Arc::clone(&self.known) }
     }
 
-    /// Starts a service and waits a moment for it to become ready.
+    /// Starts a component and waits briefly for it to become ready.
     ///
     /// # Errors
-    /// Why its first try failed; it is tried again all the same.
+    /// The problem of the first attempt. The component is restarted nevertheless.
     pub fn start(&mut self, name: &'static str, serve: Box<Component>) -> Result<(), Problem> {
         let fail = |cause: io::Error| {
             let message = format!("cannot start {name}: {cause}");
             Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
         };
         let supervision = Supervision::begin(self.pauses, self.clock.monotonic());
-        let at = {
+        let index = {
             let mut known = lock(&self.known);
-            known.push(Known { name, supervision, since: self.clock.now(), error: None });
+            known.push(Supervised { name, supervision, since: self.clock.now(), error: None });
             known.len() - 1
         };
         let (end, ending) = ending().map_err(fail)?;
-        let (tell, told) = channel();
-        let all = self.components();
-        let (stays, gone) = channel();
-        let attend = move || {
-            let _until_the_end: Sender<()> = stays;
-            attend(&all, at, serve.as_ref(), &ending, &tell);
-        };
-        thread::Builder::new().name(name.to_owned()).spawn(attend).map_err(fail)?;
+        let (first_try, first_result) = channel();
+        let components = self.components();
+        let (alive, gone) = channel();
+        let spawned = thread::Builder::new().name(name.to_owned()).spawn(move || {
+            let _until_the_end: Sender<()> = alive;
+            supervise(&components, index, serve.as_ref(), &ending, &first_try);
+        });
+        spawned.map_err(fail)?;
         self.threads.push((end, gone));
-        told.recv_timeout(FIRST_TRY).ok().flatten().map_or(Ok(()), Err)
+        first_result.recv_timeout(FIRST_TRY).ok().flatten().map_or(Ok(()), Err)
     }
 }
 
@@ -95,71 +95,77 @@ impl Drop for Supervisor {
     fn drop(&mut self) {
         for (end, gone) in self.threads.drain(..) {
             drop(end);
-            // Whoever does not end in time goes with the process.
+            // A component that does not end in time ends with the process.
             let _ = gone.recv_timeout(LAST_WAIT);
         }
     }
 }
 
 impl Components {
-    /// As they are shown.
+    /// The live status of each component.
     #[must_use]
     pub fn live(&self) -> Vec<LiveComponent> {
         let now = self.clock.monotonic();
-        let shown = |known: &Known| LiveComponent {
-            name: known.name.to_owned(),
-            state: known.supervision.state(now).name(),
-            since: known.since,
-            error: known.error.clone(),
-        };
-        lock(&self.known).iter().map(shown).collect()
+        lock(&self.known)
+            .iter()
+            .map(|known| LiveComponent {
+                name: known.name.to_owned(),
+                state: known.supervision.state(now).name(),
+                since: known.since,
+                error: known.error.clone(),
+            })
+            .collect()
     }
 
-    /// Changes what is known of one of them.
-    fn note<T>(
+    /// Applies a state transition to a component. Without a new problem it keeps its last one.
+    fn update<T>(
         &self,
-        at: usize,
+        index: usize,
         problem: Option<&Problem>,
-        turn: impl FnOnce(&mut Supervision) -> T,
+        transition: impl FnOnce(&mut Supervision) -> T,
     ) -> Option<T> {
         let mut known = lock(&self.known);
-        let one = known.get_mut(at)?;
-        one.since = self.clock.now();
-        let error = problem.map(|problem| ProblemSince::new(problem, one.since));
-        one.error = error.or(one.error.take());
-        Some(turn(&mut one.supervision))
+        let component = known.get_mut(index)?;
+        component.since = self.clock.now();
+        let error = problem.map(|problem| ProblemSince::new(problem, component.since));
+        component.error = error.or(component.error.take());
+        Some(transition(&mut component.supervision))
     }
 }
 
-fn lock(known: &Mutex<Vec<Known>>) -> MutexGuard<'_, Vec<Known>> {
+fn lock(known: &Mutex<Vec<Supervised>>) -> MutexGuard<'_, Vec<Supervised>> {
     known.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs a service until it is to end. `tell` hears how its first try goes, and says so itself; of the
-/// others the log tells those that begin a row, and every fifth.
-fn attend(
-    all: &Components,
-    at: usize,
+/// Runs and restarts a component until it is stopped. The result of the first attempt goes to
+/// `first_try`. Of later failures, the first of a series and every fifth are logged.
+fn supervise(
+    components: &Components,
+    index: usize,
     serve: &Component,
     ending: &StoppableWait,
-    tell: &Sender<Option<Problem>>,
+    first_try: &Sender<Option<Problem>>,
 ) {
-    let name = lock(&all.known).get(at).map_or("", |known| known.name);
+    let name = lock(&components.known).get(index).map_or("", |known| known.name);
     loop {
-        let ready = || drop(tell.send(None));
-        let problem = match catch_unwind(AssertUnwindSafe(|| serve(ending, &ready))) {
+        let problem = match catch_unwind(AssertUnwindSafe(|| {
+            serve(ending, &|| drop(first_try.send(None)))
+        })) {
             Ok(Ok(())) => {
-                all.note(at, None, Supervision::stopped);
+                components.update(index, None, Supervision::stopped);
                 return;
             }
             Ok(Err(problem)) => problem,
-            Err(panic) => Problem::setup(Cause::Panic, words(panic.as_ref()), "please report it"),
+            Err(panic) => {
+                Problem::setup(Cause::Panic, panic_message(panic.as_ref()), "please report it")
+            }
         };
-        let now = all.clock.monotonic();
-        let turn = |supervision: &mut Supervision| supervision.crashed(now);
-        let Some(crash) = all.note(at, Some(&problem), turn) else { return };
-        // Nobody listens once the service was ready.
-        let unheard = tell.send(Some(problem.clone())).is_err();
+        let now = components.clock.monotonic();
+        let crash =
+            components.update(index, Some(&problem), |supervision| supervision.crashed(now));
+        let Some(crash) = crash else { return };
+        // The receiver is gone after the first attempt.
+        let unheard = first_try.send(Some(problem.clone())).is_err();
         if crash.alarm || crash.count == 1 && unheard {
             let (count, pause) = (crash.count, crash.pause.as_secs());
             let level = if crash.alarm { log::Level::Error } else { log::Level::Warn };
@@ -168,12 +174,12 @@ fn attend(
         match ending.wait(None, Some(crash.pause)) {
             Ok(Woken::Time) => {}
             Ok(Woken::End | Woken::Ready) | Err(_) => {
-                all.note(at, None, Supervision::stopped);
+                components.update(index, None, Supervision::stopped);
                 return;
             }
         }
-        let now = all.clock.monotonic();
-        all.note(at, None, |supervision| supervision.restarted(now));
+        let now = components.clock.monotonic();
+        components.update(index, None, |supervision| supervision.restarted(now));
     }
 }
 
@@ -220,9 +226,12 @@ mod tests {
             assert!(clock.monotonic() < Duration::from_secs(60));
             clock.sleep(Duration::from_millis(2));
         }
-        let [one] = &components.live()[..] else { panic!("one") };
-        assert_eq!((one.name.as_str(), one.state.as_str()), ("fragile", "degraded"));
-        assert_eq!(one.error.as_ref().map(|error| error.told.message.as_str()), Some("no luck"));
+        let [component] = &components.live()[..] else { panic!("one") };
+        assert_eq!((component.name.as_str(), component.state.as_str()), ("fragile", "degraded"));
+        assert_eq!(
+            component.error.as_ref().map(|error| error.told.message.as_str()),
+            Some("no luck")
+        );
         drop(supervisor);
         assert_eq!(components.live()[0].state, "stopped");
         assert_eq!(tries.load(Ordering::SeqCst), 5);

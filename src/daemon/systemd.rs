@@ -1,73 +1,73 @@
-//! What the daemon says: to the log what is wrong, to systemd how all is.
+//! Reports to systemd: readiness, a status line and watchdog pings (`sd_notify(3)`).
 
 use std::time::Duration;
 
-use super::Daemon;
-use super::dedup::Say;
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::Report;
+use crate::config::Config;
+use crate::sys::notify::SystemdNotifier;
 
-impl Daemon<'_> {
-    /// What was done has been said while it was done; what is wrong is said here.
-    /// Answers with it.
-    pub(super) fn tell(&mut self, service: &str, report: &Report) -> Option<Problem> {
-        let of_services = report.services.iter().filter_map(|one| one.error.as_ref());
-        let trouble = of_services.chain(&report.problems).next();
-        // That another run is at work is no trouble; when it takes too long, that is another problem.
-        let is_busy = trouble.is_some_and(|problem| problem.trouble == Trouble::Busy);
-        if self.stopping.is_none() && !is_busy {
-            self.say(service, trouble);
-        }
-        trouble.cloned()
+/// The connection to systemd. It sends nothing if systemd did not start the daemon.
+pub struct Systemd {
+    notifier: SystemdNotifier,
+    /// The status line that was sent last.
+    status: String,
+    /// The time of the last watchdog ping, on the monotonic clock.
+    pinged_at: Option<Duration>,
+}
+
+impl Systemd {
+    /// Finds systemd through the environment.
+    pub fn find() -> Systemd {
+        Systemd { notifier: SystemdNotifier::find(), status: String::new(), pinged_at: None }
     }
 
-    pub(super) fn say(&mut self, service: &str, trouble: Option<&Problem>) {
-        if !self.config.here().any(|known| known.name.as_str() == service) {
-            // It left the configuration while it ran.
-            return;
-        }
-        match (self.repeats.take(service, trouble, self.clock.now()), trouble) {
-            (Say::Trouble(1), Some(problem)) => log::warn!("{service}: {problem}"),
-            (Say::Trouble(times), Some(problem)) => {
-                log::warn!("{service}: {problem} ({times} times in a row)");
-            }
-            (Say::Over(times), _) => log::info!("{service}: well again, after {times} bad runs"),
-            (Say::Trouble(_) | Say::Nothing, _) => {}
-        }
+    /// Reports that the daemon has started.
+    pub fn ready(&self) {
+        self.notifier.send("READY=1");
     }
 
-    /// How long until systemd is to hear that we are alive; `None` if it does not ask.
-    pub(super) fn alive_in(&self) -> Option<Duration> {
-        let (every, now) = (self.notify.watchdog()?, self.clock.monotonic());
-        let passed = self.told_alive.map_or(every, |told| now.saturating_sub(told));
-        Some(every.saturating_sub(passed))
+    /// Reports that the shutdown has begun.
+    pub fn stopping(&self) {
+        self.notifier.send("STOPPING=1");
     }
 
-    /// How all is, when it is not as it was; and that we are alive.
-    pub(super) fn tell_systemd(&mut self) {
-        let troubled: Vec<&str> = self.repeats.troubled().collect();
-        let mut status = match troubled.len() {
-            0 => format!("{}, all well", self.counted()),
-            bad => {
-                format!(
-                    "{bad} of {} in trouble: {}",
-                    self.config.here().count(),
-                    troubled.join(", ")
-                )
-            }
+    /// Reports that the shutdown is complete.
+    pub fn stopped(&self) {
+        self.notifier.send("STOPPING=1\nSTATUS=stopped");
+    }
+
+    /// Sends the status line if it has changed. `failing` names the services that have a problem.
+    pub fn set_status(&mut self, config: &Config, failing: &[&str], file_rejected: bool) {
+        let mut status = match failing.len() {
+            0 => format!("{}, all well", count_services(config)),
+            bad => format!("{bad} of {} in trouble: {}", config.here().count(), failing.join(", ")),
         };
-        if self.follow.rejected_since.is_some() {
+        if file_rejected {
             status.push_str("; renew.json does not load");
         }
         if status != self.status {
-            self.notify.send(&format!("STATUS={status}"));
+            self.notifier.send(&format!("STATUS={status}"));
             self.status = status;
         }
-        // A worker that is stuck keeps its service waiting; when all are, only a new start helps.
-        let now = self.clock.monotonic();
-        if self.alive_in().is_some_and(|left| left.is_zero()) && !self.board.all_stuck() {
-            self.notify.send("WATCHDOG=1");
-            self.told_alive = Some(now);
-        }
+    }
+
+    /// The time until the next ping is due; `None` without a watchdog.
+    pub fn ping_due_in(&self, now: Duration) -> Option<Duration> {
+        let interval = self.notifier.watchdog()?;
+        let elapsed = self.pinged_at.map_or(interval, |at| now.saturating_sub(at));
+        Some(interval.saturating_sub(elapsed))
+    }
+
+    /// Pings the watchdog.
+    pub fn ping(&mut self, now: Duration) {
+        self.notifier.send("WATCHDOG=1");
+        self.pinged_at = Some(now);
+    }
+}
+
+/// The number of services of this host, as in `3 services`.
+pub fn count_services(config: &Config) -> String {
+    match config.here().count() {
+        1 => "1 service".to_owned(),
+        count => format!("{count} services"),
     }
 }

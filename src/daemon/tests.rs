@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::{Job, Message, Outcome, Setup, Work, run};
+use super::{JobResult, JobRunner, Message, RunJob, Setup, run};
 use crate::config::{self, Config};
 use crate::control;
 use crate::reconcile::Report;
@@ -48,7 +48,7 @@ impl Played {
     fn begin(
         names: &'static [&'static str],
         workers: usize,
-        work: impl Fn(&Job) -> Outcome + Send + Sync + 'static,
+        work: impl Fn(&RunJob) -> JobResult + Send + Sync + 'static,
     ) -> Played {
         Played::by(names, workers, Arc::new(SystemClock::default()), work)
     }
@@ -57,7 +57,7 @@ impl Played {
         names: &'static [&'static str],
         workers: usize,
         clock: Arc<dyn Clock>,
-        work: impl Fn(&Job) -> Outcome + Send + Sync + 'static,
+        work: impl Fn(&RunJob) -> JobResult + Send + Sync + 'static,
     ) -> Played {
         let dir = tempfile::tempdir().unwrap();
         let config = services(dir.path(), names, workers);
@@ -65,7 +65,7 @@ impl Played {
         let sender = inbox.0.clone();
         let (tell, told) = channel();
         let tell = Mutex::new(tell);
-        let work: Arc<Work> = Arc::new(move |job: &Job| {
+        let work: Arc<JobRunner> = Arc::new(move |job: &RunJob| {
             let _ = tell.lock().map(|tell| tell.send(job.service.clone()));
             work(job)
         });
@@ -113,12 +113,12 @@ impl Played {
     }
 }
 
-fn done() -> Outcome {
-    Outcome::Done(Report::default())
+fn done() -> JobResult {
+    JobResult::Done(Report::default())
 }
 
 /// Until it is cancelled.
-fn hang(job: &Job) -> Outcome {
+fn hang(job: &RunJob) -> JobResult {
     while !job.stop.cancel().is_set() {
         SystemClock::default().sleep(Duration::from_millis(5));
     }

@@ -1,0 +1,144 @@
+//! The main thread's handling of orders from outside: a new configuration, a request on the control
+//! socket, a stop.
+
+use std::sync::Arc;
+
+use chrono::DateTime;
+
+use super::Daemon;
+use super::reload::{ConfigStep, keep_fixed_paths};
+use super::requests::{ControlRequest, unavailable};
+use super::shutdown::{Shutdown, ShutdownPhase};
+use super::systemd::count_services;
+use crate::config::Loaded;
+use crate::control::{Caller, ControlCommand, Refused, Reply};
+use crate::decide::scheduler::{Event, First, Task};
+use crate::problem::{Cause, Problem};
+use crate::state::{StateDir, anchors};
+
+impl Daemon<'_> {
+    /// Adapts the schedules and the number of workers to the current configuration.
+    pub(super) fn configure(&mut self, first: First) {
+        let (now, state) = (self.clock.now(), StateDir::at(&self.config.state_dir));
+        if let Err(problem) = state.prepare() {
+            log::warn!("{problem}");
+        }
+        let mut tasks = Vec::new();
+        for service in self.config.here() {
+            let (name, schedule) = (service.name.as_str(), service.schedule.clone());
+            // Only `@every` depends on its anchor. A fixed one keeps other tasks equal on a reload.
+            let anchor = match schedule.needs_anchor() {
+                true => anchors::load_or_set(&state, name, schedule.as_str(), now),
+                false => DateTime::UNIX_EPOCH,
+            };
+            tasks.push(Task { service: name.to_owned(), schedule, anchor });
+        }
+        self.problems.retain(|service| tasks.iter().any(|task| task.service == service));
+        self.runs.keep(tasks.iter().map(|task| task.service.as_str()));
+        let workers = self.config.workers;
+        if let Err(cause) = self.pool.grow(workers, &self.sender) {
+            log::error!("{} of {workers} workers: {cause}", self.pool.size());
+        }
+        let workers = workers.min(self.pool.size());
+        self.restarted.retain(|service, _| tasks.iter().any(|task| task.service == *service));
+        self.on(Event::Configured { tasks, workers, first });
+    }
+
+    /// Reloads the configuration file if it has changed, or retries a rejected one.
+    pub(super) fn poll_config(&mut self) {
+        match self.reloader.poll() {
+            ConfigStep::Reload => drop(self.reload()),
+            ConfigStep::Retry if self.stopping.is_none() => {
+                if let Some(loaded) = self.reloader.retry() {
+                    self.switch_to(loaded);
+                }
+            }
+            ConfigStep::Retry | ConfigStep::Wait => {}
+        }
+    }
+
+    /// Reloads the configuration file, unless the daemon is stopping.
+    ///
+    /// # Errors
+    /// The errors of the file. They are logged already, and the configuration stays as it is.
+    pub(super) fn reload(&mut self) -> Result<(), Vec<Problem>> {
+        if self.stopping.is_none() {
+            let loaded = self.reloader.load()?;
+            self.switch_to(loaded);
+        }
+        Ok(())
+    }
+
+    fn switch_to(&mut self, loaded: Loaded) {
+        self.config = Arc::new(keep_fixed_paths(loaded.config, &self.config));
+        (self.keep)(&self.config, &loaded.text);
+        self.reloader.rejected_since = None;
+        log::info!("{} is loaded: {}", self.reloader.path.display(), count_services(&self.config));
+        self.configure(First::Scheduled);
+    }
+
+    /// Carries out a request from the control socket and replies to it.
+    pub(super) fn handle_request(&mut self, request: ControlRequest) {
+        let ControlRequest { command, caller, reply } = request;
+        let answer = match command {
+            _ if self.stopping.is_some() => {
+                unavailable(Cause::Stopping, "renew is stopping", "try again after its next start")
+            }
+            ControlCommand::Sync(service) => self.request_run(service, caller),
+            ControlCommand::Reload => {
+                log::info!("reloading the configuration, asked by uid {}", caller.uid);
+                match self.reload() {
+                    Ok(()) => Reply::Loaded { services: self.config.here().count() },
+                    Err(problems) => Reply::Refused(Refused::Invalid, problems),
+                }
+            }
+            ControlCommand::Health | ControlCommand::Status => {
+                unavailable(Cause::Busy, "the main thread does not answer queries", "")
+            }
+        };
+        // Publish first, so that a status request after the reply sees its effect.
+        self.publish();
+        // The caller may have hung up.
+        let _ = reply.send(answer);
+    }
+
+    fn request_run(&mut self, service: String, caller: Caller) -> Reply {
+        if let Err(problem) = self.config.service_here(&service) {
+            return Reply::Refused(Refused::Unknown, vec![problem]);
+        }
+        let run = self.runs.wanted(&service);
+        log::info!("{service}: run {run} is wanted, asked by uid {}", caller.uid);
+        self.on(Event::Wanted(service.clone()));
+        Reply::Accepted { service, run }
+    }
+
+    /// Stops the runs that have changed nothing yet. A second call cancels all runs.
+    pub(super) fn stop(&mut self) {
+        let shutdown = Shutdown::after(self.stopping, self.clock.monotonic());
+        self.stopping = Some(shutdown);
+        self.systemd.stopping();
+        for job in self.jobs.values() {
+            shutdown.apply_to(&job.stop);
+        }
+        if !self.jobs.is_empty() {
+            log::info!("stopping: waiting for {}", self.running_services());
+        }
+        self.on(Event::Stop);
+    }
+
+    /// Moves on to the next phase of the shutdown once the deadline of the current one has passed.
+    pub(super) fn enforce_deadline(&mut self) {
+        match self.stopping.and_then(|shutdown| shutdown.overdue(self.clock.monotonic())) {
+            Some(ShutdownPhase::Draining) => self.stop(),
+            Some(ShutdownPhase::Cancelled) if !self.finished => {
+                log::error!("left behind: {}; the next start ends it", self.running_services());
+                self.finished = true;
+            }
+            Some(ShutdownPhase::Cancelled) | None => {}
+        }
+    }
+
+    fn running_services(&self) -> String {
+        self.jobs.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+    }
+}
