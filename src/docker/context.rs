@@ -16,7 +16,7 @@ const DEFAULT: &str = "default";
 
 /// A docker context: an engine with a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Context {
+pub struct DockerContext {
     /// Its name.
     pub name: String,
     /// The address of its engine, such as `unix:///run/user/1000/docker.sock`.
@@ -53,7 +53,10 @@ struct Endpoint {
 ///
 /// # Errors
 /// Fails if there is no such context, or it names no engine: the docker command would fail as well.
-pub fn current(config_dir: &Path, from_env: Option<String>) -> Result<Option<Context>, Problem> {
+pub fn current(
+    config_dir: &Path,
+    from_env: Option<String>,
+) -> Result<Option<DockerContext>, Problem> {
     let (name, by) = match from_env.filter(|name| !name.is_empty()) {
         Some(name) => (name, "DOCKER_CONTEXT"),
         None => {
@@ -85,7 +88,7 @@ pub fn current(config_dir: &Path, from_env: Option<String>) -> Result<Option<Con
         .map_err(|cause| bad(format!("{}: {cause}", path.display())))?;
     match meta.endpoints.docker {
         Some(endpoint) if !endpoint.host.is_empty() => {
-            Ok(Some(Context { name, host: endpoint.host }))
+            Ok(Some(DockerContext { name, host: endpoint.host }))
         }
         _ => Err(bad("it names no docker engine".to_owned())),
     }
@@ -95,7 +98,7 @@ pub fn current(config_dir: &Path, from_env: Option<String>) -> Result<Option<Con
 mod tests {
     use std::fs;
 
-    use super::{Context, current};
+    use super::{DockerContext, current};
     use crate::sys::sha256::sha256;
 
     #[test]
@@ -123,7 +126,7 @@ mod tests {
         at(&folder("empty"), "{\"Name\":\"empty\",\"Endpoints\":{}}");
         at(&folder("torn"), "{\"Name\":");
         let context = |name: &str, host: &str| {
-            Ok(Some(Context { name: name.to_owned(), host: host.to_owned() }))
+            Ok(Some(DockerContext { name: name.to_owned(), host: host.to_owned() }))
         };
         for (config, from_env, expected) in [
             ("", "", Ok(None)),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::docker::compose::Compose;
-use crate::docker::context::Context;
+use crate::docker::context::DockerContext;
 use crate::docker::digest::Digest;
 use crate::docker::engine::{DEFAULT_HOST, Engine, Info};
 use crate::docker::reference::Named;
@@ -49,7 +49,7 @@ pub enum EngineAddress {
     /// `DOCKER_HOST` in the environment.
     Environment(String),
     /// The docker context that is in use.
-    Context(Context),
+    Context(DockerContext),
     /// The current docker context is unusable.
     Lost(Problem),
 }
