@@ -81,5 +81,5 @@ fn describe(danger: &Danger) -> String {
         1 => danger.services.first().map(|name| format!("{name}: ")).unwrap_or_default(),
         _ => String::new(),
     };
-    format!("{}: {prefix}{}", danger.kind.name(), danger.words)
+    format!("{}: {prefix}{}", danger.kind.name(), danger.description)
 }

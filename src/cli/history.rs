@@ -10,7 +10,7 @@ use super::table::{Table, WIDTH};
 use super::time::minute;
 use super::untrusted_text::{fold_lines, one_line};
 use crate::config::ConfigFile;
-use crate::decide::plan::BACK;
+use crate::decide::plan::is_rollback;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::History;
@@ -163,7 +163,7 @@ pub fn images(done: &PastAction) -> Option<String> {
     match (&image.before, &image.running, new) {
         (Some(before), _, _) if before != declared => Some(format!("{before} -> {declared}")),
         (_, Some(running), Some(now)) if running != now => {
-            let back = done.detail.starts_with(BACK);
+            let back = is_rollback(&done.detail);
             Some(if back { format!("back to {declared}") } else { format!("{declared} moved") })
         }
         _ => None,
@@ -192,6 +192,8 @@ mod tests {
         assert_eq!(told("web:1", "b", ""), some("web:1 -> web:2"));
         assert_eq!(told("web:2", "b", "another"), some("web:2 moved"));
         assert_eq!(told("web:2", "b", &format!("{BACK}; held")), some("back to web:2"));
+        let stored_earlier = "back to what is in force; held";
+        assert_eq!(told("web:2", "b", stored_earlier), some("back to web:2"));
         assert_eq!(told("web:2", "a", ""), None);
     }
 }

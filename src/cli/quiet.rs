@@ -134,7 +134,7 @@ fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<Report
     }
     let mut left = Vec::new();
     for action in &service.actions {
-        if matches!(action.reason, Reason::Refused | Reason::NeedsBuild | Reason::Blocked) {
+        if action.reason.needs_operator() {
             left.push(format!("{}: {}", action.compose_service, action.detail));
         }
     }

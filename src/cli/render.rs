@@ -219,7 +219,7 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
 
 /// Returns true if the table of a sync lists the action.
 fn needs_row(action: &Action, logged: LoggedDetail) -> bool {
-    let notable = is_news(action) || matches!(action.reason, Reason::Observed | Reason::Deferred);
+    let notable = is_news(action) || action.reason.is_withheld_by_policy();
     match logged {
         LoggedDetail::Progress => notable,
         LoggedDetail::Steps => notable && action.step == Step::Nothing,
@@ -243,10 +243,8 @@ fn attempted_step(service: &ServiceReport, action: &Action) -> String {
 /// Returns true if the action changes or adopts something, or if it cannot be carried out.
 pub fn is_news(action: &Action) -> bool {
     action.step != Step::Nothing
-        || matches!(
-            action.reason,
-            Reason::Adopted | Reason::Refused | Reason::NeedsBuild | Reason::Blocked
-        )
+        || action.reason == Reason::Adopted
+        || action.reason.needs_operator()
 }
 
 /// Writes each distinct problem once, with its resolution.

@@ -24,7 +24,7 @@ use chrono::{DateTime, Local, Utc};
 
 use crate::config::Config;
 use crate::control;
-use crate::decide::scheduler::{Action, Event, First, Now, Scheduler, Trigger};
+use crate::decide::scheduler::{Event, First, Now, Scheduler, SchedulerAction, Trigger};
 use crate::decide::supervisor::Pauses;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::Restart;
@@ -219,14 +219,14 @@ impl Daemon<'_> {
     fn on(&mut self, event: Event) {
         for action in self.scheduler.on(self.now(), event) {
             match action {
-                Action::Run { service, trigger } => self.start(service, trigger),
-                Action::Skipped { service, count } => {
+                SchedulerAction::Run { service, trigger } => self.start(service, trigger),
+                SchedulerAction::Skipped { service, count } => {
                     self.runs.skipped(&service);
                     if count.is_power_of_two() {
                         log::warn!("{service}: its last run goes on, ticks skipped: {count}");
                     }
                 }
-                Action::Stopped => self.finished = true,
+                SchedulerAction::Stopped => self.finished = true,
             }
         }
     }

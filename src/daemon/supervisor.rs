@@ -191,14 +191,19 @@ mod tests {
     use std::time::Duration;
 
     use super::Supervisor;
+    use crate::decide::backoff::Backoff;
     use crate::decide::supervisor::Pauses;
     use crate::problem::{Cause, Problem};
     use crate::sys::clock::{Clock, SystemClock};
     use crate::sys::stoppable_wait::StoppableWait;
+    use chrono::TimeDelta;
 
     const SHORT: Pauses = Pauses {
-        first: Duration::from_millis(1),
-        longest: Duration::from_millis(4),
+        backoff: Backoff {
+            free: 0,
+            first: TimeDelta::milliseconds(1),
+            longest: TimeDelta::milliseconds(4),
+        },
         stable: Duration::from_secs(3600),
         alarm_every: 5,
     };

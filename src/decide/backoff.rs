@@ -1,40 +1,44 @@
-//! How long is waited before something that failed is tried again: longer each time, up to a limit.
+//! Exponential back-off: the growing delay before something that failed is tried again.
 
 use chrono::TimeDelta;
 
-/// Pauses that double.
+/// A delay that doubles with each failure, up to a limit.
 #[derive(Debug, Clone, Copy)]
 pub struct Backoff {
-    /// Failures in a row that cause no pause.
+    /// The number of consecutive failures that cause no delay.
     pub free: u32,
-    /// The pause after the next one.
+    /// The first delay.
     pub first: TimeDelta,
-    /// No pause is longer.
+    /// The longest delay.
     pub longest: TimeDelta,
 }
 
-/// Before a change is made once more whose cause of failure may pass. What was in force runs meanwhile.
+/// For a change whose cause of failure may pass. The current release runs meanwhile.
 pub const CHANGE: Backoff =
     Backoff { free: 0, first: TimeDelta::minutes(1), longest: TimeDelta::hours(1) };
 
-/// Before something is started, or an image is asked for, once more. Somebody may be without a service
-/// meanwhile, so the limit is low, that of kubelet for both (`MaxContainerBackOff` and
-/// `maxImageBackOff` in pkg/kubelet/kubelet.go), and what failed once is simply tried again.
+/// For starting a container or pulling an image. A service may be down meanwhile, so the first
+/// retry is immediate and the limit is as low as kubelet's (`MaxContainerBackOff` and
+/// `maxImageBackOff` in pkg/kubelet/kubelet.go).
 pub const HEAL: Backoff =
     Backoff { free: 1, first: TimeDelta::minutes(1), longest: TimeDelta::minutes(5) };
 
-/// Before a registry that let us wait in vain is asked once more. No longer than a daemon waits between two
-/// questions anyway (`image_check_every`).
+/// For a registry that timed out. The limit is the daemon's usual interval between two lookups
+/// (`image_check_every`).
 pub const REGISTRY: Backoff =
     Backoff { free: 0, first: TimeDelta::minutes(1), longest: TimeDelta::minutes(10) };
 
-/// Before an image is fetched once more whose registry says that it has another one, and does not give it:
-/// a cache may lag behind for minutes, or for good.
+/// For an image that the registry announces but does not deliver. A cache may lag behind for
+/// minutes, or forever.
 pub const STALE: Backoff =
     Backoff { free: 0, first: TimeDelta::minutes(10), longest: TimeDelta::days(1) };
 
+/// For an internal service of the daemon that crashed.
+pub const RESTART: Backoff =
+    Backoff { free: 0, first: TimeDelta::seconds(5), longest: TimeDelta::minutes(5) };
+
 impl Backoff {
-    /// The pause after so many failures in a row.
+    /// The delay after this many consecutive failures.
     #[must_use]
     pub fn after(&self, failures: u32) -> TimeDelta {
         let Some(doublings) = failures.checked_sub(self.free + 1) else {

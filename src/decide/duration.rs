@@ -1,5 +1,5 @@
-//! Durations as Go writes them (`1h30m`, `1.5s`, `300ms`), plus `d` for 24 hours. Says where a text
-//! goes wrong and in which way; what to say about it is for the caller.
+//! Parses durations as Go writes them (`1h30m`, `1.5s`, `300ms`), plus `d` for 24 hours. An error
+//! has a position and a kind; the caller words the message.
 
 /// The units in nanoseconds. Two spellings of micro are in use.
 const UNITS_NS: &[(&str, u128)] = &[
@@ -14,19 +14,19 @@ const UNITS_NS: &[(&str, u128)] = &[
     ("d", 86_400_000_000_000),
 ];
 
-/// Where and how a text is not a duration.
+/// A syntax error in a duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadDuration {
     /// Byte offset into the text.
     pub offset: usize,
-    /// What is wrong there.
-    pub fault: Fault,
+    /// The kind of error.
+    pub fault: DurationFault,
 }
 
-/// What is wrong with a duration.
+/// The kinds of [`BadDuration`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fault {
-    /// There is nothing.
+pub enum DurationFault {
+    /// The text is empty.
     Empty,
     /// This part has no number that can be read.
     NotANumber(String),
@@ -36,14 +36,14 @@ pub enum Fault {
     UnknownUnit(String),
 }
 
-/// Numbers with units, one after the other; the sum in nanoseconds, saturating.
+/// Parses a sequence of numbers with units into their saturating sum in nanoseconds.
 ///
 /// # Errors
 /// The first place where the text is not a duration.
 pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
-    let bad = |offset: usize, fault: Fault| BadDuration { offset, fault };
+    let bad = |offset: usize, fault: DurationFault| BadDuration { offset, fault };
     if text.is_empty() {
-        return Err(bad(0, Fault::Empty));
+        return Err(bad(0, DurationFault::Empty));
     }
     let mut sum_ns: u128 = 0;
     let mut rest = text;
@@ -56,11 +56,13 @@ pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
         let at_unit = here + number.len();
         let unit_ns = match UNITS_NS.iter().find(|(name, _)| *name == unit) {
             Some((_, unit_ns)) => *unit_ns,
-            None if unit.is_empty() => return Err(bad(at_unit, Fault::NoUnit(number.to_owned()))),
-            None => return Err(bad(at_unit, Fault::UnknownUnit(unit.to_owned()))),
+            None if unit.is_empty() => {
+                return Err(bad(at_unit, DurationFault::NoUnit(number.to_owned())));
+            }
+            None => return Err(bad(at_unit, DurationFault::UnknownUnit(unit.to_owned()))),
         };
         let part_ns = scaled(number, unit_ns)
-            .ok_or_else(|| bad(here, Fault::NotANumber(format!("{number}{unit}"))))?;
+            .ok_or_else(|| bad(here, DurationFault::NotANumber(format!("{number}{unit}"))))?;
         sum_ns = sum_ns.saturating_add(part_ns);
         rest = tail;
     }
@@ -90,7 +92,7 @@ fn digits(text: &str) -> Option<u128> {
 
 #[cfg(test)]
 mod tests {
-    use super::{BadDuration, Fault, parse_ns};
+    use super::{BadDuration, DurationFault, parse_ns};
 
     #[test]
     fn sums_of_numbers_with_units() {
@@ -111,13 +113,13 @@ mod tests {
     #[test]
     fn faults_say_where() {
         let cases = [
-            ("", 0, Fault::Empty),
-            ("1h30", 4, Fault::NoUnit("30".into())),
-            ("5x", 1, Fault::UnknownUnit("x".into())),
-            ("5 m", 1, Fault::UnknownUnit(" m".into())),
-            ("1s1..2s", 2, Fault::NotANumber("1..2s".into())),
-            ("m", 0, Fault::NotANumber("m".into())),
-            ("\u{663}s", 0, Fault::UnknownUnit("\u{663}s".into())),
+            ("", 0, DurationFault::Empty),
+            ("1h30", 4, DurationFault::NoUnit("30".into())),
+            ("5x", 1, DurationFault::UnknownUnit("x".into())),
+            ("5 m", 1, DurationFault::UnknownUnit(" m".into())),
+            ("1s1..2s", 2, DurationFault::NotANumber("1..2s".into())),
+            ("m", 0, DurationFault::NotANumber("m".into())),
+            ("\u{663}s", 0, DurationFault::UnknownUnit("\u{663}s".into())),
         ];
         for (text, offset, fault) in cases {
             assert_eq!(parse_ns(text), Err(BadDuration { offset, fault }), "{text:?}");

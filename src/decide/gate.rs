@@ -1,80 +1,79 @@
-//! The peer-health gate: whether a running container may stop now. It weighs what others found out
-//! and asks nobody itself.
+//! The peer-health gate: decides whether a running container may stop now. Sends no request.
 
 use std::fmt;
 
-/// A container that would be stopped, and whether it does its work.
+/// A container that would be stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stopping {
     /// Its name, for messages.
     pub name: String,
-    /// Whether it works.
+    /// Its condition.
     pub works: Works,
 }
 
-/// Whether a container does its work.
+/// The condition of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Works {
     /// It is running and, if it has a health check, healthy.
     Yes,
-    /// It is not, and how it is instead, as in `exited` or `unhealthy`.
+    /// It is in this other state, such as `exited` or `unhealthy`.
     No(String),
 }
 
-/// What this host's own health address says.
+/// The result of probing this host's own health URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LocalUrl {
-    /// There is none.
+    /// No URL is configured.
     NotSet,
-    /// It does not answer well now, and never did so far: perhaps nobody serves it.
+    /// It has never answered 2xx, so perhaps nothing serves it.
     NeverAnswered,
-    /// It answered 2xx just now. To be remembered.
+    /// It answered 2xx just now. The caller records that.
     Answers,
-    /// It answered 2xx once, and now failed every probe; why.
+    /// It answered 2xx before, and now failed every probe for this reason.
     Fails(String),
 }
 
-/// How the service stands on this host.
+/// The condition of the service on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
+pub enum LocalCondition {
     /// It works, as far as this host can tell.
     Up,
-    /// It does not: stopping it takes nothing away.
+    /// It does not work, so stopping it does no harm.
     Down {
-        /// What shows it.
+        /// The evidence.
         why: String,
     },
     /// Nothing shows that it is down, and its health address never answered.
     Unproven,
 }
 
-/// What one peer answered.
+/// A peer and its answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Where it was asked, fit to be shown.
+    /// Its address, safe to print.
     pub name: String,
-    /// What came.
-    pub answer: Answer,
+    /// The result of the probe.
+    pub answer: PeerAnswer,
 }
 
-/// What came from a peer.
+/// The result of probing a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum PeerAnswer {
     /// A 2xx answer in time.
     Healthy,
-    /// Anything else, in words.
+    /// Any other result, described.
     Unhealthy(String),
 }
 
-/// What the gate decides on.
+/// The inputs of the gate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GateFacts {
     /// `health.peers_required`; 0 is no gate.
     pub required: usize,
     /// Every peer that was asked; this host is not among them.
     pub peers: Vec<Peer>,
-    /// How the service stands here.
-    pub local: Standing,
+    /// The condition of the service on this host.
+    pub local: LocalCondition,
 }
 
 /// The decision.
@@ -83,18 +82,18 @@ pub struct GateFacts {
 pub enum Judgement {
     /// Enough peers are healthy, or none has to be.
     Open,
-    /// Nobody's health matters: the service is down here.
+    /// The service is down on this host, so the peers do not matter.
     Bypassed {
-        /// What shows that it is down.
+        /// The evidence that it is down.
         why: String,
     },
     /// No running container may be stopped now.
     Refused {
         /// Healthy peers.
         healthy: usize,
-        /// Healthy peers that it takes.
+        /// Healthy peers required.
         required: usize,
-        /// Who is not healthy and why, and what else stands against it.
+        /// The unhealthy peers with their errors, and any other reason for the refusal.
         detail: String,
     },
 }
@@ -119,10 +118,10 @@ pub fn decide(facts: &GateFacts) -> Judgement {
     if facts.required == 0 {
         return Judgement::Open;
     }
-    if let Standing::Down { why } = &facts.local {
+    if let LocalCondition::Down { why } = &facts.local {
         return Judgement::Bypassed { why: why.clone() };
     }
-    let healthy = facts.peers.iter().filter(|peer| peer.answer == Answer::Healthy).count();
+    let healthy = facts.peers.iter().filter(|peer| peer.answer == PeerAnswer::Healthy).count();
     if healthy >= facts.required {
         return Judgement::Open;
     }
@@ -134,41 +133,41 @@ fn detail(facts: &GateFacts) -> String {
         .peers
         .iter()
         .filter_map(|peer| match &peer.answer {
-            Answer::Healthy => None,
-            Answer::Unhealthy(why) => Some(format!("{}: {why}", peer.name)),
+            PeerAnswer::Healthy => None,
+            PeerAnswer::Unhealthy(why) => Some(format!("{}: {why}", peer.name)),
         })
         .collect();
     if facts.peers.is_empty() {
         parts.push("no peer but this host is listed".to_owned());
     } else if facts.peers.len() < facts.required {
-        parts.push(format!("only {} can ever be, the rest is this host", facts.peers.len()));
+        parts.push(format!("only {} listed besides this host", facts.peers.len()));
     }
     match facts.local {
-        Standing::Unproven => parts.push(
+        LocalCondition::Unproven => parts.push(
             "local_url never answered 2xx, so it does not show that the service is down".to_owned(),
         ),
-        Standing::Up | Standing::Down { .. } => {}
+        LocalCondition::Up | LocalCondition::Down { .. } => {}
     }
     parts.join("; ")
 }
 
-/// How the service stands here, from the containers that would be stopped and its health address.
+/// Derives the local condition from the containers that would be stopped and the health URL.
 ///
-/// Either is enough to show that it is down: none of those containers works, or the address, which
-/// answered before, does not. No container at all shows nothing.
+/// The service is down if none of the containers works, or if the URL answered before and fails
+/// now. An empty list of containers proves nothing.
 #[must_use]
-pub fn standing(stopping: &[Stopping], url: &LocalUrl) -> Standing {
+pub fn local_condition(stopping: &[Stopping], url: &LocalUrl) -> LocalCondition {
     if let Some(why) = none_works(stopping) {
-        return Standing::Down { why };
+        return LocalCondition::Down { why };
     }
     match url {
-        LocalUrl::Fails(why) => Standing::Down { why: why.clone() },
-        LocalUrl::NeverAnswered => Standing::Unproven,
-        LocalUrl::NotSet | LocalUrl::Answers => Standing::Up,
+        LocalUrl::Fails(why) => LocalCondition::Down { why: why.clone() },
+        LocalUrl::NeverAnswered => LocalCondition::Unproven,
+        LocalUrl::NotSet | LocalUrl::Answers => LocalCondition::Up,
     }
 }
 
-/// What shows that not one of the containers works, if so.
+/// Describes the containers if none of them works.
 fn none_works(stopping: &[Stopping]) -> Option<String> {
     let mut states = Vec::new();
     for container in stopping {
@@ -183,14 +182,15 @@ fn none_works(stopping: &[Stopping]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::{
-        Answer, GateFacts, Judgement, LocalUrl, Peer, Standing, Stopping, Works, decide, standing,
+        GateFacts, Judgement, LocalCondition, LocalUrl, Peer, PeerAnswer, Stopping, Works, decide,
+        local_condition,
     };
 
     /// `+` is a healthy peer, `-` one that is not.
-    fn judge(required: usize, peers: &str, local: Standing) -> String {
+    fn judge(required: usize, peers: &str, local: LocalCondition) -> String {
         let peer = |sign| match sign {
-            '+' => Answer::Healthy,
-            _ => Answer::Unhealthy("status 503".into()),
+            '+' => PeerAnswer::Healthy,
+            _ => PeerAnswer::Unhealthy("status 503".into()),
         };
         let peers = peers.chars().enumerate();
         let peers = peers.map(|(n, sign)| Peer { name: format!("n{n}"), answer: peer(sign) });
@@ -205,26 +205,26 @@ mod tests {
 
     #[test]
     fn decisions() {
-        let down = || Standing::Down { why: "gone".into() };
+        let down = || LocalCondition::Down { why: "gone".into() };
         let bad = |n: usize| format!("n{n}: status 503");
         let nobody = "no peer but this host is listed";
         let unproven = "local_url never answered 2xx, so it does not show that the service is down";
         for (required, peers, local, expected) in [
-            (1, "+", Standing::Up, "open".to_owned()),
-            (1, "-+", Standing::Up, "open".into()),
-            (2, "++-", Standing::Up, "open".into()),
-            (2, "++", Standing::Unproven, "open".into()),
-            (1, "-", Standing::Up, format!("refused 0/1 {}", bad(0))),
-            (2, "+-", Standing::Up, format!("refused 1/2 {}", bad(1))),
-            (2, "--", Standing::Up, format!("refused 0/2 {}; {}", bad(0), bad(1))),
-            (1, "-", Standing::Unproven, format!("refused 0/1 {}; {unproven}", bad(0))),
-            (1, "", Standing::Up, format!("refused 0/1 {nobody}")),
-            (3, "+", Standing::Up, "refused 1/3 only 1 can ever be, the rest is this host".into()),
+            (1, "+", LocalCondition::Up, "open".to_owned()),
+            (1, "-+", LocalCondition::Up, "open".into()),
+            (2, "++-", LocalCondition::Up, "open".into()),
+            (2, "++", LocalCondition::Unproven, "open".into()),
+            (1, "-", LocalCondition::Up, format!("refused 0/1 {}", bad(0))),
+            (2, "+-", LocalCondition::Up, format!("refused 1/2 {}", bad(1))),
+            (2, "--", LocalCondition::Up, format!("refused 0/2 {}; {}", bad(0), bad(1))),
+            (1, "-", LocalCondition::Unproven, format!("refused 0/1 {}; {unproven}", bad(0))),
+            (1, "", LocalCondition::Up, format!("refused 0/1 {nobody}")),
+            (3, "+", LocalCondition::Up, "refused 1/3 only 1 listed besides this host".into()),
             (1, "-", down(), "bypassed gone".into()),
             (1, "+", down(), "bypassed gone".into()),
             (1, "", down(), "bypassed gone".into()),
-            (0, "", Standing::Up, "open".into()),
-            (0, "--", Standing::Unproven, "open".into()),
+            (0, "", LocalCondition::Up, "open".into()),
+            (0, "--", LocalCondition::Unproven, "open".into()),
             (0, "-", down(), "open".into()),
         ] {
             let case = format!("{required} of {peers:?}, {local:?}");
@@ -233,33 +233,33 @@ mod tests {
     }
 
     /// Containers by their state; `up` is one that works.
-    fn stand(states: &str, url: LocalUrl) -> Standing {
+    fn stand(states: &str, url: LocalUrl) -> LocalCondition {
         let works = |state: &str| match state {
             "up" => Works::Yes,
             other => Works::No(other.into()),
         };
         let states = states.split_whitespace().enumerate();
         let containers = states.map(|(n, s)| Stopping { name: format!("c{n}"), works: works(s) });
-        standing(&containers.collect::<Vec<_>>(), &url)
+        local_condition(&containers.collect::<Vec<_>>(), &url)
     }
 
     #[test]
     fn standings() {
-        let down = |why: &str| Standing::Down { why: why.into() };
+        let down = |why: &str| LocalCondition::Down { why: why.into() };
         let fails = || LocalUrl::Fails("3 probes in vain".into());
         for (states, url, expected) in [
-            ("up", LocalUrl::NotSet, Standing::Up),
-            ("up", LocalUrl::Answers, Standing::Up),
-            ("up", LocalUrl::NeverAnswered, Standing::Unproven),
+            ("up", LocalUrl::NotSet, LocalCondition::Up),
+            ("up", LocalUrl::Answers, LocalCondition::Up),
+            ("up", LocalUrl::NeverAnswered, LocalCondition::Unproven),
             ("up", fails(), down("3 probes in vain")),
-            ("up exited", LocalUrl::NotSet, Standing::Up),
+            ("up exited", LocalUrl::NotSet, LocalCondition::Up),
             ("exited", LocalUrl::NotSet, down("c0 is exited")),
             ("exited unhealthy", LocalUrl::NotSet, down("c0 is exited, c1 is unhealthy")),
             ("exited", LocalUrl::Answers, down("c0 is exited")),
             ("starting", LocalUrl::NeverAnswered, down("c0 is starting")),
             ("exited", fails(), down("c0 is exited")),
-            ("", LocalUrl::NotSet, Standing::Up),
-            ("", LocalUrl::NeverAnswered, Standing::Unproven),
+            ("", LocalUrl::NotSet, LocalCondition::Up),
+            ("", LocalUrl::NeverAnswered, LocalCondition::Unproven),
             ("", fails(), down("3 probes in vain")),
         ] {
             let case = format!("{states:?}, {url:?}");

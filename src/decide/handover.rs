@@ -1,62 +1,68 @@
-//! What one service has and another one wants: both do their half, or neither does. Pure.
+//! Handovers between services: either both the giver and the taker act, or neither does.
 
 use std::collections::BTreeSet;
 
 use crate::decide::plan::ServiceKey;
 
-/// One who has a half: a service of the configuration, and a compose service of it.
-pub type Side = (String, ServiceKey);
+/// The giver or the taker of a handover.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Side {
+    /// The service of the configuration.
+    pub service: String,
+    /// One of its compose services.
+    pub key: ServiceKey,
+}
 
-/// One thing that a container has and another service wants.
+/// A resource that a container has and another service wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HandOver<T> {
-    /// What it is.
+    /// The resource.
     pub thing: T,
-    /// Who has it.
+    /// The present owner.
     pub giver: Side,
-    /// Whether the action that is planned for the giver gives it up.
+    /// True if the giver's planned action releases the resource.
     pub is_given: bool,
-    /// Who wants it.
+    /// The next owner.
     pub taker: Side,
 }
 
-/// Those of `able` who do their half. Nobody takes what is not given, and nobody gives what nobody can take.
-/// Services run one after the other: where two wait for each other, neither begins.
+/// The sides among `able` that may act. A taker needs all its givers, and a giver needs a taker for
+/// each resource. Services run one after the other, so sides in a cycle do not act.
 #[must_use]
 pub fn agree<T: PartialEq>(all: &[HandOver<T>], able: BTreeSet<Side>) -> BTreeSet<Side> {
     let mut agreed = able;
     loop {
-        let happens = |one: &&HandOver<T>| {
-            one.is_given && agreed.contains(&one.giver) && agreed.contains(&one.taker)
+        let (complete, broken): (Vec<_>, Vec<_>) = all.iter().partition(|over| {
+            over.is_given && agreed.contains(&over.giver) && agreed.contains(&over.taker)
+        });
+        let lacks_taker = |over: &&HandOver<T>| {
+            let taken = complete.iter().any(|c| c.thing == over.thing && c.giver == over.giver);
+            over.is_given && agreed.contains(&over.giver) && !taken
         };
-        let happen: Vec<&HandOver<T>> = all.iter().filter(happens).collect();
-        let takes_in_vain = |one: &&HandOver<T>| !happens(one) && agreed.contains(&one.taker);
-        let gives_in_vain = |one: &&HandOver<T>| {
-            let same = |other: &&&HandOver<T>| other.thing == one.thing && other.giver == one.giver;
-            one.is_given && agreed.contains(&one.giver) && !happen.iter().any(|one| same(&one))
-        };
-        let in_vain = all.iter().find(takes_in_vain).map(|one| vec![one.taker.clone()]);
-        let in_vain = in_vain
-            .or_else(|| Some(vec![all.iter().find(gives_in_vain)?.giver.clone()]))
-            .or_else(|| {
-                let one = happen.iter().find(|one| reaches(&happen, &one.taker.0, &one.giver.0))?;
-                Some(vec![one.giver.clone(), one.taker.clone()])
-            });
-        let Some(in_vain) = in_vain else { return agreed };
-        for side in in_vain {
-            agreed.remove(&side);
+        if let Some(over) = broken.iter().find(|over| agreed.contains(&over.taker)) {
+            agreed.remove(&over.taker);
+        } else if let Some(over) = all.iter().find(lacks_taker) {
+            agreed.remove(&over.giver);
+        } else if let Some(over) = complete
+            .iter()
+            .find(|over| reaches(&complete, &over.taker.service, &over.giver.service))
+        {
+            agreed.remove(&over.giver);
+            agreed.remove(&over.taker);
+        } else {
+            return agreed;
         }
     }
 }
 
-/// Whether a service gives something to another one, directly or through others.
+/// Returns true if the service `from` gives something to `to`, directly or through others.
 fn reaches<T>(all: &[&HandOver<T>], from: &str, to: &str) -> bool {
     let mut reached = BTreeSet::from([from]);
     loop {
         let before = reached.len();
-        for one in all.iter().filter(|one| one.giver.0 != one.taker.0) {
-            if reached.contains(one.giver.0.as_str()) {
-                reached.insert(&one.taker.0);
+        for over in all.iter().filter(|over| over.giver.service != over.taker.service) {
+            if reached.contains(over.giver.service.as_str()) {
+                reached.insert(&over.taker.service);
             }
         }
         if reached.contains(to) || reached.len() == before {
@@ -75,12 +81,13 @@ mod tests {
     /// `1a` is the compose service `a` of the service `1`.
     fn side(text: &str) -> Side {
         let (service, name) = text.split_at(1);
-        (service.to_owned(), ServiceKey::new("p", name))
+        Side { service: service.to_owned(), key: ServiceKey::new("p", name) }
     }
 
     #[test]
     fn both_halves_or_none() {
-        // `1a>2b:80` is given by `1a` and wanted by `2b`, `1a|2b:80` is kept; who is able; who does it.
+        // Columns: handovers, able sides, acting sides. In `1a>2b:80`, `1a` gives 80 to `2b`; in
+        // `1a|2b:80` it keeps it.
         for (things, able, expected) in [
             ("1a>2b:80", "1a 2b", "1a 2b"),
             ("1a>2b:80", "1a", ""),
@@ -103,7 +110,7 @@ mod tests {
             ("1a>2b:80 2b>1a:90", "1a 2b 3c", "3c"),
             ("1a>2b:80 2b>1c:90", "1a 2b 1c", ""),
             ("1a>2b:80 2b>3c:90 3c>1d:70", "1a 2b 3c 1d", ""),
-            // Whoever only stands beside a circle has its own.
+            // A handover outside the cycle still happens.
             ("1a>2b:80 2b>1a:90 3c>4d:70", "1a 2b 3c 4d", "3c 4d"),
         ] {
             let all: Vec<HandOver<&str>> = things

@@ -1,5 +1,5 @@
-//! Pure deciders. They take values and give values: no file, process, network, thread or clock is
-//! named below this folder, so that every decision can be replayed in a test.
+//! Pure decisions, from values to values. Nothing here uses a file, process, network, thread or
+//! clock, so every decision can be replayed in a test.
 
 pub mod backoff;
 pub mod duration;
@@ -7,8 +7,6 @@ pub mod gate;
 pub mod handover;
 pub mod plan;
 pub mod quarantine;
-#[cfg(test)]
-pub(crate) mod random;
 pub mod repeat;
 pub mod schedule;
 pub mod scheduler;

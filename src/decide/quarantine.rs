@@ -1,5 +1,5 @@
-//! Which targets are not tried again, since the very same has failed: what would run is compared,
-//! never the commit it came with. Only values.
+//! Decides which targets are not tried again because they failed before. Targets are compared by
+//! content, never by commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use chrono::{DateTime, Utc};
 
 use super::plan::{Desired, DesiredService, ImageFact, Registry, ServiceKey, Wait};
 
-/// What would run of one compose service.
+/// The target of one compose service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Target {
+pub struct ServiceTarget {
     /// As [`DesiredService::definition`].
     pub definition: String,
     /// As [`DesiredService::files`].
@@ -20,28 +20,29 @@ pub struct Target {
     pub image_id: Option<String>,
     /// The registries' digests of it.
     pub digests: BTreeSet<String>,
-    /// Whether git no longer declared it: what failed was to be without it.
+    /// True if the failed change was the removal of the compose service.
     pub absent: bool,
 }
 
 /// A target that failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failed {
-    /// What would have run.
-    pub target: Target,
-    /// It was good itself, and undone together with this one. It is free as soon as that one is.
+pub struct QuarantinedTarget {
+    /// The content of the target.
+    pub target: ServiceTarget,
+    /// The failed compose service with which this good target was rolled back. Both are released
+    /// together.
     pub with: Option<ServiceKey>,
-    /// The cause may pass: from then on it is tried again.
+    /// The time of the next try, if the cause may pass.
     pub until: Option<DateTime<Utc>>,
-    /// What happened, for the plan to say.
-    pub words: String,
+    /// A description of the failure, for the plan.
+    pub description: String,
 }
 
-/// All that failed, the oldest first.
-pub type AllFailed = BTreeMap<ServiceKey, Vec<Failed>>;
+/// The failed targets of each compose service, oldest first.
+pub type AllFailed = BTreeMap<ServiceKey, Vec<QuarantinedTarget>>;
 
-impl Target {
-    /// Whether that is what git declares now. Without `images` all is compared but the image.
+impl ServiceTarget {
+    /// Returns true if git declares this target now. Without `images` the image is not compared.
     #[must_use]
     pub fn is(
         &self,
@@ -53,22 +54,22 @@ impl Target {
             && self.files == declared.files
             && self.env == declared.env;
         let image = images.map(|images| images.get(&declared.image).cloned().unwrap_or_default());
-        !self.absent && same && image.is_none_or(|image| self.is_of(&image))
+        !self.absent && same && image.is_none_or(|image| self.has_image(&image))
     }
 
-    /// Whether an image is the one that failed: the one that would run, which is the registry's where
-    /// that has another. What nobody can tell counts as the same: nothing could be made of it.
-    fn is_of(&self, image: &ImageFact) -> bool {
-        let meant = || image.meant.as_ref().is_none_or(|digest| self.digests.contains(digest));
+    /// Returns true if the image that would run is the failed one. The registry's image counts if
+    /// it is newer. An unknown image counts as the same, since nothing could be created from it.
+    fn has_image(&self, image: &ImageFact) -> bool {
+        let same_digest = image.meant.as_ref().is_none_or(|digest| self.digests.contains(digest));
         match (&self.image_id, &image.local_id, &image.registry) {
             (None, _, _) => true,
-            (Some(_), None, _) | (Some(_), Some(_), Registry::Newer) => meant(),
+            (Some(_), None, _) | (Some(_), Some(_), Registry::Newer) => same_digest,
             (Some(failed), Some(id), _) => failed == id || image.aliases.contains(failed),
         }
     }
 }
 
-/// Who waits because the target that git declares now has failed.
+/// The compose services that wait because their present target has failed.
 #[must_use]
 pub fn waits(
     failed: &AllFailed,
@@ -76,22 +77,23 @@ pub fn waits(
     images: Option<&BTreeMap<String, ImageFact>>,
     now: DateTime<Utc>,
 ) -> BTreeMap<ServiceKey, Wait> {
-    let standing = |key: &ServiceKey, one: &Failed| {
-        let waits = one.until.is_none_or(|until| now < until);
-        waits && one.target.is(desired.service(key), images)
-    };
     let mut waits = BTreeMap::new();
-    for with_others in [false, true] {
+    // Companions come second, because they wait only while the failed compose service does.
+    for companions in [false, true] {
         let mut found = Vec::new();
         for (key, all) in failed {
-            let mut mine = all.iter().rev().filter(|one| one.with.is_some() == with_others);
-            let held = |one: &&Failed| one.with.as_ref().is_none_or(|key| waits.contains_key(key));
-            if let Some(one) = mine.find(|one| standing(key, one) && held(one)) {
-                let words = one.words.clone();
-                let wait = match (&one.with, one.until) {
-                    (Some(_), _) => Wait::Companion(words),
-                    (None, Some(_)) => Wait::Retry(words),
-                    (None, None) => Wait::Quarantine(words),
+            let newest = all.iter().rfind(|failure| {
+                failure.with.is_some() == companions
+                    && failure.until.is_none_or(|until| now < until)
+                    && failure.target.is(desired.service(key), images)
+                    && failure.with.as_ref().is_none_or(|key| waits.contains_key(key))
+            });
+            if let Some(failure) = newest {
+                let description = failure.description.clone();
+                let wait = match (&failure.with, failure.until) {
+                    (Some(_), _) => Wait::Companion(description),
+                    (None, Some(_)) => Wait::Retry(description),
+                    (None, None) => Wait::Quarantine(description),
                 };
                 found.push((key.clone(), wait));
             }
@@ -103,7 +105,5 @@ pub fn waits(
     waits
 }
 
-#[cfg(test)]
-mod sim;
 #[cfg(test)]
 mod tests;

@@ -1,44 +1,44 @@
-//! Trouble that goes on: whether it is the same as before, and when it is worth saying again.
+//! Recognises a lasting problem, and decides when to report it again.
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-/// It is not said again sooner than this.
+/// The shortest time between two reports.
 const SOONEST: TimeDelta = TimeDelta::hours(1);
-/// Nor later: whoever missed it hears of it the next day.
+/// The longest time between two reports, so that a missed one is repeated the next day.
 const LATEST: TimeDelta = TimeDelta::days(1);
-/// An id of docker or git has at least so many hex digits where it is told.
+/// The least number of hex digits of a docker or git id in a message.
 const ID_CHARS_MIN: usize = 12;
 
-/// Whether trouble that is so `since` and was said at `told` is worth saying again `now`. The pauses
-/// double: after 1, 2, 4, 8 and 16 hours, then once a day. A clock that was set back does not silence it
-/// for longer.
+/// Returns true if a problem that began at `since` is due for another report: after 1, 2, 4, 8 and
+/// 16 hours, then once a day. A clock that was set back does not silence it for longer.
 #[must_use]
-pub fn is_due(since: DateTime<Utc>, told: DateTime<Utc>, now: DateTime<Utc>) -> bool {
-    let pause = (told - since).clamp(SOONEST, LATEST);
-    (now - told).abs() >= pause
+pub fn is_due(since: DateTime<Utc>, reported: DateTime<Utc>, now: DateTime<Utc>) -> bool {
+    let pause = (reported - since).clamp(SOONEST, LATEST);
+    (now - reported).abs() >= pause
 }
 
-/// Whether `now` tells of the same trouble as `before` did. What waits quotes what once failed, so it is
-/// no news either.
+/// Returns true if the message `now` is about the same problem as `before`. The message of a
+/// back-off quotes the original failure, so it counts as the same.
 #[must_use]
 pub fn goes_on(before: &str, now: &str) -> bool {
     !before.is_empty() && now.contains(before)
 }
 
-/// A message without what differs from run to run though nothing has changed: times, and ids of
-/// containers that are made anew each time.
+/// A message without the parts that differ on every run: times and container ids.
 #[must_use]
 pub fn gist(message: &str) -> String {
-    let passing = |word: &str| {
-        let bare = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
-        let id = bare.len() >= ID_CHARS_MIN && bare.bytes().all(|byte| byte.is_ascii_hexdigit());
-        id || is_time(bare)
-    };
-    let words = message.split([' ', '/', '\n']).map(|word| if passing(word) { "…" } else { word });
+    let words =
+        message.split([' ', '/', '\n']).map(|word| if is_volatile(word) { "…" } else { word });
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Whether a word is a day or a time of it, as in `2026-12-18`, `12:05` and `12:05:01.5Z`.
+fn is_volatile(word: &str) -> bool {
+    let bare = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
+    let id = bare.len() >= ID_CHARS_MIN && bare.bytes().all(|byte| byte.is_ascii_hexdigit());
+    id || is_time(bare)
+}
+
+/// Returns true for a date or a time, such as `2026-12-18`, `12:05` and `12:05:01.5Z`.
 fn is_time(word: &str) -> bool {
     let digits = |part: Option<&str>, count: usize| {
         part.is_some_and(|part| part.len() == count && part.bytes().all(|b| b.is_ascii_digit()))
@@ -58,11 +58,11 @@ mod tests {
     #[test]
     fn it_is_said_again_after_pauses_that_grow() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
-        let (mut told, mut said) = (0, Vec::new());
+        let (mut reported, mut said) = (0, Vec::new());
         for minute in (0..60 * 24 * 5).step_by(3) {
-            if is_due(at(0), at(told), at(minute)) {
+            if is_due(at(0), at(reported), at(minute)) {
                 said.push(minute / 60);
-                told = minute;
+                reported = minute;
             }
         }
         assert_eq!(said, [1, 2, 4, 8, 16, 32, 56, 80, 104]);

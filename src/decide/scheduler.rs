@@ -1,5 +1,5 @@
-//! Which service runs when: a state machine that is told what happened and says what is to be done. It
-//! knows no thread and no clock; whoever carries its actions out tells it the time with each event.
+//! Decides which service runs when: a state machine from events to actions. Starts no thread and
+//! reads no clock; the caller passes the time with each event.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,9 +9,9 @@ use chrono::{DateTime, TimeDelta, TimeZone, Utc};
 use super::schedule::agenda::Agenda;
 use super::schedule::{Moment, Schedule};
 
-/// A wall clock that falls back by more than this against the monotonic one was set; less is what
-/// clocks do while they are disciplined (adjtimex(2) slews by at most half a millisecond a second).
-const STEP: TimeDelta = TimeDelta::seconds(2);
+/// A wall clock that falls behind the monotonic one by more than this was set back. Less is normal
+/// slewing, at most half a millisecond a second (adjtimex(2)).
+pub const STEP: TimeDelta = TimeDelta::seconds(2);
 
 /// The time of an event on both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,51 +27,51 @@ pub struct Now {
 pub struct Task {
     /// Its name in the configuration.
     pub service: String,
-    /// When it is due.
+    /// Its schedule.
     pub schedule: Schedule,
-    /// What `@every` counts from.
+    /// The instant that `@every` counts from.
     pub anchor: DateTime<Utc>,
 }
 
-/// When services run for the first time that a configuration brings.
+/// The time of the first run of a newly configured service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum First {
     /// At once.
     Now,
-    /// When their schedule says.
+    /// At its next tick.
     Scheduled,
 }
 
-/// What happened.
+/// An input of the scheduler.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// These services, in their order, are the configuration from now on.
     Configured {
         /// The services.
         tasks: Vec<Task>,
-        /// How many may run at once.
+        /// The limit of concurrent runs.
         workers: usize,
-        /// When the new ones among them run first.
+        /// The time of the first run of new services.
         first: First,
     },
     /// Nothing but time has passed.
     Woken,
     /// A run of this service is over, however it ended.
     Ended(String),
-    /// Somebody wants a run of this service.
+    /// A run of this service was requested.
     Wanted(String),
     /// No run is to begin any more.
     Stop,
 }
 
-/// Why a run begins.
+/// The reason for a run, in ascending priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trigger {
     /// Its schedule.
     Schedule,
     /// The start of the daemon.
     Start,
-    /// Somebody asked for it.
+    /// A request.
     Wanted,
 }
 
@@ -87,21 +87,21 @@ impl Trigger {
     }
 }
 
-/// What is to be done.
+/// An output of the scheduler.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub enum SchedulerAction {
     /// A worker is to run this service.
     Run {
         /// Its name.
         service: String,
-        /// Why.
+        /// The reason for the run.
         trigger: Trigger,
     },
-    /// A tick came to nothing, for the run before is still going on.
+    /// A tick was skipped, because the previous run has not ended.
     Skipped {
-        /// Whose.
+        /// The name of the service.
         service: String,
-        /// How many of its ticks did, since that run began.
+        /// The number of ticks skipped since that run began.
         count: u64,
     },
     /// Nothing runs any more, and nothing will.
@@ -111,13 +111,13 @@ pub enum Action {
 /// A run that is going on.
 #[derive(Debug, Clone, Default)]
 struct Running {
-    /// Somebody wants another one after it.
+    /// True if another run was requested meanwhile.
     again: bool,
     /// Ticks that came meanwhile.
     skipped: u64,
 }
 
-/// The state of all services. At most one run of each goes on, each waits at most once, and so the
+/// The state of all services. Each has at most one active run and one place in the queue, so the
 /// queue is never longer than the configuration.
 #[derive(Debug, Clone)]
 pub struct Scheduler<Z> {
@@ -133,7 +133,7 @@ pub struct Scheduler<Z> {
 }
 
 impl<Z: TimeZone> Scheduler<Z> {
-    /// One that knows of no service. Schedules are read on the clocks of `zone`.
+    /// Creates a scheduler without services. Schedules are read in `zone`.
     pub fn new(zone: Z) -> Scheduler<Z> {
         Scheduler {
             zone,
@@ -148,8 +148,8 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
-    /// Takes in an event, and everything that has become due by its time.
-    pub fn on(&mut self, now: Now, event: Event) -> Vec<Action> {
+    /// Handles the ticks that are due at `now`, then `event`.
+    pub fn on(&mut self, now: Now, event: Event) -> Vec<SchedulerAction> {
         let mut actions = Vec::new();
         self.notice_step(now);
         self.take_due(now, &mut actions);
@@ -174,7 +174,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         self.begin(&mut actions);
         if self.stopping && self.running.is_empty() && !self.stopped {
             self.stopped = true;
-            actions.push(Action::Stopped);
+            actions.push(SchedulerAction::Stopped);
         }
         actions
     }
@@ -184,7 +184,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         if self.stopping { None } else { self.agenda.next().map(|(at, _)| at) }
     }
 
-    /// When a service is due next.
+    /// The next tick of a service.
     pub fn next_of(&self, service: &String) -> Option<DateTime<Utc>> {
         self.agenda.next_of(service)
     }
@@ -194,13 +194,13 @@ impl<Z: TimeZone> Scheduler<Z> {
         self.running.keys().map(String::as_str)
     }
 
-    /// How many wait for a worker.
+    /// The number of services that wait for a worker.
     pub fn waiting(&self) -> usize {
         self.queue.len()
     }
 
-    /// A wall clock that was set back would leave everybody waiting until it has caught up: all next
-    /// times are computed anew. One that was set forward, or a suspend, makes what it skipped due, once.
+    /// Recomputes all ticks if the wall clock was set back, since they would otherwise wait until
+    /// it has caught up. After a step forward or a suspend, the missed ticks become one run.
     fn notice_step(&mut self, now: Now) {
         if let Some(last) = self.last {
             let passed = now.monotonic.saturating_sub(last.monotonic);
@@ -215,7 +215,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         self.last = Some(now);
     }
 
-    fn take_due(&mut self, now: Now, actions: &mut Vec<Action>) {
+    fn take_due(&mut self, now: Now, actions: &mut Vec<SchedulerAction>) {
         if self.stopping {
             return;
         }
@@ -224,7 +224,7 @@ impl<Z: TimeZone> Scheduler<Z> {
             match self.running.get_mut(&service) {
                 Some(running) => {
                     running.skipped += 1;
-                    actions.push(Action::Skipped { service, count: running.skipped });
+                    actions.push(SchedulerAction::Skipped { service, count: running.skipped });
                 }
                 None => self.want(&service, Trigger::Schedule),
             }
@@ -239,7 +239,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
-    /// A service that is known by the same schedule keeps its next time.
+    /// Replaces the services. A service with an unchanged schedule keeps its next tick.
     fn configure(&mut self, now: Now, tasks: Vec<Task>, first: First) {
         let order: Vec<String> = tasks.iter().map(|task| task.service.clone()).collect();
         let tasks = tasks.into_iter().map(|task| (task.service.clone(), task)).collect();
@@ -260,8 +260,8 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
-    /// Who runs is run once more after that; who waits already, or is not known any more, is not put in
-    /// the queue. Of several reasons a person's is the one that counts.
+    /// Queues a run of a known service. A running service runs once more afterwards; a queued one
+    /// keeps its place and takes the trigger of higher priority.
     fn want(&mut self, service: &str, trigger: Trigger) {
         if self.stopping || !self.tasks.contains_key(service) {
             return;
@@ -275,15 +275,12 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
-    fn begin(&mut self, actions: &mut Vec<Action>) {
+    fn begin(&mut self, actions: &mut Vec<SchedulerAction>) {
         while self.running.len() < self.workers
             && let Some((service, trigger)) = self.queue.pop_front()
         {
             self.running.insert(service.clone(), Running::default());
-            actions.push(Action::Run { service, trigger });
+            actions.push(SchedulerAction::Run { service, trigger });
         }
     }
 }
-
-#[cfg(test)]
-mod sim;

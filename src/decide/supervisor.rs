@@ -1,38 +1,33 @@
-//! When an internal service that failed is started again: after pauses that grow while it goes on
-//! failing. It knows no thread and no clock.
+//! Decides when a crashed internal service of the daemon is restarted. Starts no thread and reads
+//! no clock.
 
 use std::time::Duration;
 
-/// The constants of a supervision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+use super::backoff::{Backoff, RESTART};
+
+/// The timing of a supervision.
+#[derive(Debug, Clone, Copy)]
 pub struct Pauses {
-    /// After the first crash; each further one in a row doubles it.
-    pub first: Duration,
-    /// No pause is longer.
-    pub longest: Duration,
-    /// Whoever ran this long has stood: the next crash is a first one again.
+    /// The delay before a restart.
+    pub backoff: Backoff,
+    /// The uptime after which the count of crashes starts over.
     pub stable: Duration,
-    /// Each so many crashes in a row are worth an alarm.
+    /// The number of consecutive crashes between two alarms.
     pub alarm_every: u32,
 }
 
 impl Default for Pauses {
     fn default() -> Pauses {
-        Pauses {
-            first: Duration::from_secs(5),
-            longest: Duration::from_secs(5 * 60),
-            stable: Duration::from_secs(60),
-            alarm_every: 5,
-        }
+        Pauses { backoff: RESTART, stable: Duration::from_secs(60), alarm_every: 5 }
     }
 }
 
-/// How something under supervision is.
+/// The state of a supervised service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum SupervisedState {
     /// It runs.
     Running,
-    /// It runs, but not as it should: since its last crash it has not yet stood.
+    /// It runs, but has not yet been stable since its last crash.
     Degraded,
     /// It failed, and is started again after this pause.
     Backoff(Duration),
@@ -40,31 +35,31 @@ pub enum State {
     Stopped,
 }
 
-impl State {
+impl SupervisedState {
     /// Its public name: `running`, `degraded`, `backoff:20s`, `stopped`.
     #[must_use]
     pub fn name(self) -> String {
         match self {
-            State::Running => "running".to_owned(),
-            State::Degraded => "degraded".to_owned(),
-            State::Backoff(pause) => format!("backoff:{}s", pause.as_secs()),
-            State::Stopped => "stopped".to_owned(),
+            SupervisedState::Running => "running".to_owned(),
+            SupervisedState::Degraded => "degraded".to_owned(),
+            SupervisedState::Backoff(pause) => format!("backoff:{}s", pause.as_secs()),
+            SupervisedState::Stopped => "stopped".to_owned(),
         }
     }
 }
 
-/// What is to be done after a crash.
+/// The response to a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Crash {
-    /// Start it again after this.
+    /// The delay before the restart.
     pub pause: Duration,
-    /// How many there were in a row.
+    /// The number of consecutive crashes.
     pub count: u32,
-    /// Somebody should be told that it does not get better.
+    /// True if the operator should be alerted.
     pub alarm: bool,
 }
 
-/// What is known of one internal service. Times are monotonic.
+/// The crash history of one internal service. Times are monotonic.
 #[derive(Debug, Clone)]
 pub struct Supervision {
     pauses: Pauses,
@@ -80,47 +75,48 @@ enum Phase {
 }
 
 impl Supervision {
-    /// One that is being started for the first time.
+    /// Begins supervision at the first start.
     #[must_use]
     pub fn begin(pauses: Pauses, now: Duration) -> Supervision {
         Supervision { pauses, crashes: 0, phase: Phase::Up { since: now } }
     }
 
-    /// It is started once more.
+    /// Records a restart.
     pub fn restarted(&mut self, now: Duration) {
         self.phase = Phase::Up { since: now };
     }
 
-    /// It failed.
+    /// Records a crash and returns the response to it.
     pub fn crashed(&mut self, now: Duration) -> Crash {
-        if self.has_stood(now) {
+        if self.is_stable(now) {
             self.crashes = 0;
         }
         self.crashes = self.crashes.saturating_add(1);
-        let Pauses { first, longest, alarm_every, .. } = self.pauses;
-        let doubled = 1_u32.checked_shl(self.crashes - 1).unwrap_or(u32::MAX);
-        let pause = first.checked_mul(doubled).map_or(longest, |pause| pause.min(longest));
+        let Pauses { backoff, alarm_every, .. } = self.pauses;
+        let pause = backoff.after(self.crashes).to_std().unwrap_or_default();
         self.phase = Phase::Down { pause };
         Crash { pause, count: self.crashes, alarm: self.crashes.is_multiple_of(alarm_every) }
     }
 
-    /// It ended on request.
+    /// Records a requested stop.
     pub fn stopped(&mut self) {
         self.phase = Phase::Stopped;
     }
 
-    /// How it is.
+    /// The state at `now`.
     #[must_use]
-    pub fn state(&self, now: Duration) -> State {
+    pub fn state(&self, now: Duration) -> SupervisedState {
         match self.phase {
-            Phase::Down { pause } => State::Backoff(pause),
-            Phase::Stopped => State::Stopped,
-            Phase::Up { .. } if self.crashes == 0 || self.has_stood(now) => State::Running,
-            Phase::Up { .. } => State::Degraded,
+            Phase::Down { pause } => SupervisedState::Backoff(pause),
+            Phase::Stopped => SupervisedState::Stopped,
+            Phase::Up { .. } if self.crashes == 0 || self.is_stable(now) => {
+                SupervisedState::Running
+            }
+            Phase::Up { .. } => SupervisedState::Degraded,
         }
     }
 
-    fn has_stood(&self, now: Duration) -> bool {
+    fn is_stable(&self, now: Duration) -> bool {
         match self.phase {
             Phase::Up { since } => now.saturating_sub(since) >= self.pauses.stable,
             Phase::Down { .. } | Phase::Stopped => false,
@@ -132,7 +128,7 @@ impl Supervision {
 mod tests {
     use std::time::Duration;
 
-    use super::{Pauses, State, Supervision};
+    use super::{Pauses, SupervisedState, Supervision};
 
     const fn s(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
@@ -146,9 +142,9 @@ mod tests {
             let what = supervision.crashed(s(crash));
             assert_eq!(what.count, u32::try_from(crash).unwrap());
             assert_eq!(what.alarm, crash % 5 == 0, "{crash}");
-            assert_eq!(supervision.state(s(crash)), State::Backoff(what.pause));
+            assert_eq!(supervision.state(s(crash)), SupervisedState::Backoff(what.pause));
             supervision.restarted(s(crash));
-            assert_eq!(supervision.state(s(crash)), State::Degraded);
+            assert_eq!(supervision.state(s(crash)), SupervisedState::Degraded);
             seen.push(what.pause.as_secs());
         }
         assert_eq!(seen[..8], [5, 10, 20, 40, 80, 160, 300, 300]);
@@ -158,18 +154,18 @@ mod tests {
     #[test]
     fn a_minute_of_standing_makes_the_next_crash_a_first_one() {
         let mut supervision = Supervision::begin(Pauses::default(), s(0));
-        assert_eq!(supervision.state(s(1)), State::Running);
+        assert_eq!(supervision.state(s(1)), SupervisedState::Running);
         for at in [10, 20, 30] {
             supervision.crashed(s(at));
             supervision.restarted(s(at));
         }
-        assert_eq!(supervision.state(s(89)), State::Degraded);
-        assert_eq!(supervision.state(s(90)), State::Running);
+        assert_eq!(supervision.state(s(89)), SupervisedState::Degraded);
+        assert_eq!(supervision.state(s(90)), SupervisedState::Running);
         assert_eq!(supervision.crashed(s(90)).pause, s(5));
         supervision.restarted(s(100));
         assert_eq!(supervision.crashed(s(159)).pause, s(10), "not quite a minute");
         supervision.stopped();
         assert_eq!(supervision.state(s(1_000)).name(), "stopped");
-        assert_eq!(State::Backoff(s(20)).name(), "backoff:20s");
+        assert_eq!(SupervisedState::Backoff(s(20)).name(), "backoff:20s");
     }
 }

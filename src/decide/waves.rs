@@ -1,12 +1,12 @@
-//! The order of a change: compose started with `--no-deps` and several names ignores who depends on
-//! whom, so the services of a change are cut into waves, each complete before the next begins.
+//! The order of a change. With `--no-deps` compose ignores dependencies between the named services,
+//! so a change is cut into waves, each complete before the next begins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a service waits for on one it depends on: compose's `condition`.
+/// The state that a compose service awaits in a dependency: compose's `condition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
-    /// Nothing: both are made in one go, by a compose that knows the order.
+    /// No state: one `up` creates both, and compose knows the order.
     Together,
     /// `service_started`.
     Started,
@@ -16,7 +16,7 @@ pub enum Condition {
     Completed,
 }
 
-/// For every compose service what it depends on, and how far that must be.
+/// The dependencies of every compose service, each with its condition.
 pub type Dependencies = BTreeMap<String, BTreeMap<String, Condition>>;
 
 /// Cuts `changing` into waves: a service comes after all services it depends on, directly or
@@ -53,7 +53,7 @@ pub fn waves(changing: &BTreeSet<String>, depends_on: &Dependencies) -> Vec<BTre
     result
 }
 
-/// A wave, and those that wait for nothing but what they are made together with.
+/// Adds to a wave the compose services whose remaining dependencies are created together with them.
 fn with_joining(
     mut wave: BTreeSet<String>,
     waiting: &BTreeMap<&String, BTreeSet<String>>,
@@ -75,13 +75,13 @@ fn with_joining(
     }
 }
 
-/// What is reached over dependencies of one kind alone.
+/// Like [`reachable`], but follows only dependencies with the condition `how`.
 fn reachable_by(name: &str, depends_on: &Dependencies, how: Condition) -> BTreeSet<String> {
-    let of_kind = |on: &BTreeMap<String, Condition>| {
-        on.iter().filter(|(_, one)| **one == how).map(|(n, c)| (n.clone(), *c)).collect()
-    };
-    let alone = depends_on.iter().map(|(name, on)| (name.clone(), of_kind(on))).collect();
-    reachable(name, &alone)
+    let mut filtered = depends_on.clone();
+    for dependencies in filtered.values_mut() {
+        dependencies.retain(|_, condition| *condition == how);
+    }
+    reachable(name, &filtered)
 }
 
 /// Everything `name` depends on, at any distance.

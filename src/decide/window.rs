@@ -1,6 +1,6 @@
-//! Change windows: `Mon-Fri 19:00-07:00`, and whether one is open. Times are those of the clock on
-//! the wall; a window that ends at or before its start runs into the next day and belongs to the day
-//! it starts on. Never asks what time it is: the instant and the zone are handed in.
+//! Change windows such as `Mon-Fri 19:00-07:00`, in wall-clock time. A window that ends at or
+//! before its start runs into the next day and belongs to the day it starts on. Reads no clock: the
+//! caller passes the instant and the zone.
 //!
 //! A window that a zone skips as a whole, because its clocks are set forward over it, opens right
 //! after the gap for as long as it would have been: a weekly window must not wait a second week.
@@ -14,9 +14,9 @@ use super::schedule::wall::{Clock, instant_at};
 
 const DAYS: &[&str] = &["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const DAY_MIN: u32 = 24 * 60;
-/// A window comes at least once in so many days.
+/// Every window opens at least once in this many days.
 const WEEK_DAYS: u64 = 8;
-/// A schedule that fires less than daily is looked at for this many times.
+/// The least number of ticks that [`is_reached`] examines.
 const FIRES_MIN: usize = 12;
 
 /// One window of the week.
@@ -30,19 +30,19 @@ pub struct Window {
     end_min: u32,
 }
 
-/// Whether changes may be made at an instant.
+/// The state of the windows at an instant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Opening {
-    /// They may: a window is open, or there is none.
+    /// A window is open, or none is configured.
     Open,
-    /// They wait.
+    /// All windows are closed.
     Closed {
         /// The first instant at which one is open again.
         opens: Option<DateTime<Utc>>,
     },
 }
 
-/// Whether one of the windows is open at `now` on the clocks of `zone`; none at all is always open.
+/// The state of the windows at `now` in `zone`. An empty list is always open.
 pub fn opening<Z: TimeZone>(windows: &[Window], now: DateTime<Utc>, zone: &Z) -> Opening {
     let clock = Clock { zone };
     if windows.is_empty() || is_open(windows, now, &clock) {
@@ -51,8 +51,8 @@ pub fn opening<Z: TimeZone>(windows: &[Window], now: DateTime<Utc>, zone: &Z) ->
     Opening::Closed { opens: next_opening(windows, now, &clock) }
 }
 
-/// Whether a schedule ever fires while a window is open: in the eight days from `now`, or in its
-/// next dozen times if it fires rarely.
+/// Returns true if a schedule fires while a window is open, within eight days from `now` or, if it
+/// fires rarely, within its next twelve ticks.
 pub fn is_reached<Z: TimeZone>(
     windows: &[Window],
     schedule: &Schedule,
@@ -75,10 +75,11 @@ pub fn is_reached<Z: TimeZone>(
 
 fn is_open<Z: TimeZone>(windows: &[Window], at: DateTime<Utc>, clock: &Clock<'_, Z>) -> bool {
     let Some(shown) = clock.wall(at) else { return false };
-    windows.iter().any(|window| window.holds(shown)) || makes_up(windows, at, clock) == Some(true)
+    windows.iter().any(|window| window.contains(shown))
+        || makes_up(windows, at, clock) == Some(true)
 }
 
-/// Whether a window that the last change of the clock skipped is made up for at `at`.
+/// Checks whether `at` lies in the replacement for a window that the last clock change skipped.
 fn makes_up<Z: TimeZone>(
     windows: &[Window],
     at: DateTime<Utc>,
@@ -90,8 +91,8 @@ fn makes_up<Z: TimeZone>(
     Some(skipped.max().is_some_and(|length| at < change.at + length))
 }
 
-/// The first instant after `now` at which a window opens: when the clock shows the start of one, or
-/// when the clock is changed. Every candidate is asked, so that none has to be exact.
+/// The first instant after `now` at which a window opens. Candidates are the window starts and the
+/// next clock change. Each is tested, so a wrong candidate does no harm.
 fn next_opening<Z: TimeZone>(
     windows: &[Window],
     now: DateTime<Utc>,
@@ -117,7 +118,7 @@ impl Window {
     /// the weekend (`Fri-Mon`), or a list of these (`Mon,Wed-Fri`).
     ///
     /// # Errors
-    /// Any other text, and a window of no length; why.
+    /// A message for any other text, and for a window of no length.
     pub fn parse(text: &str) -> Result<Window, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let (days, times) = match words.as_slice() {
@@ -138,8 +139,8 @@ impl Window {
         Ok(Window { days, start_min, end_min })
     }
 
-    /// Whether a clock that shows `shown` is in the window.
-    fn holds(&self, shown: NaiveDateTime) -> bool {
+    /// Returns true if the wall-clock time `shown` is in the window.
+    fn contains(&self, shown: NaiveDateTime) -> bool {
         let minute = shown.hour() * 60 + shown.minute();
         let (today, yesterday) = (shown.weekday(), shown.weekday().pred());
         if self.start_min < self.end_min {
@@ -152,7 +153,7 @@ impl Window {
         self.days & (1 << day.num_days_from_monday()) != 0
     }
 
-    /// From when to when it is open on a day, if it starts on that day.
+    /// The start and the end of the window, if it starts on `day`.
     fn span(&self, day: NaiveDate) -> Option<(NaiveDateTime, NaiveDateTime)> {
         let midnight = day.and_time(NaiveTime::MIN);
         let at = |min: u32| midnight.checked_add_signed(TimeDelta::minutes(i64::from(min)));
@@ -160,12 +161,12 @@ impl Window {
         self.on(day.weekday()).then_some((at(self.start_min)?, at(self.end_min + next_day)?))
     }
 
-    /// How long it is, if it lies between two times as a whole.
+    /// The length of the window, if it lies entirely between `from` and `to`.
     fn within(&self, from: NaiveDateTime, to: NaiveDateTime) -> Option<TimeDelta> {
         let first = from.date().pred_opt()?;
         let days = first.iter_days().take_while(|day| *day <= to.date());
-        let inside = |span: &(NaiveDateTime, NaiveDateTime)| from <= span.0 && span.1 <= to;
-        days.filter_map(|day| self.span(day)).filter(inside).map(|(start, end)| end - start).max()
+        let spans = days.filter_map(|day| self.span(day));
+        spans.filter_map(|(start, end)| (from <= start && end <= to).then_some(end - start)).max()
     }
 }
 

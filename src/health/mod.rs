@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::decide::gate::{
-    GateFacts, Judgement, LocalUrl, Peer, Standing, Stopping, decide, standing,
+    GateFacts, Judgement, LocalCondition, LocalUrl, Peer, Stopping, decide, local_condition,
 };
 use crate::problem::Problem;
 use crate::sys::clock::Clock;
@@ -91,17 +91,17 @@ impl Prober<'_> {
     /// The work was cancelled.
     pub fn ask(&self, query: &GateQuery) -> Result<GateReport, Problem> {
         if query.required == 0 {
-            let judgement = decide_gate(query, Standing::Up, &[]);
+            let judgement = decide_gate(query, LocalCondition::Up, &[]);
             return Ok(GateReport { judgement, local: None, peers: None });
         }
         let mut local = None;
-        let mut condition = standing(query.stopping, &LocalUrl::NotSet);
-        if let (Standing::Up, Some(target)) = (&condition, query.local) {
+        let mut condition = local_condition(query.stopping, &LocalUrl::NotSet);
+        if let (LocalCondition::Up, Some(target)) = (&condition, query.local) {
             let observed = self.local(target, query.history, query.timeout)?;
-            condition = standing(query.stopping, &observed);
+            condition = local_condition(query.stopping, &observed);
             local = Some(observed);
         }
-        if matches!(condition, Standing::Down { .. }) {
+        if matches!(condition, LocalCondition::Down { .. }) {
             return Ok(GateReport {
                 judgement: decide_gate(query, condition, &[]),
                 local,
@@ -191,6 +191,6 @@ impl Prober<'_> {
     }
 }
 
-fn decide_gate(query: &GateQuery, local: Standing, peers: &[Peer]) -> Judgement {
+fn decide_gate(query: &GateQuery, local: LocalCondition, peers: &[Peer]) -> Judgement {
     decide(&GateFacts { required: query.required, peers: peers.to_vec(), local })
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use super::own::Own;
-use crate::decide::gate::{Answer, Peer};
+use crate::decide::gate::{Peer, PeerAnswer};
 use crate::sys::dns::NameError;
 use crate::sys::http::{Head, HttpError};
 
@@ -136,8 +136,8 @@ impl fmt::Display for Probe {
 impl From<&Probe> for Peer {
     fn from(probe: &Probe) -> Peer {
         let answer = match &probe.verdict {
-            ProbeResult::Healthy(_) => Answer::Healthy,
-            ProbeResult::Unhealthy(why) => Answer::Unhealthy(why.to_string()),
+            ProbeResult::Healthy(_) => PeerAnswer::Healthy,
+            ProbeResult::Unhealthy(why) => PeerAnswer::Unhealthy(why.to_string()),
         };
         Peer { name: probe.url.clone(), answer }
     }

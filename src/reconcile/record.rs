@@ -161,7 +161,7 @@ fn one(
     let standing = match (action.step, action.reason) {
         // Still starting counts: these containers are the ones in force.
         // It went since it is no part of what is in force.
-        (Step::Remove, Reason::Quarantined | Reason::Held | Reason::Deferred) => return None,
+        (Step::Remove, reason) if reason.is_fallback() => return None,
         (Step::Recreate | Step::Start | Step::Remove, _) if verdict.is_none() => return None,
         (Step::Recreate, _) => Standing::Applied,
         (Step::Start, _) if saw_files(facts, key, action, declared) => Standing::Told,
@@ -174,9 +174,7 @@ fn one(
         (Step::Signal, _) => Standing::Told,
         _ if facts.sight.unproven.contains(key) && verdict.is_none() => return None,
         (_, Reason::Files) => Standing::Told,
-        (_, Reason::Adopted | Reason::Settled | Reason::Completed | Reason::Unknown) => {
-            Standing::Kept
-        }
+        (_, reason) if reason.is_in_sync() || reason == Reason::Completed => Standing::Kept,
         _ => return None,
     };
     let mut now = current(facts, stack, key, declared, past)?;

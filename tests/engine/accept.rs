@@ -232,7 +232,7 @@ fn a_changed_volume_stays_as_it_is_and_the_rest_goes_on() {
     ",
     );
     let said = sandbox.renew(["accept", "app"]).expect(0).stdout;
-    assert!(said.contains("what exists stays as it is"), "{said}");
+    assert!(said.contains("the existing one is kept"), "{said}");
     sandbox.plan_then_sync(0).did(
         "
         cache  none      settled

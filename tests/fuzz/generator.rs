@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use crate::decide::random::Random;
+use super::random::Random;
 
 /// What lies at the edge of some type, and what is no number after all.
 const NUMBERS: &[&str] = &[
@@ -194,14 +194,14 @@ impl Generator {
         let distinct: BTreeSet<Vec<u8>> = of_examples.collect();
         let known = WORDS.iter().chain(words).map(|word| word.as_bytes().to_vec());
         let words = known.chain([b"\xff".to_vec()]).chain(distinct.into_iter().take(TOKENS_MAX));
-        Generator { random: Random(seed), words: words.collect(), examples, bytes_max }
+        Generator { random: Random::new(seed), words: words.collect(), examples, bytes_max }
     }
 
     /// The next input: an example with a few changes.
     pub(super) fn next(&mut self) -> Vec<u8> {
         let mut input = self.example();
         for _ in 0..=self.below(4) {
-            let change = self.random.pick(CHANGES);
+            let change = *self.random.pick(CHANGES);
             change(self, &mut input);
             input.truncate(self.bytes_max);
         }
@@ -210,7 +210,7 @@ impl Generator {
 
     /// A number below another one; 0 below 0.
     fn below(&mut self, limit: usize) -> usize {
-        usize::try_from(self.random.next(limit.max(1) as u64)).unwrap()
+        usize::try_from(self.random.below(limit.max(1) as u64)).unwrap()
     }
 
     fn example(&mut self) -> Vec<u8> {
@@ -262,7 +262,7 @@ impl Generator {
         let digits: Vec<Range<usize>> = runs(input, u8::is_ascii_digit);
         let number = self.below(digits.len());
         let place = digits.get(number).cloned().unwrap_or(0..0);
-        let other = self.random.pick(NUMBERS);
+        let other = *self.random.pick(NUMBERS);
         input.splice(place, other.bytes());
     }
 
@@ -290,9 +290,9 @@ impl Generator {
     fn nest(&mut self, input: &mut Vec<u8>) {
         let start = self.token(input).start;
         let value = start..value_end(input, start);
-        let (open, close) = self.random.pick(PAIRS);
+        let (open, close) = *self.random.pick(PAIRS);
         let room = self.bytes_max.saturating_sub(input.len()) / (open.len() + close.len());
-        let depth = self.random.pick(DEPTHS).min(room);
+        let depth = room.min(*self.random.pick(DEPTHS));
         let closers = if self.below(4) == 0 { 0 } else { depth };
         input.splice(value.end..value.end, close.repeat(closers).into_bytes());
         input.splice(value.start..value.start, open.repeat(depth).into_bytes());
@@ -302,7 +302,7 @@ impl Generator {
     /// record, a word.
     fn grow(&mut self, input: &mut Vec<u8>) {
         let token = self.token(input);
-        let between = self.random.pick(&[",", ",", "\n", "\0", " ", ""]);
+        let between = *self.random.pick(&[",", ",", "\n", "\0", " ", ""]);
         let piece = match between {
             "," => token.start..member_end(input, token.start),
             "\n" | "\0" => record(input, &token, between.as_bytes()[0]),

@@ -5,6 +5,9 @@ mod corpus;
 mod generator;
 mod parsers;
 mod player;
+#[path = "../schedule/random.rs"]
+#[allow(dead_code, reason = "shared with the schedule tests, which use all of it")]
+mod random;
 mod worker;
 
 use std::borrow::Cow;

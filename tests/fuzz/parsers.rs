@@ -109,7 +109,7 @@ fn sources() -> Vec<(String, String)> {
     while let Some(folder) = open.pop() {
         for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
             let name = path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
-            let of_tests = ["tests", "tests.rs", "fuzz.rs", "fake.rs", "sim.rs"];
+            let of_tests = ["tests", "tests.rs", "fuzz.rs", "fake.rs"];
             if of_tests.iter().any(|test| path.ends_with(test)) {
                 continue;
             }

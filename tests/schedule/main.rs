@@ -1,5 +1,6 @@
 //! Schedules against oracles that share no code with them: a plain reading of Vixie's rules that
 //! walks day by day, the croner crate, and a simulation of cronie that walks minute by minute.
+//! Also simulations of the scheduler and the quarantine.
 //! Every case has its own seed, printed when it fails.
 
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
@@ -10,6 +11,8 @@ mod every;
 mod host_zone;
 mod malformed;
 mod model;
+mod quarantine_sim;
 mod random;
+mod scheduler_sim;
 mod table;
 mod utc;

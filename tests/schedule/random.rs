@@ -21,6 +21,11 @@ impl Random {
         low + i64::try_from(self.next() % span).expect("smaller than the span")
     }
 
+    /// A number below `limit`.
+    pub fn below(&mut self, limit: u64) -> u64 {
+        self.next() % limit
+    }
+
     /// True `percent` times out of a hundred.
     pub fn chance(&mut self, percent: i64) -> bool {
         self.between(1, 100) <= percent

@@ -2,6 +2,7 @@
 //! documentation cannot disagree.
 
 use crate::config::value::Problem;
+pub use crate::decide::plan::{FilesAction, Heal};
 use crate::nearest::nearest;
 
 /// An enum whose every variant has one word in the configuration file.
@@ -54,19 +55,6 @@ choices! {
         Apply = "apply",
         /// Plan and notify, change nothing.
         Observe = "observe",
-    }
-}
-
-choices! {
-    /// What is started again when it does not run.
-    Heal {
-        /// Whatever should run.
-        #[default]
-        All = "all",
-        /// Only what ended by itself; what a person stopped stays stopped.
-        Crashed = "crashed",
-        /// Nothing.
-        None = "none",
     }
 }
 
@@ -224,16 +212,15 @@ impl FromIterator<Reason> for RecreateOn {
 pub const SIGNALS: &[&str] =
     &["HUP", "INT", "QUIT", "TERM", "USR1", "USR2", "WINCH", "CONT", "URG", "IO", "PWR"];
 
-/// What a changed mounted file leads to.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum FilesAction {
-    /// The container is recreated.
-    #[default]
-    Recreate,
-    /// The container gets this signal, named without `SIG`.
-    Signal(String),
-    /// Nothing; the program reads the file by itself.
-    Nothing,
+impl Heal {
+    /// Parses one of [`Heal::WORDS`].
+    ///
+    /// # Errors
+    /// Fails for any other word.
+    pub fn parse(word: &str) -> Result<Heal, Problem> {
+        let mut all = [Heal::All, Heal::Crashed, Heal::Nothing].into_iter();
+        all.find(|heal| heal.word() == word).ok_or_else(|| unknown(word, Heal::WORDS))
+    }
 }
 
 impl FilesAction {

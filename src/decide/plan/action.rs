@@ -1,4 +1,4 @@
-//! What a plan says: one action per compose service, with its reason. Plain values.
+//! The output of the planner: one action per compose service, with its reason. Plain values.
 
 use super::key::ServiceKey;
 
@@ -7,21 +7,20 @@ use super::key::ServiceKey;
 pub struct Action {
     /// Its compose project.
     pub project: String,
-    /// Its name.
+    /// The name of the compose service.
     pub compose_service: String,
-    /// What is to be done.
+    /// The step to take.
     pub step: Step,
-    /// Whether its image has to be fetched first.
+    /// True if the image has to be pulled first.
     pub pull: bool,
-    /// Why.
+    /// The reason for the step.
     pub reason: Reason,
-    /// Why, in words.
+    /// The reason, explained for people.
     pub detail: String,
-    /// What runs and what is declared.
+    /// The running and the declared image.
     pub image: ImagePair,
-    /// The containers a `Start` starts, a `Remove` removes and a `Signal` signals; a `Start` without any
-    /// is compose's. Of a `Recreate` those that stand still, where a start would do if it turns out not
-    /// to be possible.
+    /// The containers to start, remove or signal. A `Start` without any lets compose create them. A
+    /// `Recreate` lists the stopped ones, which are started if it proves impossible.
     pub containers: Vec<String>,
 }
 
@@ -64,8 +63,25 @@ impl Action {
     /// Returns true if it recreates containers to follow git, not to repair them.
     #[must_use]
     pub fn follows(&self) -> bool {
-        let repairs = matches!(self.reason, Reason::Unhealthy | Reason::Dependent);
-        self.step == Step::Recreate && !repairs
+        self.step == Step::Recreate && !self.reason.is_repair()
+    }
+
+    /// Turns the action into doing nothing, for `reason`. Keeps the detail.
+    pub(super) fn cancel(&mut self, reason: Reason) {
+        self.step = Step::Nothing;
+        self.reason = reason;
+        self.pull = false;
+        self.containers.clear();
+    }
+
+    /// The step and its reason, to be quoted when the action is cancelled.
+    pub(super) fn wanted(&self) -> String {
+        format!("wanted: {} ({})", self.step.name(), self.reason.name())
+    }
+
+    /// [`Action::wanted`], followed by the detail.
+    pub(super) fn wanted_in_detail(&self) -> String {
+        format!("{}, {}", self.wanted(), self.detail)
     }
 }
 
@@ -78,7 +94,7 @@ pub struct ImagePair {
     pub declared: Option<String>,
 }
 
-/// What is done to a compose service.
+/// The operation on a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// Its containers are replaced.
@@ -107,18 +123,18 @@ impl Step {
     }
 }
 
-/// Why something is done, or nothing.
+/// The reason for a step, or for taking none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// The container's image is not what the reference means.
+    /// The container runs another image than the reference resolves to.
     Image,
-    /// The secret env file has other content.
+    /// The secret env file changed.
     Env,
     /// The definition changed.
     Config,
     /// A mounted file of the repository changed.
     Files,
-    /// It shares something with a container that is replaced, gone or started anew.
+    /// It shares something with a container that is replaced, gone or restarted.
     Dependent,
     /// No container, or too few.
     Missing,
@@ -130,7 +146,7 @@ pub enum Reason {
     Orphan,
     /// Everything is as declared.
     Settled,
-    /// Seen for the first time and recorded without a touch.
+    /// Taken over: recorded without a change.
     Adopted,
     /// The registry could not be asked.
     Unknown,
@@ -138,36 +154,132 @@ pub enum Reason {
     Completed,
     /// The image must be built, which renew never does.
     NeedsBuild,
-    /// A person froze it, or put it back to an earlier release.
+    /// An operator ran `docker pause` or `renew rollback`.
     Held,
     /// Not done by renew itself; the detail says what to do.
     Refused,
-    /// Not done, because renew only looks on here.
+    /// Not done, because the mode is `observe`.
     Observed,
     /// Not done before a window opens, or before it is tried again.
     Deferred,
-    /// Not looked at, because a person paused the service.
+    /// Not examined, because an operator paused the service.
     Paused,
-    /// Not done: the very same has failed before.
+    /// Not done, because the same target failed before.
     Quarantined,
-    /// Wanted, and cannot be made now.
+    /// Planned, but impossible now.
     Blocked,
 }
 
+/// The groups of reasons that are treated alike.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Group {
+    Drift,
+    Repair,
+    Down,
+    InSync,
+    Completed,
+    NeedsOperator,
+    Fallback,
+    Deferred,
+    Observed,
+    Paused,
+}
+
 impl Reason {
-    /// Whether what is wanted does not happen now and will later: because of this nothing is done.
+    /// Returns true if a wanted change is postponed.
     #[must_use]
     pub fn puts_off(self) -> bool {
         matches!(
-            self,
-            Reason::Blocked
-                | Reason::Deferred
-                | Reason::Held
-                | Reason::NeedsBuild
-                | Reason::Paused
-                | Reason::Quarantined
-                | Reason::Refused
+            self.group(),
+            Group::NeedsOperator | Group::Fallback | Group::Deferred | Group::Paused
         )
+    }
+
+    /// Returns true if the run found a change and left it undone.
+    #[must_use]
+    pub fn is_pending(self) -> bool {
+        matches!(
+            self.group(),
+            Group::NeedsOperator | Group::Fallback | Group::Deferred | Group::Observed
+        )
+    }
+
+    /// Returns true if a change is stuck and the operator should hear of it.
+    #[must_use]
+    pub fn needs_operator(self) -> bool {
+        self.group() == Group::NeedsOperator
+    }
+
+    /// Returns true if the current release is used in place of the target.
+    #[must_use]
+    pub fn is_fallback(self) -> bool {
+        matches!(self.group(), Group::Fallback | Group::Deferred)
+    }
+
+    /// Returns true if containers are replaced or restarted although their target is unchanged.
+    #[must_use]
+    pub fn is_repair(self) -> bool {
+        self.group() == Group::Repair
+    }
+
+    /// Returns true if no drift was found. A completed one-shot does not count.
+    #[must_use]
+    pub fn is_in_sync(self) -> bool {
+        self.group() == Group::InSync
+    }
+
+    /// Returns true if an action with this reason keeps the record from naming the target commit.
+    #[must_use]
+    pub fn keeps_commit(self) -> bool {
+        match self {
+            Reason::Refused | Reason::Deferred | Reason::Held => true,
+            Reason::Image
+            | Reason::Env
+            | Reason::Config
+            | Reason::Files
+            | Reason::Orphan
+            | Reason::Unhealthy
+            | Reason::Dependent
+            | Reason::Missing
+            | Reason::Stopped
+            | Reason::Settled
+            | Reason::Adopted
+            | Reason::Unknown
+            | Reason::Completed
+            | Reason::NeedsBuild
+            | Reason::Blocked
+            | Reason::Quarantined
+            | Reason::Observed
+            | Reason::Paused => false,
+        }
+    }
+
+    /// Returns true if a compose service without a step may still be recreated with its parent.
+    pub(super) fn may_follow_parent(self) -> bool {
+        matches!(self.group(), Group::InSync | Group::Down) || self == Reason::Files
+    }
+
+    /// Returns true if the mode, a window or a back-off keeps a change from being made.
+    #[must_use]
+    pub fn is_withheld_by_policy(self) -> bool {
+        matches!(self.group(), Group::Observed | Group::Deferred)
+    }
+
+    fn group(self) -> Group {
+        match self {
+            Reason::Image | Reason::Env | Reason::Config | Reason::Files | Reason::Orphan => {
+                Group::Drift
+            }
+            Reason::Unhealthy | Reason::Dependent => Group::Repair,
+            Reason::Missing | Reason::Stopped => Group::Down,
+            Reason::Settled | Reason::Adopted | Reason::Unknown => Group::InSync,
+            Reason::Completed => Group::Completed,
+            Reason::Refused | Reason::NeedsBuild | Reason::Blocked => Group::NeedsOperator,
+            Reason::Quarantined | Reason::Held => Group::Fallback,
+            Reason::Deferred => Group::Deferred,
+            Reason::Observed => Group::Observed,
+            Reason::Paused => Group::Paused,
+        }
     }
 
     /// The public name.

@@ -1,21 +1,21 @@
-//! What a changed mounted file leads to: new containers, a signal to those that run, or nothing.
+//! The response to changed mounted files: new containers, a signal, or nothing.
 
 use std::collections::BTreeSet;
 
 use super::action::{Reason, Step};
-use super::judge::{Verdict, recreate};
+use super::decision::{Decision, recreate};
 use super::policy::FilesAction;
 use super::types::{
     ContainerFact, ContainerState, DesiredService, ImageFact, Lifetime, ServiceMemory,
 };
 
-/// Whether mounted files changed and something follows from it.
+/// Decides on changed mounted files; `None` if they call for no action.
 pub fn drift(
     service: &DesiredService,
     past: &ServiceMemory,
-    there: &[&ContainerFact],
+    containers: &[&ContainerFact],
     image: &ImageFact,
-) -> Option<Verdict> {
+) -> Option<Decision> {
     let changed = changed(service, past);
     if changed.is_empty() {
         return None;
@@ -27,37 +27,37 @@ pub fn drift(
         FilesAction::Recreate => {
             return policy.on_files.then(|| recreate(Reason::Files, detail, image));
         }
-        // What stands still sees them when it is started.
-        FilesAction::Signal(_) | FilesAction::Nothing if stands_still(service, there) => {
+        // A stopped container reads the new files when it starts.
+        FilesAction::Signal(_) | FilesAction::Nothing if has_stopped(service, containers) => {
             return None;
         }
         FilesAction::Nothing => {
             let detail = format!("{detail}; files_action is none");
-            return Some(Verdict::new(Step::Nothing, Reason::Files, detail));
+            return Some(Decision::new(Step::Nothing, Reason::Files, detail));
         }
         FilesAction::Signal(signal) => signal,
     };
-    // Git puts another file in the place of the old one, and a mount of a single file stays with
-    // the old one: who reads it again reads what was there before.
-    let blind: Vec<&str> =
+    // Git replaces a file instead of rewriting it, and a mount of a single file keeps the old
+    // inode. After a signal the container would read the old content again.
+    let single_files: Vec<&str> =
         changed.into_iter().filter(|path| policy.single_files.contains(*path)).collect();
-    if !blind.is_empty() {
+    if !single_files.is_empty() {
         let detail = format!(
-            "{detail}; a signal would not do, since {} is mounted as a single file",
-            blind.join(", ")
+            "{detail}; a signal is not enough, since {} is mounted as a single file",
+            single_files.join(", ")
         );
         return Some(match policy.on_files {
             true => recreate(Reason::Files, detail, image),
-            false => Verdict::new(Step::Nothing, Reason::Files, detail),
+            false => Decision::new(Step::Nothing, Reason::Files, detail),
         });
     }
-    let running = |c: &&&ContainerFact| c.state == ContainerState::Running;
-    let ids: Vec<String> = there.iter().filter(running).map(|c| c.id.clone()).collect();
+    let running = containers.iter().filter(|c| c.state == ContainerState::Running);
+    let ids: Vec<String> = running.map(|c| c.id.clone()).collect();
     Some(match ids.is_empty() {
-        true => Verdict::new(Step::Nothing, Reason::Files, format!("{detail}; nothing runs")),
+        true => Decision::new(Step::Nothing, Reason::Files, format!("{detail}; nothing runs")),
         false => {
             let detail = format!("{detail}; {signal}");
-            Verdict::new(Step::Signal, Reason::Files, detail).on(ids)
+            Decision::new(Step::Signal, Reason::Files, detail).on(ids)
         }
     })
 }
@@ -68,9 +68,9 @@ fn changed<'f>(service: &'f DesiredService, past: &'f ServiceMemory) -> BTreeSet
     new.map(|(path, _)| path.as_str()).chain(gone.map(String::as_str)).collect()
 }
 
-/// Whether a container does not run that should.
-fn stands_still(service: &DesiredService, there: &[&ContainerFact]) -> bool {
-    there.iter().any(|container| match container.state {
+/// Returns true if a container that should run is down.
+fn has_stopped(service: &DesiredService, containers: &[&ContainerFact]) -> bool {
+    containers.iter().any(|container| match container.state {
         ContainerState::Exited(0) => service.lifetime == Lifetime::Lasting,
         ContainerState::Exited(_) | ContainerState::Stopped(_) => true,
         ContainerState::Running | ContainerState::Paused | ContainerState::Absent => false,

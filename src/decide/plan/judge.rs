@@ -1,151 +1,106 @@
-//! The judgement on one compose service. Drift comes before absence, so that a stopped container of
-//! an old image is replaced, not started.
+//! Plans the action of one compose service. Drift is checked before absence, so that a stopped
+//! container of an old image is replaced, not started.
 
 use super::action::{Action, ImagePair, Reason, Step};
+use super::decision::{Decision, recreate};
 use super::key::ServiceKey;
 use super::policy::Fetch;
 use super::types::{
-    ContainerFact, ContainerState, Definition, DesiredService, DesiredStack, ImageFact, Lifetime,
+    ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Lifetime, Memory,
     Observed, Registry, ServiceMemory,
 };
-use super::{files, policy};
+use super::{files, limits};
 
-/// What is to be done, why, and whether the image has to be fetched first.
-pub struct Verdict {
-    step: Step,
-    reason: Reason,
-    pull: bool,
-    detail: String,
-    containers: Vec<String>,
-}
-
-impl Verdict {
-    /// A verdict that needs no pull and names no container.
-    pub fn new(step: Step, reason: Reason, detail: impl Into<String>) -> Verdict {
-        Verdict { step, reason, pull: false, detail: detail.into(), containers: Vec::new() }
-    }
-
-    fn pulling(mut self, pull: bool) -> Verdict {
-        self.pull = pull;
-        self
-    }
-
-    /// The same, with how the containers were made if that is not as git declares.
-    fn telling(mut self, past: Option<&ServiceMemory>) -> Verdict {
-        let Some(past) = past else { return self };
-        let unlike = past.unlike.as_str();
-        let more = match self.reason {
-            _ if unlike.is_empty() => past.first_seen.clone().unwrap_or_default(),
-            Reason::Missing => format!("it was made {unlike}, and is made as git declares now"),
-            _ => format!("made {unlike}: not as git declares"),
-        };
-        if !self.detail.is_empty() && !more.is_empty() {
-            self.detail.push_str("; ");
-        }
-        self.detail.push_str(&more);
-        self
-    }
-
-    /// The same, about these containers.
-    pub fn on(mut self, containers: Vec<String>) -> Verdict {
-        self.containers = containers;
-        self
-    }
-}
-
-/// Decides about one compose service.
-pub fn judge(
-    stack: &DesiredStack,
-    name: &str,
+/// The action of one compose service, without regard to the others.
+pub fn action_for(
+    key: &ServiceKey,
     service: &DesiredService,
-    past: Option<&ServiceMemory>,
+    memory: &Memory,
     observed: &Observed,
 ) -> Action {
-    let mine = |c: &&ContainerFact| c.project == stack.project && c.compose_service == name;
-    let all: Vec<&ContainerFact> = observed.containers.iter().filter(mine).collect();
-    let there: Vec<&ContainerFact> =
-        all.into_iter().filter(|c| c.state != ContainerState::Absent).collect();
+    let past = memory.service(key);
+    let containers = observed.present(key);
     let image = observed.images.get(&service.image).cloned().unwrap_or_default();
-    let verdict = if there.is_empty() {
+    let decision = if containers.is_empty() {
         absent(service, &image)
     } else {
-        // Nobody is made anew only to go.
-        let goes = if service.replicas == 0 { too_many(service, past, &there) } else { None };
-        frozen(&there)
-            .or(goes)
-            .or_else(|| drift(service, past, &there, &image))
-            .or_else(|| too_many(service, past, &there))
-            .or_else(|| standing(service, &there))
-            .or_else(|| too_few(service, &there))
-            .or_else(|| unhealthy(service, &there, observed))
-            .unwrap_or_else(|| calm(service, past, &image, &there))
+        // Containers of a service scaled to 0 are removed, not recreated first.
+        let scaled_to_zero =
+            if service.replicas == 0 { too_many(service, past, &containers) } else { None };
+        paused(&containers)
+            .or(scaled_to_zero)
+            .or_else(|| drift(service, past, &containers, &image))
+            .or_else(|| too_many(service, past, &containers))
+            .or_else(|| start_stopped(service, &containers))
+            .or_else(|| too_few(service, &containers))
+            .or_else(|| unhealthy(service, &containers, observed))
+            .unwrap_or_else(|| no_step(service, past, &image, &containers))
     };
-    let verdict = verdict.telling(past);
+    let decision = decision.with_origin(past);
     let action = Action {
-        project: stack.project.clone(),
-        compose_service: name.to_owned(),
-        step: verdict.step,
-        pull: verdict.pull && service.policy.fetch != Fetch::Never,
-        reason: verdict.reason,
-        detail: verdict.detail,
+        project: key.project.clone(),
+        compose_service: key.service.clone(),
+        step: decision.step,
+        pull: decision.pull && service.policy.fetch != Fetch::Never,
+        reason: decision.reason,
+        detail: decision.detail,
         image: ImagePair {
-            running: there.first().map(|c| c.image_id.clone()),
+            running: containers.first().map(|c| c.image_id.clone()),
             declared: Some(service.image.clone()),
         },
-        containers: verdict.containers,
+        containers: decision.containers,
     };
-    let begun = observed.begun.contains(&ServiceKey::new(&stack.project, name));
-    policy::left_alone(action, service, past, &there, begun)
+    limits::apply_heal(action, service, past, &containers, observed.begun.contains(key))
 }
 
-/// No container at all.
-fn absent(service: &DesiredService, image: &ImageFact) -> Verdict {
+/// Decides on a compose service without containers.
+fn absent(service: &DesiredService, image: &ImageFact) -> Decision {
     if service.replicas == 0 {
-        return Verdict::new(Step::Nothing, Reason::Settled, "scaled to 0");
+        return Decision::new(Step::Nothing, Reason::Settled, "scaled to 0");
     }
     if image.local_id.is_none() && service.build {
         return needs_build(service);
     }
-    // A local image starts now; a newer one in the registry is the next run's drift, so that a slow
+    // A local image starts now. A newer one in the registry is the next run's drift, so that a slow
     // pull never delays a service that is down.
-    Verdict::new(Step::Start, Reason::Missing, "no container").pulling(image.local_id.is_none())
+    Decision::new(Step::Start, Reason::Missing, "no container").pulling(image.local_id.is_none())
 }
 
-fn needs_build(service: &DesiredService) -> Verdict {
+fn needs_build(service: &DesiredService) -> Decision {
     let detail = format!(
         "{} is not on this host and renew never builds: run `docker compose build`",
         service.image
     );
-    Verdict::new(Step::Nothing, Reason::NeedsBuild, detail)
+    Decision::new(Step::Nothing, Reason::NeedsBuild, detail)
 }
 
-/// Whether what runs is not what is declared: first of image, env file, definition, mounted files.
+/// Finds the first drift, in this order: image, env file, definition, mounted files.
 fn drift(
     service: &DesiredService,
     past: Option<&ServiceMemory>,
-    there: &[&ContainerFact],
+    containers: &[&ContainerFact],
     image: &ImageFact,
-) -> Option<Verdict> {
+) -> Option<Decision> {
     if service.policy.on_image
-        && let Some(mut verdict) = image_drift(service, there, image)
+        && let Some(mut decision) = image_drift(service, containers, image)
     {
         let keys = past.map_or("", |past| past.difference.as_str());
         if service.policy.on_config && !keys.is_empty() {
-            verdict.detail.push_str(&format!("; changed: {keys}"));
+            decision.detail.push_str(&format!("; changed: {keys}"));
         }
-        return Some(verdict);
+        return Some(decision);
     }
     let past = past?;
-    let already = there.iter().all(|c| c.definition == Definition::Declared);
-    // Whatever `recreate_on` says: a secret that was taken back must be gone everywhere.
-    if rotated(service, past) && !already && !completed(service, there) {
+    let up_to_date = containers.iter().all(|c| c.definition == Definition::Declared);
+    // Regardless of `recreate_on`: a revoked secret must be gone everywhere.
+    if rotated(service, past) && !up_to_date && !completed(service, containers) {
         let detail = match past.difference.as_str() {
             "" => "the env file has other content".to_owned(),
             keys => format!("the env file has other content; changed: {keys}"),
         };
         return Some(recreate(Reason::Env, detail, image));
     }
-    if service.policy.on_config && !already {
+    if service.policy.on_config && !up_to_date {
         if past.definition != service.definition {
             let detail = match past.difference.as_str() {
                 "" => "the definition changed".to_owned(),
@@ -153,71 +108,68 @@ fn drift(
             };
             return Some(recreate(Reason::Config, detail, image));
         }
-        if there.iter().any(|c| c.definition == Definition::Foreign) {
+        if containers.iter().any(|c| c.definition == Definition::Foreign) {
             let detail = "recreated outside renew with another definition";
             return Some(recreate(Reason::Config, detail.to_owned(), image));
         }
     }
-    files::drift(service, past, there, image)
+    files::drift(service, past, containers, image)
 }
 
-/// Whether the env file has other content than what the containers were made with. One that is seen
-/// for the first time, or no longer named, has not changed.
+/// Returns true if the env file changed since the containers were created. An env file that is new,
+/// or no longer configured, has not changed.
 fn rotated(service: &DesiredService, past: &ServiceMemory) -> bool {
     service.env.is_some() && past.env.is_some() && service.env != past.env
 }
 
-/// Whether it is a one-shot that has done its work.
-fn completed(service: &DesiredService, there: &[&ContainerFact]) -> bool {
-    let ended = |c: &&ContainerFact| matches!(c.state, ContainerState::Exited(0));
-    service.lifetime == Lifetime::OneShot && there.iter().all(ended)
-}
-
-/// Its containers are replaced; an image that is not here is fetched first.
-pub fn recreate(reason: Reason, detail: String, image: &ImageFact) -> Verdict {
-    Verdict::new(Step::Recreate, reason, detail).pulling(image.local_id.is_none())
+/// Returns true for a one-shot whose containers all exited with 0.
+fn completed(service: &DesiredService, containers: &[&ContainerFact]) -> bool {
+    service.lifetime == Lifetime::OneShot
+        && containers.iter().all(|c| c.state == ContainerState::Exited(0))
 }
 
 fn image_drift(
     service: &DesiredService,
-    there: &[&ContainerFact],
+    containers: &[&ContainerFact],
     image: &ImageFact,
-) -> Option<Verdict> {
+) -> Option<Decision> {
     match (&image.local_id, &image.registry) {
         (None, _) if service.build => None,
         (None, _) => {
             let detail =
                 format!("another image than {} runs, which is not here yet", service.image);
-            Some(Verdict::new(Step::Recreate, Reason::Image, detail).pulling(true))
+            Some(Decision::new(Step::Recreate, Reason::Image, detail).pulling(true))
         }
         (Some(_), Registry::Newer) if service.policy.fetch.follows() => {
             let detail = format!("the registry has another image for {}", service.image);
-            Some(Verdict::new(Step::Recreate, Reason::Image, detail).pulling(true))
+            Some(Decision::new(Step::Recreate, Reason::Image, detail).pulling(true))
         }
         (Some(id), _) => {
-            let runs = |c: &ContainerFact| c.image_id == *id || image.aliases.contains(&c.image_id);
-            let stale = there.iter().filter(|c| !runs(c)).count();
-            let detail = match there.len() {
+            let stale = containers
+                .iter()
+                .filter(|c| c.image_id != *id && !image.aliases.contains(&c.image_id))
+                .count();
+            let detail = match containers.len() {
                 1 => format!("{} is another image than the one that runs", service.image),
                 n => format!("{stale} of {n} containers do not run {}", service.image),
             };
-            (stale > 0).then(|| Verdict::new(Step::Recreate, Reason::Image, detail))
+            (stale > 0).then(|| Decision::new(Step::Recreate, Reason::Image, detail))
         }
     }
 }
 
-/// Whether a person froze a container: then nobody else touches it.
-fn frozen(there: &[&ContainerFact]) -> Option<Verdict> {
+/// Leaves the compose service alone if an operator paused one of its containers.
+fn paused(containers: &[&ContainerFact]) -> Option<Decision> {
     let detail = "paused by `docker pause`; `docker unpause` lets it go on";
-    let paused = there.iter().any(|c| c.state == ContainerState::Paused);
-    paused.then(|| Verdict::new(Step::Nothing, Reason::Held, detail))
+    let paused = containers.iter().any(|c| c.state == ContainerState::Paused);
+    paused.then(|| Decision::new(Step::Nothing, Reason::Held, detail))
 }
 
-/// Whether a container stands still that should run.
-fn standing(service: &DesiredService, there: &[&ContainerFact]) -> Option<Verdict> {
+/// Starts the containers that are down and should run.
+fn start_stopped(service: &DesiredService, containers: &[&ContainerFact]) -> Option<Decision> {
     let mut stopped = Vec::new();
     let mut codes = Vec::new();
-    for container in there {
+    for container in containers {
         match container.state {
             ContainerState::Exited(0) if service.lifetime == Lifetime::OneShot => {}
             ContainerState::Exited(code) | ContainerState::Stopped(code) => {
@@ -229,62 +181,62 @@ fn standing(service: &DesiredService, there: &[&ContainerFact]) -> Option<Verdic
     }
     if !stopped.is_empty() {
         let detail = format!("exited with code {}", codes.join(", "));
-        return Some(Verdict::new(Step::Start, Reason::Stopped, detail).on(stopped));
+        return Some(Decision::new(Step::Start, Reason::Stopped, detail).on(stopped));
     }
     None
 }
 
-/// Whether there are too few containers.
-fn too_few(service: &DesiredService, there: &[&ContainerFact]) -> Option<Verdict> {
-    let detail = format!("{} of {} containers", there.len(), service.replicas);
-    let few = there.len() < service.replicas as usize;
-    few.then(|| Verdict::new(Step::Start, Reason::Missing, detail))
+/// Creates the missing replicas.
+fn too_few(service: &DesiredService, containers: &[&ContainerFact]) -> Option<Decision> {
+    let detail = format!("{} of {} containers", containers.len(), service.replicas);
+    let few = containers.len() < service.replicas as usize;
+    few.then(|| Decision::new(Step::Start, Reason::Missing, detail))
 }
 
-/// Whether there are more containers than since git scaled the service down. Asked before any of them
-/// is started: one that stands still may be one of those that go.
+/// Removes the excess containers after git scaled the service down. Checked before any start,
+/// because a stopped container may be one of them.
 fn too_many(
     service: &DesiredService,
     past: Option<&ServiceMemory>,
-    there: &[&ContainerFact],
-) -> Option<Verdict> {
+    containers: &[&ContainerFact],
+) -> Option<Decision> {
     let wanted = service.replicas as usize;
     let declared_before = past.map_or(service.replicas, |past| past.replicas);
-    if there.len() <= wanted || declared_before <= service.replicas {
+    if containers.len() <= wanted || declared_before <= service.replicas {
         return None;
     }
-    let excess = there[wanted..].iter().map(|c| c.id.clone()).collect();
+    let excess = containers[wanted..].iter().map(|c| c.id.clone()).collect();
     let detail = format!("scaled from {declared_before} to {wanted}");
-    Some(Verdict::new(Step::Remove, Reason::Config, detail).on(excess))
+    Some(Decision::new(Step::Remove, Reason::Config, detail).on(excess))
 }
 
-/// Whether a health check fails, where that is acted on.
+/// Recreates unhealthy containers, if `recreate_on` asks for it.
 fn unhealthy(
     service: &DesiredService,
-    there: &[&ContainerFact],
+    containers: &[&ContainerFact],
     observed: &Observed,
-) -> Option<Verdict> {
-    let sick = there.iter().filter(|c| observed.unhealthy.contains(&c.id)).count();
-    let detail = match there.len() {
+) -> Option<Decision> {
+    let sick = containers.iter().filter(|c| observed.unhealthy.contains(&c.id)).count();
+    let detail = match containers.len() {
         1 => "its health check fails".to_owned(),
         n => format!("the health check of {sick} of {n} containers fails"),
     };
     let acts = service.policy.on_unhealthy && sick > 0;
-    acts.then(|| Verdict::new(Step::Recreate, Reason::Unhealthy, detail))
+    acts.then(|| Decision::new(Step::Recreate, Reason::Unhealthy, detail))
 }
 
-/// Nothing to do: the most telling reason.
-fn calm(
+/// Chooses the most informative reason for doing nothing.
+fn no_step(
     service: &DesiredService,
     past: Option<&ServiceMemory>,
     image: &ImageFact,
-    there: &[&ContainerFact],
-) -> Verdict {
+    containers: &[&ContainerFact],
+) -> Decision {
     if past.is_none_or(|past| past.first_seen.is_some()) {
-        return Verdict::new(Step::Nothing, Reason::Adopted, "first seen; taken over as it runs");
+        return Decision::new(Step::Nothing, Reason::Adopted, "first seen; taken over as it runs");
     }
-    if completed(service, there) {
-        return Verdict::new(Step::Nothing, Reason::Completed, "exited with code 0");
+    if completed(service, containers) {
+        return Decision::new(Step::Nothing, Reason::Completed, "exited with code 0");
     }
     if image.local_id.is_none() && service.build {
         return needs_build(service);
@@ -293,13 +245,13 @@ fn calm(
         && service.policy.fetch.follows()
     {
         let detail = format!("cannot ask for {}: {why}", service.image);
-        return Verdict::new(Step::Nothing, Reason::Unknown, detail);
+        return Decision::new(Step::Nothing, Reason::Unknown, detail);
     }
-    let by_hand = there.len() > service.replicas as usize;
+    let by_hand = containers.len() > service.replicas as usize;
     let detail = if by_hand {
-        format!("{} containers, {} declared: scaled by hand", there.len(), service.replicas)
+        format!("{} containers, {} declared: scaled by hand", containers.len(), service.replicas)
     } else {
         String::new()
     };
-    Verdict::new(Step::Nothing, Reason::Settled, detail)
+    Decision::new(Step::Nothing, Reason::Settled, detail)
 }

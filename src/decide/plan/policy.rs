@@ -1,16 +1,10 @@
-//! What the operator allows: which drift is acted on and how, what is started again, and when
-//! changes may be made at all. A judgement goes in, what of it may happen comes out. Whatever is
-//! turned into nothing says in its detail what was wanted.
+//! The operator's settings for a compose service: the drift to act on, the containers to heal, and
+//! the permission for changes. Plain values; `limits` applies them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::action::{Action, Reason, Step};
-use super::types::{
-    ContainerFact, ContainerState, Desired, DesiredService, Lifetime, ServiceMemory,
-};
-
-/// How a compose service may be treated.
+/// The settings of one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     /// `recreate_on` has `image`.
@@ -21,20 +15,20 @@ pub struct Policy {
     pub on_files: bool,
     /// `recreate_on` has `unhealthy`.
     pub on_unhealthy: bool,
-    /// What a changed mounted file leads to.
+    /// The response to a changed mounted file.
     pub files: FilesAction,
-    /// Mounted paths of the repository that are single files: what runs keeps the file it began
-    /// with, whatever takes its place in the folder.
+    /// Mounted paths of the repository that are single files. A running container keeps the old
+    /// file when git replaces it.
     pub single_files: BTreeSet<String>,
-    /// What is started again.
+    /// The containers to start again.
     pub heal: Heal,
-    /// When changes may be made.
+    /// The permission for changes.
     pub changes: Changes,
-    /// When its image is fetched.
+    /// The rule for pulling its image.
     pub fetch: Fetch,
-    /// What it asks of the host and may not have: then it is not made.
+    /// The host privileges it requests beyond those allowed. With any, it is not created.
     pub beyond: Vec<String>,
-    /// The directories of renew that it could write: then it is made only once a person accepts that.
+    /// The directories of renew that it could write. With any, creating it needs `renew accept`.
     pub exposes: Vec<String>,
 }
 
@@ -56,54 +50,59 @@ impl Default for Policy {
     }
 }
 
-/// When the image of a compose service is fetched.
+/// The rule for pulling the image of a compose service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Fetch {
-    /// When it is not here, and when its tag means another one.
+    /// Pull if the image is missing or its tag has moved.
     #[default]
     Follow,
-    /// The same, but so long after the last time at the earliest.
+    /// Like `Follow`, but at most once in this interval.
     Every(Duration),
-    /// Only when it is not here.
+    /// Pull only if the image is missing.
     Missing,
     /// Never.
     Never,
 }
 
 impl Fetch {
-    /// Whether it matters what its tag means in the registry.
+    /// Returns true if the tag is compared with the registry.
     #[must_use]
     pub fn follows(self) -> bool {
         matches!(self, Fetch::Follow | Fetch::Every(_))
     }
 }
 
-/// What a changed mounted file leads to.
+/// The response to a changed mounted file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum FilesAction {
-    /// The containers are replaced.
+    /// Recreate the containers.
     #[default]
     Recreate,
-    /// They get this signal.
+    /// Send this signal, named without `SIG`.
     Signal(String),
-    /// They are left as they are.
+    /// Do nothing; the program rereads the file by itself.
     Nothing,
 }
 
-/// What is started again when it does not run.
+/// The containers that are started again when they are down.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Heal {
-    /// Whatever should run.
+    /// Every container that should run.
     #[default]
     All,
-    /// What ended by itself; not what a person stopped or removed.
+    /// Containers that exited by themselves, not those that an operator stopped or removed.
     Crashed,
-    /// Nothing.
+    /// No container.
     Nothing,
 }
 
 impl Heal {
-    fn word(self) -> &'static str {
+    /// Every word of the configuration file, in the order of the documentation.
+    pub const WORDS: &[&str] = &[Heal::All.word(), Heal::Crashed.word(), Heal::Nothing.word()];
+
+    /// The word in the configuration file.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
         match self {
             Heal::All => "all",
             Heal::Crashed => "crashed",
@@ -112,119 +111,14 @@ impl Heal {
     }
 }
 
-/// When changes may be made.
+/// The permission to change containers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Changes {
-    /// Now.
+    /// Changes are made now.
     #[default]
     Allowed,
-    /// Never: they are only told.
+    /// Changes are only reported.
     Observed,
-    /// Later; until when, in words. What is in force is still healed.
+    /// Changes wait until the described time. The current release is still healed.
     Deferred(String),
-}
-
-/// Leaves alone what is down and what nobody wants to be brought up again. `begun` says that a
-/// change of ours was cut off: that is taken up whatever `heal` says.
-#[must_use]
-pub fn left_alone(
-    mut action: Action,
-    service: &DesiredService,
-    past: Option<&ServiceMemory>,
-    there: &[&ContainerFact],
-    begun: bool,
-) -> Action {
-    let heal = service.policy.heal;
-    if heal == Heal::All || begun {
-        return action;
-    }
-    let by_a_person = |c: &&&ContainerFact| matches!(c.state, ContainerState::Stopped(_));
-    let runs =
-        |c: &&ContainerFact| matches!(c.state, ContainerState::Running | ContainerState::Paused);
-    let reason = match (action.step, action.reason) {
-        (Step::Start, Reason::Stopped) => {
-            if heal == Heal::Crashed {
-                let stays: BTreeSet<&String> =
-                    there.iter().filter(by_a_person).map(|c| &c.id).collect();
-                action.containers.retain(|id| !stays.contains(id));
-            } else {
-                action.containers.clear();
-            }
-            if !action.containers.is_empty() {
-                return action;
-            }
-            Reason::Stopped
-        }
-        // What was never there is not healed but made, and so is what git asks for in addition.
-        (Step::Start, _) if past.is_some_and(|past| past.replicas >= service.replicas) => {
-            Reason::Missing
-        }
-        (Step::Recreate, _) if !there.is_empty() && !there.iter().any(runs) => {
-            let stopped = there.iter().any(|c| by_a_person(&c));
-            // A one-shot stands still between its runs: another target is another run.
-            let stands = heal == Heal::Nothing && service.lifetime == Lifetime::Lasting;
-            if !stopped && !stands {
-                return action;
-            }
-            let wanted = wanted(&action);
-            action.detail = format!("it does not run; {wanted}");
-            Reason::Stopped
-        }
-        _ => return action,
-    };
-    let by_whom = match (heal, reason) {
-        (Heal::Crashed, Reason::Missing) => "removed by a person, ",
-        (Heal::Crashed, _) => "stopped by a person, ",
-        (Heal::All | Heal::Nothing, _) => "",
-    };
-    action.detail = format!("{}; {by_whom}left alone: heal is {}", action.detail, heal.word());
-    turn(&mut action, reason);
-    action
-}
-
-/// What is only looked at: told, and not done.
-#[must_use]
-pub fn looked_at(actions: Vec<Action>, desired: &Desired) -> Vec<Action> {
-    let limit = |action: Action| {
-        let declared = desired.service(&action.key());
-        let changes = declared.map_or(&desired.changes, |service| &service.policy.changes);
-        if *changes == Changes::Observed { observed(action) } else { action }
-    };
-    actions.into_iter().map(limit).collect()
-}
-
-fn observed(mut action: Action) -> Action {
-    match (action.step, action.reason) {
-        (Step::Nothing, Reason::Files) => {}
-        // It says what was wanted already.
-        (Step::Nothing, Reason::Refused) => {
-            turn(&mut action, Reason::Observed);
-            return action;
-        }
-        (Step::Nothing, _) => return action,
-        (Step::Recreate | Step::Start | Step::Remove | Step::Signal, _) => {}
-    }
-    action.detail = wanted(&action);
-    turn(&mut action, Reason::Observed);
-    action
-}
-
-/// Makes nothing of an action that cannot be carried out now, and says why.
-pub fn blocked(action: &mut Action, why: &str) {
-    action.detail = format!("{why}; {}", wanted(action));
-    turn(action, Reason::Blocked);
-}
-
-/// What was wanted, in words.
-pub(super) fn wanted(action: &Action) -> String {
-    let (step, reason) = (action.step.name(), action.reason.name());
-    format!("wanted: {step} ({reason}), {}", action.detail)
-}
-
-/// Nothing is done, for this reason.
-pub(super) fn turn(action: &mut Action, reason: Reason) {
-    action.step = Step::Nothing;
-    action.reason = reason;
-    action.pull = false;
-    action.containers.clear();
 }

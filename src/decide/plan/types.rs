@@ -1,4 +1,4 @@
-//! What a plan is made from: desired, remembered, observed. Plain values without behaviour.
+//! The inputs of the planner: desired, recorded and observed state. Plain values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,46 +7,46 @@ use super::mounts::{Mount, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
 
-/// What git declares, resolved by compose.
+/// The state that git declares, resolved by compose.
 #[derive(Debug, Clone, Default)]
 pub struct Desired {
-    /// The name of the service in the configuration, for what a person is told to do.
+    /// The name of the service in the configuration, used in messages.
     pub service: String,
     /// Directories that containers of the configuration's stacks may belong to.
     pub directories: BTreeSet<String>,
     /// The stacks in the order of the configuration.
     pub stacks: Vec<DesiredStack>,
-    /// Per project every compose service name that any stack of this configuration defines,
-    /// inactive profiles included: whatever runs beside these is an orphan.
+    /// Per project, the names of all compose services that any stack of this configuration defines,
+    /// inactive profiles included. Any other container of the project is an orphan.
     pub known_services: BTreeMap<String, BTreeSet<String>>,
-    /// What is done about orphans.
+    /// The treatment of orphans.
     pub orphans: Orphans,
-    /// When changes may be made of what no compose service stands behind.
+    /// The permission for changes that belong to no declared compose service.
     pub changes: Changes,
-    /// Compose projects that go by another name now.
+    /// Compose projects that were renamed.
     pub renamed: Vec<Renamed>,
 }
 
-/// A compose project of the release in force that git has under another name now. To docker these are two
-/// projects that know nothing of each other.
+/// A compose project of the current release that git has renamed. To docker the old and the new
+/// name are two unrelated projects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Renamed {
-    /// The name in force.
+    /// The name in the current release.
     pub from: String,
     /// The name that git gives it.
     pub to: String,
-    /// The compose services in force that go with the old name.
+    /// The compose services of the current release that leave the old project.
     pub services: BTreeSet<String>,
 }
 
 impl Renamed {
-    /// The same for exactly this and for nothing else, as a person accepts it.
+    /// Identifies this rename for `renew accept`.
     #[must_use]
     pub fn fingerprint(&self) -> String {
         format!("project_renamed {} -> {}", self.from, self.to)
     }
 
-    /// Whether a compose service goes with the old name.
+    /// Returns true if the compose service leaves the old project.
     #[must_use]
     pub fn leaves(&self, key: &ServiceKey) -> bool {
         self.from == key.project && self.services.contains(&key.service)
@@ -54,7 +54,8 @@ impl Renamed {
 }
 
 impl Desired {
-    /// Takes in what others declare in the same projects, or why that is not known.
+    /// Adds the compose services that other services declare in the same projects. If these are
+    /// unknown, orphans are only reported.
     pub fn learn(&mut self, others: &Result<BTreeMap<String, BTreeSet<String>>, String>) {
         match others {
             Ok(others) => {
@@ -75,19 +76,19 @@ impl Desired {
     }
 }
 
-/// What is done about containers that no stack of the configuration declares.
+/// The treatment of containers that no stack of the configuration declares.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Orphans {
-    /// They are reported.
+    /// Report them.
     #[default]
     Keep,
-    /// They are removed.
+    /// Remove them.
     Remove,
-    /// They are reported: for this reason it is not certain that nobody declares them.
+    /// Report them, because for the given reason another service might declare them.
     Doubt(String),
 }
 
-/// One stack: what one compose invocation sees.
+/// One stack, as one compose invocation sees it.
 #[derive(Debug, Clone, Default)]
 pub struct DesiredStack {
     /// The compose project it belongs to.
@@ -96,11 +97,11 @@ pub struct DesiredStack {
     pub services: BTreeMap<String, DesiredService>,
     /// SHA-256 per top-level network and volume, keyed `network NAME` and `volume NAME`.
     pub topology: BTreeMap<String, String>,
-    /// The engine's names of the same.
+    /// The engine's names of the networks and volumes in `topology`.
     pub real_names: BTreeMap<String, String>,
-    /// What it takes from others by the engine's names, as `network NAME` and `volume NAME`.
+    /// The external networks and volumes it uses, by engine name: `network NAME`, `volume NAME`.
     pub takes: BTreeSet<String>,
-    /// What it makes, likewise.
+    /// The networks and volumes it creates, in the form of `takes`.
     pub makes: BTreeSet<String>,
     /// The directory that its containers belong to.
     pub directory: String,
@@ -119,9 +120,9 @@ impl DesiredStack {
 pub struct DesiredService {
     /// The image reference as declared, or compose's own name for one that is built.
     pub image: String,
-    /// Whether the compose file has a `build:` section for it.
+    /// True if the compose file has a `build:` section for it.
     pub build: bool,
-    /// How many containers.
+    /// The number of containers.
     pub replicas: u32,
     /// SHA-256 of the definition, see `reconcile::model`.
     pub definition: String,
@@ -129,21 +130,21 @@ pub struct DesiredService {
     pub files: BTreeMap<String, String>,
     /// SHA-256 of the secret env file that its stack was resolved with.
     pub env: Option<String>,
-    /// What is mounted where.
+    /// The declared mounts.
     pub mounts: Mounts,
     /// The networks it is in, keyed as [`DesiredStack::topology`].
     pub networks: BTreeSet<String>,
-    /// Whether it is meant to end.
+    /// Long-running or one-shot.
     pub lifetime: Lifetime,
-    /// What may be acted on, how and when.
+    /// The operator's settings for it.
     pub policy: Policy,
     /// The name of its container, if it is not compose's own.
     pub container_name: Option<String>,
-    /// What it takes from other containers.
+    /// The namespaces, volumes and restarts that tie it to other containers.
     pub ties: Vec<Tie>,
 }
 
-/// Whether a compose service is meant to run on or to end.
+/// The expected lifetime of a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lifetime {
     /// Runs until stopped.
@@ -152,12 +153,12 @@ pub enum Lifetime {
     OneShot,
 }
 
-/// What renew recorded when it last applied or adopted.
+/// The state that renew recorded when it last applied or adopted.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
     /// By compose project.
     pub projects: BTreeMap<String, ProjectMemory>,
-    /// Fingerprints of what a person accepted, see [`super::Danger`].
+    /// Fingerprints of the dangers that an operator accepted, see [`super::Danger`].
     pub accepted: BTreeSet<String>,
 }
 
@@ -168,15 +169,16 @@ impl Memory {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
 
-    /// Whether some of it was seen in this run for the first time: then nobody knows what is new.
+    /// Returns true if this run takes over any compose service. A takeover cannot tell which
+    /// compose services are new.
     #[must_use]
-    pub fn is_first_sight(&self) -> bool {
+    pub fn is_takeover(&self) -> bool {
         let mut services = self.projects.values().flat_map(|past| past.services.values());
         services.any(|one| one.first_seen.is_some())
     }
 }
 
-/// What is remembered of one compose project.
+/// The recorded state of one compose project.
 #[derive(Debug, Clone, Default)]
 pub struct ProjectMemory {
     /// As [`DesiredStack::topology`].
@@ -185,7 +187,7 @@ pub struct ProjectMemory {
     pub services: BTreeMap<String, ServiceMemory>,
 }
 
-/// What is remembered of one compose service.
+/// The recorded state of one compose service.
 #[derive(Debug, Clone, Default)]
 pub struct ServiceMemory {
     /// As [`DesiredService::definition`].
@@ -194,19 +196,19 @@ pub struct ServiceMemory {
     pub files: BTreeMap<String, String>,
     /// As [`DesiredService::env`], when its containers were made or first seen.
     pub env: Option<String>,
-    /// How many containers were declared.
+    /// The number of containers that were declared.
     pub replicas: u32,
-    /// Whether it was a one-shot that had done its work.
+    /// True for a one-shot that has completed.
     pub completed: bool,
-    /// How its containers were made, if not as git declares: words that go on after "made".
+    /// The origin of containers that differ from git, as a phrase to follow "made". Else empty.
     pub unlike: String,
-    /// That it is seen for the first time, with what is to be said of that.
+    /// A note for the plan, set only in the run that takes the compose service over.
     pub first_seen: Option<String>,
-    /// Human words for what differs between the remembered and the desired definition.
+    /// A description of the difference between the recorded and the desired definition.
     pub difference: String,
 }
 
-/// What the engine and the registries say.
+/// The state that the engine and the registries report.
 #[derive(Debug, Clone, Default)]
 pub struct Observed {
     /// All containers of the projects, one-off ones excluded.
@@ -215,7 +217,7 @@ pub struct Observed {
     pub images: BTreeMap<String, ImageFact>,
     /// Ids of the running containers whose health check fails, where that is acted on.
     pub unhealthy: BTreeSet<String>,
-    /// Changes of ours that were begun and are not known to be good: project and compose service.
+    /// Compose services with a change that renew began and has not verified.
     pub begun: BTreeSet<ServiceKey>,
 }
 
@@ -223,6 +225,18 @@ impl Observed {
     /// The containers of one compose service.
     pub fn containers_of(&self, key: &ServiceKey) -> impl Iterator<Item = &ContainerFact> {
         self.containers.iter().filter(|container| container.belongs_to(key))
+    }
+
+    /// The containers of one compose service, without those that count as missing.
+    pub(super) fn present(&self, key: &ServiceKey) -> Vec<&ContainerFact> {
+        self.containers_of(key)
+            .filter(|container| container.state != ContainerState::Absent)
+            .collect()
+    }
+
+    /// Returns true if a container of the compose service is running or paused.
+    pub(super) fn is_up(&self, key: &ServiceKey) -> bool {
+        self.containers_of(key).any(ContainerFact::is_up)
     }
 }
 
@@ -235,19 +249,19 @@ pub struct ContainerFact {
     pub project: String,
     /// Its compose service.
     pub compose_service: String,
-    /// What it is doing.
+    /// Its state.
     pub state: ContainerState,
     /// The image it was made from.
     pub image_id: String,
-    /// Whether it is known to be made from the remembered definition.
+    /// The origin of its definition.
     pub definition: Definition,
-    /// Its writable mounts that may hold data nobody else has.
+    /// Its writable mounts that may hold the only copy of some data.
     pub mounts: Vec<Mount>,
     /// The directory it belongs to, without symbolic links.
     pub working_dir: Option<String>,
-    /// What it shares with other containers.
+    /// The namespaces and volumes it shares with other containers.
     pub joins: Vec<Join>,
-    /// The networks that it was made to be in and is not in any more, by the engine's names.
+    /// The engine's names of the networks that it was created in and is disconnected from.
     pub lost_networks: Vec<String>,
 }
 
@@ -263,9 +277,14 @@ impl ContainerFact {
     pub fn belongs_to(&self, key: &ServiceKey) -> bool {
         self.project == key.project && self.compose_service == key.service
     }
+
+    /// Returns true if it is running or paused.
+    pub(super) fn is_up(&self) -> bool {
+        matches!(self.state, ContainerState::Running | ContainerState::Paused)
+    }
 }
 
-/// What a container is doing.
+/// The state of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContainerState {
     /// Runs, or is being restarted by the engine.
@@ -276,49 +295,49 @@ pub enum ContainerState {
     Exited(i64),
     /// Ended with this exit code after somebody stopped it.
     Stopped(i64),
-    /// Made but never started, half removed, or dead: as good as not there.
+    /// Created but never started, half removed, or dead. Treated as missing.
     Absent,
 }
 
-/// Where a container's definition comes from.
+/// The origin of a container's definition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Definition {
-    /// The container renew made or adopted, or one whose label says the same definition.
+    /// Created or adopted by renew, or labelled with the recorded definition.
     Known,
-    /// Made by somebody else from what is declared now.
+    /// Created outside renew from the definition that git declares now.
     Declared,
-    /// Made by somebody else from another definition.
+    /// Created outside renew from another definition.
     Foreign,
 }
 
-/// What an image reference means now.
+/// The image that a reference resolves to now.
 #[derive(Debug, Clone, Default)]
 pub struct ImageFact {
     /// The id of the local image it names, if there is one.
     pub local_id: Option<String>,
-    /// Other ids under which containers run that very image. With docker's containerd store an id
-    /// is that of a choice by platform, and another one as soon as any platform's image is.
+    /// Other ids under which containers run the same image. With docker's containerd store the id
+    /// is that of the multi-platform index, which changes with the image of any platform.
     pub aliases: BTreeSet<String>,
     /// The registries' names of that image: `NAME@DIGEST`.
     pub digests: BTreeSet<String>,
-    /// How the registry compares.
+    /// The result of the comparison with the registry.
     pub registry: Registry,
-    /// The digest behind the reference, as the registry said.
+    /// The digest that the registry reported for the reference.
     pub meant: Option<String>,
-    /// Paths that get a volume of their own unless something is mounted there, if anybody asked.
+    /// The `VOLUME` paths of the image; `None` unless they were looked up.
     pub volumes: Option<BTreeSet<String>>,
 }
 
-/// What the registry says of a moving tag, compared with the local image.
+/// The result of comparing a tag in the registry with the local image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Registry {
     /// Not asked: pinned by digest, built here, or `image_check: local`.
     #[default]
     NotAsked,
-    /// The local image is what the tag means.
+    /// The tag points to the local image.
     Same,
-    /// The tag means another image than the local one.
+    /// The tag points to another image.
     Newer,
-    /// Could not be learned, and why. Never drift.
+    /// The lookup failed for this reason. Never counts as drift.
     Unknown(String),
 }

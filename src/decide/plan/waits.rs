@@ -1,33 +1,42 @@
-//! What does not follow git for now: whoever waits keeps what is in force, and is healed as that. A plan
-//! for what git declares and one for what is in force go in, what may happen now comes out.
+//! Deferred compose services: they keep their current release and are healed to it. Merges the plan
+//! for the target with the plan for the current release.
 
 use std::collections::BTreeMap;
 
 use super::action::{Action, Reason, Step};
 use super::key::ServiceKey;
-use super::policy::{FilesAction, turn, wanted};
-use super::types::{ContainerState, Desired, Memory, Observed};
+use super::policy::FilesAction;
+use super::types::{Desired, Memory, Observed};
 
-/// Begins the detail of an action that makes a container anew as it is in force.
-pub const BACK: &str = "back to what is in force";
+/// Begins the detail of an action that recreates a container from the current release.
+pub const BACK: &str = "back to the running version";
 
-/// Why a compose service does not follow git.
+/// The wording of [`BACK`] in histories that earlier versions of renew stored.
+const FORMER_BACK: &str = "back to what is in force";
+
+/// Returns true if a detail, possibly a stored one, describes a return to the current release.
+#[must_use]
+pub fn is_rollback(detail: &str) -> bool {
+    detail.starts_with(BACK) || detail.starts_with(FORMER_BACK)
+}
+
+/// The reason why a compose service does not follow git, with a description for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
-    /// Until a window opens; until when, in words. What runs is left as it is, whatever it is.
+    /// It waits until the described time. Running containers are left as they are.
     Window(String),
-    /// What kept its target from being made may pass by itself.
+    /// Its target failed for a cause that may pass.
     Retry(String),
     /// Its target failed.
     Quarantine(String),
-    /// Its target was good, and was undone together with one that failed.
+    /// Its target was good, but was rolled back together with a failed one.
     Companion(String),
-    /// A person put it back to an earlier release.
+    /// An operator rolled it back to an earlier release.
     Hold(String),
 }
 
 impl Wait {
-    /// As a plan tells it.
+    /// The reason that the plan shows.
     fn reason(&self) -> Reason {
         match self {
             Wait::Window(_) | Wait::Retry(_) => Reason::Deferred,
@@ -36,59 +45,59 @@ impl Wait {
         }
     }
 
-    /// The same in words.
+    /// The description for people.
     #[must_use]
-    pub fn words(&self) -> &str {
+    pub fn description(&self) -> &str {
         match self {
-            Wait::Window(words)
-            | Wait::Retry(words)
-            | Wait::Quarantine(words)
-            | Wait::Companion(words)
-            | Wait::Hold(words) => words,
+            Wait::Window(description)
+            | Wait::Retry(description)
+            | Wait::Quarantine(description)
+            | Wait::Companion(description)
+            | Wait::Hold(description) => description,
         }
     }
 
-    /// Whether what runs is brought back to what is in force, not only kept running.
+    /// Returns true if containers are rolled back to the current release, not only kept running.
     #[must_use]
     pub fn restores(&self) -> bool {
         !matches!(self, Wait::Window(_))
     }
 }
 
-/// Who waits.
+/// The compose services that do not follow git.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Waits {
-    /// All that have no reason of their own.
+    /// The wait of every compose service that has none of its own.
     pub all: Option<Wait>,
-    /// Single compose services.
-    pub of: BTreeMap<ServiceKey, Wait>,
+    /// The waits of single compose services.
+    pub by_service: BTreeMap<ServiceKey, Wait>,
 }
 
 impl Waits {
-    /// Why this one waits, if it does.
+    /// The wait that applies to `key`.
     #[must_use]
     pub fn get(&self, key: &ServiceKey) -> Option<&Wait> {
-        self.of.get(key).or(self.all.as_ref())
+        self.by_service.get(key).or(self.all.as_ref())
     }
 
-    /// Whether nobody waits.
+    /// Returns true if no compose service waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.all.is_none() && self.of.is_empty()
+        self.all.is_none() && self.by_service.is_empty()
     }
 }
 
-/// What is in force as it is healed while changes wait: no drift counts.
+/// A copy of the current release that ignores all drift, so that its plan only heals.
 #[must_use]
-pub fn at_rest(in_force: &Desired) -> Desired {
-    resting(in_force, &Waits { all: Some(Wait::Window(String::new())), of: BTreeMap::new() })
+pub fn at_rest(current: &Desired) -> Desired {
+    resting(current, &Waits { all: Some(Wait::Window(String::new())), by_service: BTreeMap::new() })
 }
 
-/// The same for those that wait for a window. No drift counts of a rotation for anybody who waits:
-/// what is in force is as it was made.
+/// A copy of the current release in which compose services that wait for a window ignore all drift.
+/// Every waiting compose service ignores a changed env file.
 #[must_use]
-pub fn resting(in_force: &Desired, waits: &Waits) -> Desired {
-    let mut resting = in_force.clone();
+pub fn resting(current: &Desired, waits: &Waits) -> Desired {
+    let mut resting = current.clone();
     for stack in &mut resting.stacks {
         for (name, service) in &mut stack.services {
             let Some(wait) = waits.get(&ServiceKey::new(&stack.project, name)) else { continue };
@@ -102,62 +111,71 @@ pub fn resting(in_force: &Desired, waits: &Waits) -> Desired {
     resting
 }
 
-/// The plan for what git declares, with `healed`, the plan for what is in force ([`resting`]), in the
-/// place of those that wait. `in_force` is what that plan was made for.
+/// The plan for the current release, see [`resting`].
+pub struct HealingPlan<'a> {
+    /// The planned actions.
+    pub actions: &'a [Action],
+    /// The current release.
+    pub current: &'a Desired,
+}
+
+/// Replaces the actions of waiting compose services with their actions in `healed`.
 #[must_use]
 pub fn put_off(
-    actions: Vec<Action>,
-    (healed, in_force): (&[Action], &Desired),
+    mut actions: Vec<Action>,
+    healed: &HealingPlan<'_>,
     desired: &Desired,
     memory: &Memory,
     observed: &Observed,
     waits: &Waits,
 ) -> Vec<Action> {
-    let healing_of = |wanted: &ServiceKey| {
-        healed.iter().find(|other| other.belongs_to(wanted) && other.step != Step::Nothing)
-    };
-    let left: Vec<&Action> = {
-        let declared = |key: &ServiceKey| actions.iter().any(|action| action.belongs_to(key));
-        let gone =
-            |action: &&Action| waits.get(&action.key()).is_some() && !declared(&action.key());
-        healed.iter().filter(gone).collect()
-    };
-    let told = |wait: &Wait| match wait {
-        Wait::Quarantine(words) => {
-            format!("{words}; another target or `renew retry {}` lifts it", desired.service)
+    // Compose services of the current release that git no longer declares come last.
+    let planned: Vec<ServiceKey> = actions.iter().map(Action::key).collect();
+    for action in healed.actions {
+        let key = action.key();
+        if waits.get(&key).is_some() && !planned.contains(&key) {
+            actions.push(action.clone());
         }
-        other => other.words().to_owned(),
-    };
-    let limit = |action: Action| {
-        let healing = healing_of(&action.key());
-        match (waits.get(&action.key()), healing) {
+    }
+    let mut merged = Vec::new();
+    for action in actions {
+        let key = action.key();
+        let healing = healed.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
+        merged.push(match (waits.get(&key), healing) {
             (Some(Wait::Window(until)), _) => {
-                let heals = |healing: &&Action| !is_change(healing, in_force, memory);
+                let healing = healing.filter(|healing| !is_change(healing, healed.current, memory));
                 let changes = is_change(&action, desired, memory);
-                in_a_window(action, changes, healing.filter(heals), until)
+                await_window(action, changes, healing, until)
             }
             (Some(wait), _) => {
-                put_back(action, healing, &told(wait), wait.reason(), memory, observed)
+                let description = with_resolution(wait, &desired.service);
+                roll_back(action, healing, &description, wait.reason(), memory, observed)
             }
-            // It shares something with one that is put back.
+            // It shares something with a compose service that is rolled back.
             (None, Some(healing))
                 if healing.reason == Reason::Dependent && action.step == Step::Nothing =>
             {
                 healing.clone()
             }
             (None, _) => action,
-        }
-    };
-    // What git no longer declares and is in force all the same comes behind.
-    let left: Vec<Action> = left.into_iter().cloned().collect();
-    actions.into_iter().chain(left).map(limit).collect()
+        });
+    }
+    merged
 }
 
-/// Changes are put off, and what is in force is kept running where something is down.
-fn in_a_window(action: Action, changes: bool, healing: Option<&Action>, until: &str) -> Action {
+/// The description of a wait; for a quarantine also the way to lift it.
+fn with_resolution(wait: &Wait, service: &str) -> String {
+    if let Wait::Quarantine(description) = wait {
+        return format!("{description}; another target or `renew retry {service}` lifts it");
+    }
+    wait.description().to_owned()
+}
+
+/// Defers a change, and heals the current release if it is down.
+fn await_window(action: Action, changes: bool, healing: Option<&Action>, until: &str) -> Action {
     match healing {
         Some(healing) if changes => {
-            let why = format!("deferred until {until}: {}", wanted(&action));
+            let why = format!("deferred until {until}: {}", action.wanted_in_detail());
             Action { detail: format!("{}; {why}", healing.detail), ..healing.clone() }
         }
         Some(healing) => healing.clone(),
@@ -166,63 +184,57 @@ fn in_a_window(action: Action, changes: bool, healing: Option<&Action>, until: &
     }
 }
 
-/// What is in force takes the place of the target; what is not part of it goes.
-fn put_back(
+/// Replaces the target with the current release, and removes containers that are not part of it.
+fn roll_back(
     mut action: Action,
     healing: Option<&Action>,
-    words: &str,
+    description: &str,
     reason: Reason,
     memory: &Memory,
     observed: &Observed,
 ) -> Action {
     let known = memory.service(&action.key());
     let completed = known.is_some_and(|past| past.completed);
-    // One that ran for an earlier release has done its work, and is not run a second time.
+    // A one-shot that completed for an earlier release is not run again.
     if let Some(healing) = healing.filter(|_| known.is_some() && !completed) {
-        let why = match healing.step {
-            Step::Recreate => BACK,
-            _ => healing.detail.as_str(),
-        };
-        return Action { detail: format!("{why}; {words}"), ..healing.clone() };
+        let why = if healing.step == Step::Recreate { BACK } else { &healing.detail };
+        return Action { detail: format!("{why}; {description}"), ..healing.clone() };
     }
-    let there = observed.containers.iter().filter(|container| {
-        container.belongs_to(&action.key()) && container.state != ContainerState::Absent
-    });
-    let there: Vec<String> = there.map(|container| container.id.clone()).collect();
-    let excess = known.is_none() && !there.is_empty();
-    words.clone_into(&mut action.detail);
-    turn(&mut action, reason);
+    let containers: Vec<String> =
+        observed.present(&action.key()).iter().map(|c| c.id.clone()).collect();
+    let excess = known.is_none() && !containers.is_empty();
+    description.clone_into(&mut action.detail);
+    action.cancel(reason);
     if excess {
         action.step = Step::Remove;
-        action.containers = there;
+        action.containers = containers;
     }
     action
 }
 
-/// Whether an action brings something of the target into force, instead of keeping up what is.
+/// Returns true if an action deploys part of the target, rather than healing the current release.
 #[must_use]
 pub fn is_change(action: &Action, desired: &Desired, memory: &Memory) -> bool {
-    match (action.step, action.reason) {
-        // Of what is in force nothing is replaced but what has to be.
-        (Step::Recreate, Reason::Unhealthy | Reason::Dependent) => false,
-        (Step::Start, Reason::Missing) => {
+    match action.step {
+        Step::Recreate => !action.reason.is_repair(),
+        Step::Start if action.reason == Reason::Missing => {
             let past = memory.service(&action.key());
             let declared = desired.service(&action.key());
             match (past, declared) {
-                // New in a service that is known, or more than there were.
-                (None, _) => !memory.projects.is_empty() && !memory.is_first_sight(),
+                // A new compose service of a known service is a change, and so is an added replica.
+                (None, _) => !memory.projects.is_empty() && !memory.is_takeover(),
                 (Some(past), Some(declared)) => past.replicas < declared.replicas,
                 (Some(_), None) => false,
             }
         }
-        (Step::Start, _) => false,
-        (Step::Recreate | Step::Remove | Step::Signal, _) => true,
-        (Step::Nothing, reason) => reason == Reason::Files,
+        Step::Start => false,
+        Step::Remove | Step::Signal => true,
+        Step::Nothing => action.reason == Reason::Files,
     }
 }
 
 fn deferred(mut action: Action, until: &str) -> Action {
-    action.detail = format!("until {until}; {}", wanted(&action));
-    turn(&mut action, Reason::Deferred);
+    action.detail = format!("until {until}; {}", action.wanted_in_detail());
+    action.cancel(Reason::Deferred);
     action
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::{AllFailed, Failed, Target, waits};
+use super::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
 use crate::decide::plan::{
     Desired, DesiredService, DesiredStack, ImageFact, Lifetime, Mounts, Policy, Registry,
     ServiceKey, Wait,
@@ -37,8 +37,8 @@ fn service(definition: &str) -> DesiredService {
     }
 }
 
-fn failed(definition: &str) -> Failed {
-    let target = Target {
+fn failed(definition: &str) -> QuarantinedTarget {
+    let target = ServiceTarget {
         definition: definition.to_owned(),
         files: [("conf".to_owned(), "o1".to_owned())].into(),
         env: Some("e1".to_owned()),
@@ -46,7 +46,7 @@ fn failed(definition: &str) -> Failed {
         digests: ["web@d1".to_owned()].into(),
         absent: false,
     };
-    Failed { target, with: None, until: None, words: "exited".to_owned() }
+    QuarantinedTarget { target, with: None, until: None, description: "exited".to_owned() }
 }
 
 /// `web` is declared as it failed; `db` was good and went back with it.
@@ -65,7 +65,7 @@ fn world() -> World {
         meant: Some("web@d1".to_owned()),
         ..ImageFact::default()
     };
-    let with = Failed { with: Some(key("web")), ..failed("d2") };
+    let with = QuarantinedTarget { with: Some(key("web")), ..failed("d2") };
     World {
         desired: Desired { stacks: vec![stack], ..Desired::default() },
         images: [("web:1".to_owned(), image)].into(),
@@ -170,8 +170,8 @@ fn one_of_many_failures_is_enough_and_what_git_no_longer_has_may_have_failed_too
     let mut world = world();
     world.failed.get_mut(&key("web")).unwrap().push(failed("d7"));
     assert_eq!(waits(&world.failed, &world.desired, None, now()).len(), 2);
-    let gone = Failed {
-        target: Target { absent: true, ..Target::default() },
+    let gone = QuarantinedTarget {
+        target: ServiceTarget { absent: true, ..ServiceTarget::default() },
         with: Some(key("web")),
         ..failed("")
     };

@@ -1,6 +1,5 @@
-//! Many schedules at once: who fires next, and who is due. Every id has one next time, computed
-//! when it last fired, so a wake-up costs as much as there is due and not as much as there is.
-//! Never computes a time itself, and never looks at a clock.
+//! A priority queue of next ticks. The cost of a wake-up grows with the number of due ids, not with
+//! the number of all ids. Computes no time and reads no clock.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +10,7 @@ use chrono::{DateTime, Utc};
 #[derive(Debug, Clone)]
 pub struct Agenda<Id> {
     times: BTreeMap<Id, DateTime<Utc>>,
-    /// Who fires at a time. Most services share few times, so the times are few; never empty.
+    /// The ids that are due at each time. No set is empty. Most services share a few times.
     queue: BTreeMap<DateTime<Utc>, BTreeSet<Id>>,
 }
 
@@ -32,7 +31,7 @@ impl<Id: Ord + Clone> Agenda<Id> {
         self.queue.entry(next).or_default().insert(id);
     }
 
-    /// Forgets `id`; its next time if it had one.
+    /// Removes `id` and returns its next time.
     pub fn remove(&mut self, id: &Id) -> Option<DateTime<Utc>> {
         let next = self.times.remove(id)?;
         self.leave(next, id);
@@ -48,7 +47,7 @@ impl<Id: Ord + Clone> Agenda<Id> {
         }
     }
 
-    /// The earliest time and whose it is.
+    /// The earliest time and its id.
     #[must_use]
     pub fn next(&self) -> Option<(DateTime<Utc>, &Id)> {
         let (next, ids) = self.queue.first_key_value()?;
@@ -61,20 +60,20 @@ impl<Id: Ord + Clone> Agenda<Id> {
         self.times.get(id).copied()
     }
 
-    /// How many ids have a next time.
+    /// The number of scheduled ids.
     #[must_use]
     pub fn len(&self) -> usize {
         self.times.len()
     }
 
-    /// Whether nothing is scheduled.
+    /// Returns true if nothing is scheduled.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.times.is_empty()
     }
 
-    /// Takes out whoever is due at `now`, earliest first. Each id comes once, however many of its
-    /// times have passed: what was missed during suspend or a clock step becomes one run.
+    /// Removes and returns the ids that are due at `now`, earliest first. Each id comes once, so
+    /// ticks missed during a suspend or a clock step become one run.
     pub fn pop_due(&mut self, now: DateTime<Utc>) -> Vec<Id> {
         let mut due = Vec::new();
         while let Some(group) = self.queue.first_entry().filter(|group| *group.key() <= now) {
@@ -86,8 +85,8 @@ impl<Id: Ord + Clone> Agenda<Id> {
         due
     }
 
-    /// Computes every next time again: after the wall clock was set, or a zone changed. `next`
-    /// answers for one id; who has no next time leaves the agenda.
+    /// Replaces every time with the result of `next`, after the clock was set or the zone changed.
+    /// An id without a next time is removed.
     pub fn reschedule(&mut self, mut next: impl FnMut(&Id) -> Option<DateTime<Utc>>) {
         self.queue.clear();
         for id in std::mem::take(&mut self.times).into_keys() {

@@ -1,6 +1,6 @@
-//! The calendar: on which days a day of month, a month and a day of week meet. The `cron` crate
-//! knows the calendar; it is only ever asked about days written out one by one, in its own
-//! numbering, and never about times or zones, where its rules are not Vixie's.
+//! Finds the days that match a day of month, a month and a day of week. The `cron` crate does the
+//! calendar arithmetic. It gets only explicit lists of days in its own numbering, never times or
+//! zones, where its rules differ from Vixie's.
 
 use std::cell::RefCell;
 use std::str::FromStr;
@@ -9,69 +9,71 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveTime, TimeDelta, Utc};
 
-use super::ScheduleError;
-use super::field::Field;
+use super::error::ScheduleError;
+use super::field::CronField;
 
 /// The years the crate can be asked about directly; it knows none before 1970 or after 2100.
 const KNOWN: std::ops::RangeInclusive<i32> = 1970..=2099;
 
-/// How many years may pass between two matches: 29 February on a given weekday waits 28 years, or
-/// 40 across a century that is not a leap year. One more, because the first may have begun.
+/// The most years between two matches: 29 February on a given weekday takes 28 years, or 40 across
+/// a century that is not a leap year. One more, because the first may have begun.
 const YEARS_MAX: u32 = 41;
 
-/// So many answers are kept of one moment: searching more takes as long as asking.
+/// The size of the cache of one moment. Searching a larger one is as slow as asking the crate.
 const ANSWERS_MAX: usize = 32;
 
-/// Days, as an unrestricted set or as the union of what the schedules inside name.
+/// The days on which a schedule fires.
 #[derive(Debug, Clone)]
 pub(super) enum Days {
     Every,
-    Listed(Listed),
+    Listed(ListedDays),
 }
 
 /// One schedule of the crate, or two when a date or a weekday is enough.
 #[derive(Debug)]
-pub(super) struct Listed {
-    /// Shared: a configuration and the scheduler have the same, and each takes half a kilobyte.
+pub(super) struct ListedDays {
+    /// Shared between the configuration and the scheduler, since each takes half a kilobyte.
     schedules: Arc<[cron::Schedule]>,
-    /// Tells these days from others: all that they were made of.
+    /// The cache key: the bits of all three fields.
     key: u64,
     last: LastAnswer,
 }
 
-impl Clone for Listed {
+impl Clone for ListedDays {
     fn clone(&self) -> Self {
         let (schedules, last) = (Arc::clone(&self.schedules), LastAnswer::default());
-        Listed { schedules, key: self.key, last }
+        ListedDays { schedules, key: self.key, last }
     }
 }
 
-impl Listed {
+impl ListedDays {
     fn next_from(&self, from: NaiveDate, answers: &Answers) -> Option<NaiveDate> {
         if let Some(day) = self.last.recall(from) {
             return Some(day);
         }
         let ask = || self.schedules.iter().filter_map(|schedule| next_from(schedule, from)).min();
-        let found = answers.of(self.key, from, ask)?;
+        let found = answers.get_or_insert(self.key, from, ask)?;
         self.last.keep(from, found);
         Some(found)
     }
 }
 
-/// What the calendar said to all schedules that were asked about one moment: of thousands, most name
-/// the same few days.
+/// A cache of calendar lookups for all schedules at one moment. Of thousands of schedules, most
+/// name the same few days.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Answers(RefCell<Vec<(u64, NaiveDate, Option<NaiveDate>)>>);
 
 impl Answers {
-    fn of(
+    fn get_or_insert(
         &self,
         key: u64,
         from: NaiveDate,
         ask: impl FnOnce() -> Option<NaiveDate>,
     ) -> Option<NaiveDate> {
         let mut known = self.0.borrow_mut();
-        if let Some((_, _, found)) = known.iter().find(|one| (one.0, one.1) == (key, from)) {
+        if let Some((_, _, found)) =
+            known.iter().find(|(days, start, _)| (*days, *start) == (key, from))
+        {
             return *found;
         }
         let found = ask();
@@ -82,14 +84,14 @@ impl Answers {
     }
 }
 
-/// The last question and its answer, in one word so that threads cannot tear it: the first listed
-/// day from Monday on, if that is Friday, is Friday from Tuesday on too. The crate takes a good
-/// half microsecond a question, and a daemon asks about the same few days over and over.
+/// The last lookup and its result, packed into one atomic word. It answers for every day between
+/// the two: if the next match from Monday is Friday, so is the next from Tuesday. The crate takes
+/// over half a microsecond per lookup, and a daemon repeats the same few.
 #[derive(Debug)]
 struct LastAnswer(AtomicU64);
 
 impl Default for LastAnswer {
-    /// An answer before its question: no day lies between.
+    /// An empty range, which answers for no day.
     fn default() -> Self {
         LastAnswer(AtomicU64::new(pack(1, 0)))
     }
@@ -115,23 +117,23 @@ fn pack(asked: i32, answer: i32) -> u64 {
 }
 
 fn unpack(word: u64) -> [i32; 2] {
-    let half = |bits: u64| u32::try_from(bits & 0xFFFF_FFFF).unwrap_or_default().cast_signed();
-    [half(word >> 32), half(word)]
+    [word >> 32, word & 0xFFFF_FFFF]
+        .map(|half| u32::try_from(half).unwrap_or_default().cast_signed())
 }
 
 impl Days {
-    /// `at` is where the day of month begins in the whole text.
+    /// Combines the three fields. `at` is the offset of the day of month in the whole text.
     ///
-    /// When neither day field begins with `*`, either is enough; otherwise both must match, which
-    /// a bare `*` always does.
+    /// If neither day field begins with `*`, either is enough; otherwise both must match, which a
+    /// bare `*` always does.
     pub(super) fn new(
-        date: Field,
-        month: Field,
-        weekday: Field,
+        date: CronField,
+        month: CronField,
+        weekday: CronField,
         at: usize,
     ) -> Result<Days, ScheduleError> {
-        let every_date = Field { bits: 0xFFFF_FFFE, star: true };
-        let every_weekday = Field { bits: 0x7F, star: true };
+        let every_date = CronField { bits: 0xFFFF_FFFE, star: true };
+        let every_weekday = CronField { bits: 0x7F, star: true };
         let every_month = 0x1FFE;
         if (date.bits, month.bits, weekday.bits) == (every_date.bits, every_month, 0x7F) {
             return Ok(Days::Every);
@@ -151,7 +153,7 @@ impl Days {
         }
         let key = date.bits << 32 | month.bits << 16 | weekday.bits << 1 | u64::from(either);
         let (schedules, last) = (listed.into(), LastAnswer::default());
-        Ok(Days::Listed(Listed { schedules, key, last }))
+        Ok(Days::Listed(ListedDays { schedules, key, last }))
     }
 
     /// The first matching day, `from` included.
@@ -163,8 +165,8 @@ impl Days {
     }
 }
 
-/// Whether any of the dates comes in any of the months.
-fn exists(date: Field, month: Field) -> bool {
+/// Returns true if any of the dates occurs in any of the months.
+fn exists(date: CronField, month: CronField) -> bool {
     let first = date.numbers().next().unwrap_or(u8::MAX);
     month.numbers().any(|month| {
         first
@@ -176,20 +178,25 @@ fn exists(date: Field, month: Field) -> bool {
     })
 }
 
-/// Midnight on these days. Sunday is 1 in the crate's week.
-fn ask_for(date: Field, month: Field, weekday: Field) -> Result<cron::Schedule, ScheduleError> {
-    let list = |numbers: &mut dyn Iterator<Item = u8>| {
-        numbers.map(|number| number.to_string()).collect::<Vec<_>>().join(",")
-    };
+/// Builds the crate's schedule for midnight on these days. Sunday is 1 in the crate's week.
+fn ask_for(
+    date: CronField,
+    month: CronField,
+    weekday: CronField,
+) -> Result<cron::Schedule, ScheduleError> {
     let text = format!(
         "0 0 0 {} {} {} *",
-        list(&mut date.numbers()),
-        list(&mut month.numbers()),
-        list(&mut weekday.numbers().map(|number| number + 1)),
+        list(date.numbers()),
+        list(month.numbers()),
+        list(weekday.numbers().map(|number| number + 1)),
     );
     cron::Schedule::from_str(&text).map_err(|error| {
         ScheduleError::new(0, format!("the calendar does not take `{text}`: {error}"))
     })
+}
+
+fn list(numbers: impl Iterator<Item = u8>) -> String {
+    numbers.map(|number| number.to_string()).collect::<Vec<_>>().join(",")
 }
 
 fn next_from(schedule: &cron::Schedule, from: NaiveDate) -> Option<NaiveDate> {

@@ -1,4 +1,4 @@
-//! Why a schedule was refused, and where in its text. Never the schedule itself.
+//! The error of parsing a schedule, with its position in the text.
 
 use std::fmt;
 
@@ -7,9 +7,9 @@ use std::fmt;
 pub struct ScheduleError {
     /// Byte offset into the text handed to `parse`; it may be the length of the text.
     pub offset: usize,
-    /// What is wrong, naming the field and quoting the piece.
+    /// The message, which names the field and quotes the faulty part.
     pub message: String,
-    /// What to write instead, where there is something to propose.
+    /// A suggested correction.
     pub hint: Option<String>,
 }
 

@@ -3,8 +3,8 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::ScheduleError;
-use crate::decide::duration::{BadDuration, Fault, parse_ns};
+use super::error::ScheduleError;
+use crate::decide::duration::{BadDuration, DurationFault, parse_ns};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
@@ -53,17 +53,19 @@ fn nanos_of(delta: TimeDelta) -> i128 {
     i128::from(delta.num_seconds()) * NANOS_PER_SECOND + i128::from(delta.subsec_nanos())
 }
 
-/// What is wrong with a period, in words; `at` is where its text begins.
+/// Words the error of a period whose text begins at `at`.
 fn explain(bad: BadDuration, at: usize) -> ScheduleError {
     let at = at + bad.offset;
     match bad.fault {
-        Fault::Empty => ScheduleError::new(at, "`@every` needs a duration")
+        DurationFault::Empty => ScheduleError::new(at, "`@every` needs a duration")
             .hint("for example `@every 90s` or `@every 1h30m`"),
-        Fault::NotANumber(part) => ScheduleError::new(at, format!("`{part}` is not a duration"))
-            .hint("write `90s`, `1h30m`, `1.5h` or `2d`"),
-        Fault::NoUnit(number) => ScheduleError::new(at, format!("`{number}` has no unit"))
+        DurationFault::NotANumber(part) => {
+            ScheduleError::new(at, format!("`{part}` is not a duration"))
+                .hint("write `90s`, `1h30m`, `1.5h` or `2d`")
+        }
+        DurationFault::NoUnit(number) => ScheduleError::new(at, format!("`{number}` has no unit"))
             .hint(format!("write `{number}s` for seconds or `{number}m` for minutes")),
-        Fault::UnknownUnit(unit) => {
+        DurationFault::UnknownUnit(unit) => {
             ScheduleError::new(at, format!("`{}` is not a unit of time", unit.trim()))
                 .hint("units are ns, us, ms, s, m, h and d, without blanks: `1h30m`")
         }

@@ -1,10 +1,9 @@
-//! One cron field, from text to a set of numbers, as strict as Vixie cron and where Vixie cron
-//! accepts what can only be a mistake (a range that runs backwards, a step beyond the field),
-//! stricter. Never knows about the other fields.
+//! Parses one cron field into a set of numbers. Stricter than Vixie cron only about clear mistakes:
+//! a range that runs backwards, a step beyond the field. Knows nothing of the other fields.
 
-use super::ScheduleError;
+use super::error::ScheduleError;
 
-/// Which of the five fields.
+/// One of the five fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unit {
     Minute,
@@ -54,18 +53,18 @@ impl Unit {
     }
 }
 
-/// The numbers a field stands for, and how it begins.
+/// A parsed cron field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Field {
+pub(super) struct CronField {
     /// Bit n is set when the number n is in; Sunday is bit 0 alone.
     pub(super) bits: u64,
     /// Vixie's star flag: the text begins with `*`, so `*/2` has it too.
     pub(super) star: bool,
 }
 
-impl Field {
+impl CronField {
     /// Reads one field; `at` is where it begins in the whole text.
-    pub(super) fn parse(unit: Unit, text: &str, at: usize) -> Result<Field, ScheduleError> {
+    pub(super) fn parse(unit: Unit, text: &str, at: usize) -> Result<CronField, ScheduleError> {
         let mut bits = 0;
         let mut start = 0;
         for item in text.split(',') {
@@ -75,7 +74,7 @@ impl Field {
         if unit == Unit::DayOfWeek && bits & (1 << 7) != 0 {
             bits = (bits & !(1 << 7)) | 1;
         }
-        Ok(Field { bits, star: text.starts_with('*') })
+        Ok(CronField { bits, star: text.starts_with('*') })
     }
 
     /// The numbers, smallest first.

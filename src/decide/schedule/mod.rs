@@ -1,12 +1,12 @@
-//! When a service is due: five cron fields as Vixie cron reads them, their `@` names, and
-//! `@every`. Never asks what time it is and never reads a zone by itself: both are handed in.
+//! Schedules: five cron fields as Vixie cron reads them, their `@` names, and `@every`. Reads
+//! neither the clock nor the time zone; the caller passes both.
 //!
 //! - [`field`]: one cron field, from text to a set of numbers.
 //! - [`vixie`]: the five fields together: the next wall-clock time.
 //! - [`days`]: the calendar: on which days a pair of day fields and a month field meet.
 //! - [`wall`]: from wall-clock times to instants, through the gaps and repeats of a zone.
-//! - [`every`]: `@every`, whole arithmetic on an anchor.
-//! - [`agenda`]: many schedules at once: who is next, and who is due.
+//! - [`every`]: `@every`, integer arithmetic on an anchor.
+//! - [`agenda`]: the queue of next ticks.
 
 pub mod agenda;
 mod days;
@@ -56,8 +56,8 @@ impl Schedule {
     /// Reads a schedule: five cron fields, a name such as `@daily`, or `@every DURATION`.
     ///
     /// # Errors
-    /// When the text is not one of these, and when no calendar has a day that matches it (30
-    /// February): a schedule that was accepted has a next time.
+    /// Fails for any other text, and for a day that never occurs (30 February). An accepted
+    /// schedule therefore has a next time.
     pub fn parse(text: &str) -> Result<Schedule, ScheduleError> {
         let trimmed = text.trim();
         let at = text.len() - text.trim_start().len();
@@ -100,7 +100,7 @@ impl Schedule {
         }
     }
 
-    /// What is legal here and yet likely to surprise, one sentence each.
+    /// Warnings about legal but surprising expressions, one sentence each.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         match &self.kind {
@@ -115,7 +115,7 @@ impl Schedule {
         &self.text
     }
 
-    /// Whether this is `@every`, the one kind whose times depend on an anchor.
+    /// Returns true for `@every`, the only kind whose times depend on an anchor.
     #[must_use]
     pub fn needs_anchor(&self) -> bool {
         matches!(self.kind, Kind::Every(_))

@@ -3,9 +3,9 @@
 
 use chrono::{Days as DayCount, NaiveDateTime, NaiveTime, Timelike};
 
-use super::ScheduleError;
 use super::days::{Answers, Days};
-use super::field::{Field, UNITS, Unit};
+use super::error::ScheduleError;
+use super::field::{CronField, UNITS, Unit};
 
 /// Five parsed fields.
 #[derive(Debug, Clone)]
@@ -19,7 +19,7 @@ pub(super) struct Cron {
     warning: Option<String>,
 }
 
-/// What a change of the clock does to a job, cronie's rule.
+/// The behaviour of a job when the clock changes, by cronie's rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pace {
     /// Neither the minute nor the hour begins with `*`: runs once for each time it names, right
@@ -33,9 +33,9 @@ impl Cron {
     /// Reads five fields; `at` is where they begin in the whole text.
     pub(super) fn parse(text: &str, at: usize) -> Result<Cron, ScheduleError> {
         let words = split(text, at)?;
-        let mut fields = [Field { bits: 0, star: false }; 5];
+        let mut fields = [CronField { bits: 0, star: false }; 5];
         for ((unit, (start, word)), slot) in UNITS.iter().zip(&words).zip(&mut fields) {
-            *slot = Field::parse(*unit, word, *start)?;
+            *slot = CronField::parse(*unit, word, *start)?;
         }
         let [minute, hour, date, month, weekday] = fields;
         let pace = match minute.star || hour.star {
@@ -97,7 +97,7 @@ fn clock(hour: u32, minute: u32) -> Option<NaiveTime> {
     NaiveTime::from_hms_opt(hour, minute, 0)
 }
 
-/// Exactly five words, each with where it begins.
+/// Splits the text into exactly five words, each with its offset.
 fn split(text: &str, at: usize) -> Result<[(usize, &str); 5], ScheduleError> {
     let mut words = Vec::new();
     let mut rest = text;
@@ -128,12 +128,12 @@ fn split(text: &str, at: usize) -> Result<[(usize, &str); 5], ScheduleError> {
     })
 }
 
-/// `*/2` beside a weekday: many crons read "either", Vixie's star flag makes it "both".
+/// Warns of `*/2` beside a weekday: many crons read "either", Vixie's star flag makes it "both".
 fn star_rule_warning(
     date_text: &str,
     weekday_text: &str,
-    date: Field,
-    weekday: Field,
+    date: CronField,
+    weekday: CronField,
 ) -> Option<String> {
     const EVERY_DATE: u64 = 0xFFFF_FFFE;
     const EVERY_WEEKDAY: u64 = 0x7F;
@@ -146,7 +146,7 @@ fn star_rule_warning(
     };
     Some(format!(
         "`{stepped}` in the {} field begins with `*`, so a day must match it and `{other}`, as in \
-         Vixie cron; write the numbers out if either is meant to do",
+         Vixie cron; write the numbers out if either should be enough",
         unit.name()
     ))
 }

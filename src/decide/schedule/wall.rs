@@ -1,10 +1,10 @@
-//! From wall-clock times to instants: the skipped and the repeated hours of a zone, by cronie's
-//! rule. Never goes backwards: what it returns is later than what it was asked about.
+//! Maps wall-clock times to instants through the skipped and repeated hours of a zone, by cronie's
+//! rule. A result is always later than the instant it was computed from.
 //!
-//! A zone is asked one question only, its offset at an instant. What chrono makes of a wall-clock
-//! time is not used: it calls the last second before a repeated hour ambiguous and does not keep
-//! the order of the two answers. It is assumed that a zone changes its offset at most once in two
-//! days; the shortest distance in the whole zone database is four days (Freetown, 1939).
+//! Only a zone's offset at an instant is used. Chrono's own mapping is not: it calls the last
+//! second before a repeated hour ambiguous and does not keep the order of the two answers. A zone
+//! is assumed to change its offset at most once in two days; the shortest distance in the zone
+//! database is four days (Freetown, 1939).
 
 use chrono::{DateTime, NaiveDateTime, Offset, TimeDelta, TimeZone, Utc};
 
@@ -18,22 +18,22 @@ const DAY: TimeDelta = TimeDelta::days(1);
 /// The smallest step of a clock; turns "strictly after" into "at or after".
 const TICK: TimeDelta = TimeDelta::nanoseconds(1);
 
-/// How many skipped hours in a row a job that follows the clock may name before it counts as never
-/// running; one a year is the worst there is.
+/// The number of consecutive matches in skipped hours after which a job that follows the clock
+/// counts as never running. At worst there is one a year.
 const GAPS_MAX: usize = 64;
 
-/// An instant in a zone, looked at once for all the schedules that are asked about it.
+/// An instant in a zone, with the lookups that all schedules share.
 #[derive(Debug, Clone)]
 pub struct Moment<'z, Z> {
     after: DateTime<Utc>,
     zone: &'z Z,
-    calm: Option<Calm>,
+    steady: Option<SteadyOffset>,
     answers: Answers,
 }
 
-/// No change of the clock within a day on either side, which is so on all but a few days of a year.
+/// A span with no clock change within a day on either side, as on all but a few days of a year.
 #[derive(Debug, Clone, Copy)]
-struct Calm {
+struct SteadyOffset {
     /// Seconds east of UTC.
     offset: i32,
     wall: NaiveDateTime,
@@ -41,9 +41,9 @@ struct Calm {
 }
 
 impl<'z, Z: TimeZone> Moment<'z, Z> {
-    /// Asks `zone` what its clocks do around `after`.
+    /// Looks up the offsets of `zone` around `after`.
     pub fn new(after: DateTime<Utc>, zone: &'z Z) -> Self {
-        Moment { after, zone, calm: calm(after, &Clock { zone }), answers: Answers::default() }
+        Moment { after, zone, steady: steady(after, &Clock { zone }), answers: Answers::default() }
     }
 
     /// The instant itself.
@@ -55,11 +55,11 @@ impl<'z, Z: TimeZone> Moment<'z, Z> {
     /// The first time `cron` fires strictly after this moment on the clocks of its zone.
     pub(super) fn next_of(&self, cron: &Cron) -> Option<DateTime<Utc>> {
         let clock = Clock { zone: self.zone };
-        let next = match (self.calm, cron.pace()) {
-            (Some(calm), _) => {
-                let next = cron.next_wall(calm.wall, &self.answers)?;
-                let instant = instant_at(next, calm.offset)?;
-                if instant <= calm.until {
+        let next = match (self.steady, cron.pace()) {
+            (Some(steady), _) => {
+                let next = cron.next_wall(steady.wall, &self.answers)?;
+                let instant = instant_at(next, steady.offset)?;
+                if instant <= steady.until {
                     return Some(instant);
                 }
                 next
@@ -76,17 +76,17 @@ impl<'z, Z: TimeZone> Moment<'z, Z> {
     }
 }
 
-fn calm<Z: TimeZone>(after: DateTime<Utc>, clock: &Clock<'_, Z>) -> Option<Calm> {
+fn steady<Z: TimeZone>(after: DateTime<Utc>, clock: &Clock<'_, Z>) -> Option<SteadyOffset> {
     let until = after.checked_add_signed(DAY)?;
     let offset = clock.offset(after.checked_sub_signed(DAY)?);
     match offset == clock.offset(until) {
-        true => Some(Calm { offset, wall: wall_at(after, offset)?, until }),
+        true => Some(SteadyOffset { offset, wall: wall_at(after, offset)?, until }),
         false => None,
     }
 }
 
-/// The next matching time of a job that follows the clock, near a change of that clock: when it is
-/// about to be set back, it will show again what it has shown before.
+/// The next match of a job that follows the clock, near a clock change. A clock that is set back
+/// repeats earlier times.
 fn next_following<Z: TimeZone>(
     cron: &Cron,
     after: DateTime<Utc>,
@@ -134,20 +134,20 @@ pub(in crate::decide) struct Change {
 }
 
 impl Change {
-    /// What the wall clock was about to show when it was changed.
+    /// The wall-clock time of the change, by the old offset.
     pub fn wall_before(&self) -> Option<NaiveDateTime> {
         wall_at(self.at, self.offset_before)
     }
 
-    /// What it showed instead.
+    /// The wall-clock time of the change, by the new offset.
     pub fn wall_after(&self) -> Option<NaiveDateTime> {
         wall_at(self.at, self.offset_after)
     }
 }
 
-/// The clock on the wall of a zone.
+/// The wall clock of a zone.
 pub(in crate::decide) struct Clock<'a, Z> {
-    /// Which clock.
+    /// The time zone.
     pub zone: &'a Z,
 }
 
@@ -157,13 +157,13 @@ impl<Z: TimeZone> Clock<'_, Z> {
         self.zone.offset_from_utc_datetime(&at.naive_utc()).fix().local_minus_utc()
     }
 
-    /// What it shows.
+    /// The wall-clock time at an instant.
     pub fn wall(&self, at: DateTime<Utc>) -> Option<NaiveDateTime> {
         wall_at(at, self.offset(at))
     }
 
-    /// The latest time the clock has shown by `at`. In an hour that comes the second time that is
-    /// just before the hour's end, and no fixed time in it runs again.
+    /// The latest time the clock has shown by `at`. During the repeat of an hour this is the end of
+    /// that hour, so that no fixed time in it runs twice.
     fn reached_by(&self, at: DateTime<Utc>) -> Option<NaiveDateTime> {
         let shown = self.wall(at)?;
         match self.change_between(at.checked_sub_signed(DAY)?, at) {

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Apply, Work};
-use crate::decide::plan::{Action, Desired, DesiredStack, Kind, ServiceKey, changed_topology};
+use crate::decide::plan::{
+    Action, DangerKind, Desired, DesiredStack, ServiceKey, changed_topology,
+};
 use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected};
 use crate::problem::foreign::engine::is_network_gone;
@@ -17,7 +19,7 @@ const PROJECT: &str = "com.docker.compose.project";
 /// The networks of a stack that are declared otherwise than they were made.
 fn changed_networks<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(String, &'s str)> {
     let changed = changed_topology(stack, &record.memory()).into_iter();
-    let changed = changed.filter(|danger| danger.kind == Kind::Network);
+    let changed = changed.filter(|danger| danger.kind == DangerKind::Network);
     let named = changed.filter_map(|danger| {
         let real = stack.real_names.get(&danger.topology)?;
         Some((danger.topology, real.as_str()))

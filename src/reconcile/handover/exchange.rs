@@ -87,7 +87,8 @@ impl Exchange {
     /// Containers of others that give way to a service.
     #[must_use]
     pub fn given_to(&self, own: &str) -> Vec<ContainerId> {
-        let given = self.things.iter().filter(|one| one.over.taker.0 == own && one.over.is_given);
+        let given =
+            self.things.iter().filter(|one| one.over.taker.service == own && one.over.is_given);
         let given = given.filter(|one| self.agreed.contains(&one.over.giver));
         given.map(|one| one.container.clone()).collect()
     }
@@ -95,13 +96,19 @@ impl Exchange {
     /// Who gives something to a service.
     #[must_use]
     pub fn givers(&self, own: &str) -> BTreeSet<String> {
-        self.happen().filter(|one| one.taker.0 == own).map(|one| one.giver.0.clone()).collect()
+        self.happen()
+            .filter(|one| one.taker.service == own)
+            .map(|one| one.giver.service.clone())
+            .collect()
     }
 
     /// Who is given something by a service.
     #[must_use]
     pub fn takers(&self, own: &str) -> BTreeSet<String> {
-        self.happen().filter(|one| one.giver.0 == own).map(|one| one.taker.0.clone()).collect()
+        self.happen()
+            .filter(|one| one.giver.service == own)
+            .map(|one| one.taker.service.clone())
+            .collect()
     }
 
     /// Those of the takers who have to fetch an image for it.
@@ -126,21 +133,23 @@ impl Exchange {
             let resolution = format!("`renew plan --service {service}` says what that one lacks");
             kept.insert(giver.clone(), Problem::engine(Cause::NotReached, message, resolution));
         }
-        let own = self.things.iter().map(|one| &one.over).filter(|one| one.giver.0 == own);
+        let own = self.things.iter().map(|one| &one.over).filter(|one| one.giver.service == own);
         let stays = |side| !self.agreed.contains(side);
         let own = own.filter(|one| one.is_given && stays(&one.giver) && stays(&one.taker));
-        kept.extend(own.map(|one| (one.giver.1.clone(), waits_for(one))));
+        kept.extend(own.map(|one| (one.giver.key.clone(), waits_for(one))));
         kept
     }
 
     /// The same where another run of the taker is in the way.
     #[must_use]
     pub fn kept_from(&self, own: &str, taker: &str, busy: &Problem) -> Doomed {
-        let given = self.happen().filter(|one| one.giver.0 == own && one.taker.0 == taker);
+        let given =
+            self.happen().filter(|one| one.giver.service == own && one.taker.service == taker);
         let keeps = |one: &HandOver<Claim>| {
-            let message = format!("{} keeps {}: {}", one.giver.1.service, one.thing, busy.message);
+            let message =
+                format!("{} keeps {}: {}", one.giver.key.service, one.thing, busy.message);
             let problem = Problem::engine(Cause::NotReached, message, "the next run gives it up");
-            (one.giver.1.clone(), problem)
+            (one.giver.key.clone(), problem)
         };
         given.map(keeps).collect()
     }
@@ -148,9 +157,9 @@ impl Exchange {
 
 /// A taker is said by name: the way out is there.
 fn waits_for(one: &HandOver<Claim>) -> Problem {
-    let HandOver { thing, giver, taker: (service, ServiceKey { service: taker, .. }), .. } = one;
-    let until = format!("{taker} of {service} can be made, which takes it over");
-    let message = format!("{} keeps {thing} until {until}", giver.1.service);
+    let HandOver { thing, giver, taker: Side { service, key }, .. } = one;
+    let until = format!("{} of {service} can be made, which takes it over", key.service);
+    let message = format!("{} keeps {thing} until {until}", giver.key.service);
     let resolution = format!(
         "`renew why {service}` says what keeps that one; should both wait for each other, have one of \
          them give it up in a push of its own"
@@ -166,7 +175,7 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[Owned<'_>]) -> Vec<
         let model = stack.model();
         for (name, value) in model.services().filter(|(_, value)| model.replicas(value) > 0) {
             let key = ServiceKey::new(stack.project(), name);
-            let taker = (service.to_owned(), key.clone());
+            let taker = Side { service: service.to_owned(), key: key.clone() };
             let own = |(_, one): &&Owned<'_>| one.belongs_to(&key);
             let own: Vec<&Container> = containers.iter().filter(own).map(|(_, one)| *one).collect();
             for claim in needed(model, value) {
@@ -176,7 +185,7 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[Owned<'_>]) -> Vec<
                 let theirs = containers.iter().filter(|(owner, _)| owner != service);
                 things.extend(theirs.filter(|(_, one)| claim.is_of(one)).map(|(owner, one)| {
                     let key = one.key();
-                    let giver = (owner.clone(), key);
+                    let giver = Side { service: owner.clone(), key };
                     let (thing, taker) = (claim.clone(), taker.clone());
                     let over = HandOver { thing, giver, is_given: false, taker };
                     Thing { container: one.id.clone(), over }

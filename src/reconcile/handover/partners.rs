@@ -41,14 +41,14 @@ pub fn exchange(
         .filter(|(one, claim)| outlook.gives_up(one, claim))
         .collect();
     let mut things = wanted(own, target, &owned);
-    things.retain(|thing| outlook.takes(&thing.over.taker.1, &thing.over.thing));
+    things.retain(|thing| outlook.takes(&thing.over.taker.key, &thing.over.thing));
     if given.is_empty() && things.is_empty() {
         return Ok(Exchange::default());
     }
     let unknown = wanted_by_others(cx, own, (&given, &owned), &mut things);
     let outlooks = outlooks(cx, own, outlook, outlook_of, &things);
     things.retain(|one| {
-        outlooks.get(&one.over.taker.0).is_some_and(|o| o.is_awaited(&one.over.taker.1))
+        outlooks.get(&one.over.taker.service).is_some_and(|o| o.is_awaited(&one.over.taker.key))
     });
     let by_id: BTreeMap<&ContainerId, &Container> =
         containers.iter().map(|one| (&one.id, one)).collect();
@@ -56,7 +56,8 @@ pub fn exchange(
         let gives_up = |outlook: &Outlook| {
             by_id.get(container).is_some_and(|one| outlook.gives_up(one, &over.thing))
         };
-        let giver = outlooks.get(&over.giver.0).filter(|_| !cx.lineup.has_run(&over.giver.0));
+        let giver =
+            outlooks.get(&over.giver.service).filter(|_| !cx.lineup.has_run(&over.giver.service));
         over.is_given = giver.is_some_and(gives_up);
     }
     // What nobody gives up, several are to write.
@@ -67,7 +68,7 @@ pub fn exchange(
     let given = things.iter().filter(|one| one.over.is_given);
     let unable = unable(&given.map(|one| one.container.clone()).collect::<Vec<_>>())?;
     let mut able = able(cx, &outlooks, &things);
-    able.retain(|side| side.0 != own || !unable.contains_key(&side.1));
+    able.retain(|side| side.service != own || !unable.contains_key(&side.key));
     let all: Vec<HandOver<Claim>> = things.iter().map(|one| one.over.clone()).collect();
     let pulls = |outlook: &Outlook| outlook.actions.iter().any(|action| action.pull);
     let fetching = outlooks.iter().filter(|(_, outlook)| pulls(outlook));
@@ -106,8 +107,9 @@ fn able(
     things: &[Thing],
 ) -> BTreeSet<Side> {
     let takes = |one: &&HandOver<Claim>| {
-        let outlook = outlooks.get(&one.taker.0).filter(|_| !cx.lineup.has_run(&one.taker.0));
-        outlook.is_some_and(|outlook| outlook.takes(&one.taker.1, &one.thing))
+        let outlook =
+            outlooks.get(&one.taker.service).filter(|_| !cx.lineup.has_run(&one.taker.service));
+        outlook.is_some_and(|outlook| outlook.takes(&one.taker.key, &one.thing))
     };
     let all: Vec<&HandOver<Claim>> = things.iter().map(|one| &one.over).collect();
     let givers = all.iter().filter(|one| one.is_given).map(|one| &one.giver);
@@ -178,7 +180,7 @@ fn outlooks(
     outlook_of: impl Fn(&Service) -> Outlook,
     things: &[Thing],
 ) -> BTreeMap<String, Outlook> {
-    let sides = things.iter().flat_map(|one| [&one.over.giver.0, &one.over.taker.0]);
+    let sides = things.iter().flat_map(|one| [&one.over.giver.service, &one.over.taker.service]);
     let names: BTreeSet<&String> = sides.collect();
     let others = others(cx, own).filter(|other| names.contains(&other.name.to_string()));
     cx.supposes.set(true);

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::Model;
 use super::variables::plain;
-use crate::decide::plan::{Mounts, Source};
+use crate::decide::plan::{MountSource, Mounts};
 use crate::sys::fs::real;
 use crate::sys::path::normal;
 
@@ -18,10 +18,10 @@ impl Model<'_> {
         for volume in service["volumes"].as_array().into_iter().flatten() {
             let text = |key: &str| volume[key].as_str().map(plain).unwrap_or_default();
             let source = match (volume["type"].as_str().unwrap_or_default(), text("source")) {
-                ("volume", name) if name.is_empty() => Source::Anonymous(String::new()),
-                ("volume", name) => Source::Volume(self.real_name("volumes", &name)),
-                ("bind", path) => Source::Bind(real_text(&path)),
-                (kind, _) => Source::Other(kind.to_owned()),
+                ("volume", name) if name.is_empty() => MountSource::Anonymous(String::new()),
+                ("volume", name) => MountSource::Volume(self.real_name("volumes", &name)),
+                ("bind", path) => MountSource::Bind(real_text(&path)),
+                (kind, _) => MountSource::Other(kind.to_owned()),
             };
             mounts.declared.insert(clean(&text("target")), source);
         }
@@ -31,7 +31,7 @@ impl Model<'_> {
         };
         for entry in in_memory {
             let target = entry.split(':').next().unwrap_or(entry);
-            mounts.declared.insert(clean(&plain(target)), Source::Other("tmpfs".to_owned()));
+            mounts.declared.insert(clean(&plain(target)), MountSource::Other("tmpfs".to_owned()));
         }
         for from in
             service["volumes_from"].as_array().into_iter().flatten().filter_map(Value::as_str)

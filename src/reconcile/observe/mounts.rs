@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
-use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, Source};
+use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, MountSource};
 use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
@@ -35,14 +35,14 @@ pub fn observed(
 ) -> Vec<Mount> {
     let of = |mount: &engine::ContainerMount| {
         let source = match mount.kind.as_str() {
-            "volume" if is_id(&mount.name) => Source::Anonymous(mount.name.clone()),
-            "volume" => Source::Volume(mount.name.clone()),
+            "volume" if is_id(&mount.name) => MountSource::Anonymous(mount.name.clone()),
+            "volume" => MountSource::Volume(mount.name.clone()),
             "bind" => {
                 let path = real(Path::new(&mount.source));
                 if holds_no_data(&path, top, files) {
                     return None;
                 }
-                Source::Bind(path.to_string_lossy().into_owned())
+                MountSource::Bind(path.to_string_lossy().into_owned())
             }
             _ => return None,
         };
@@ -82,7 +82,7 @@ pub fn ask_for_volumes(
         for container in containers.iter().filter(|c| c.project == stack.project) {
             let Some(service) = stack.services.get(&container.compose_service) else { continue };
             let undeclared = |mount: &Mount| {
-                let nameless = matches!(mount.source, Source::Anonymous(_));
+                let nameless = matches!(mount.source, MountSource::Anonymous(_));
                 nameless && !service.mounts.declared.contains_key(&mount.target)
             };
             let Some(fact) = images.get_mut(&service.image) else { continue };
@@ -105,7 +105,7 @@ mod tests {
     use std::path::Path;
 
     use super::{is_id, observed, real};
-    use crate::decide::plan::Source;
+    use crate::decide::plan::MountSource;
     use crate::docker::engine;
     use crate::reconcile::model::mounts::clean;
 
@@ -142,17 +142,17 @@ mod tests {
             writable,
         })
         .collect();
-        let found: Vec<Source> =
+        let found: Vec<MountSource> =
             observed(&mounts, &top, &files).into_iter().map(|mount| mount.source).collect();
-        let path = |name: &str| Source::Bind(top.join(name).display().to_string());
+        let path = |name: &str| MountSource::Bind(top.join(name).display().to_string());
         assert_eq!(
             found,
             [
                 path("data"),
                 path("own.db"),
                 path("gone"),
-                Source::Volume("p_data".to_owned()),
-                Source::Anonymous(id),
+                MountSource::Volume("p_data".to_owned()),
+                MountSource::Anonymous(id),
             ]
         );
     }

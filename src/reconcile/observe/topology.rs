@@ -1,6 +1,6 @@
 //! Forgets recorded networks and volumes whose old definition no longer matters.
 
-use crate::decide::plan::{Desired, DesiredStack, Kind, changed_topology};
+use crate::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -23,7 +23,7 @@ pub fn forget(
         for danger in changed_topology(stack, &memory) {
             let Some(real) = stack.real_names.get(&danger.topology) else { continue };
             let gone = match danger.kind {
-                Kind::Volume => {
+                DangerKind::Volume => {
                     record.accepted.contains(&danger.fingerprint)
                         || !host.engine()?.has_volume(real)?
                 }

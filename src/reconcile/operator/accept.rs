@@ -1,7 +1,7 @@
 //! `renew accept`: stores accepted dangers for the next run. Changes no container.
 
 use crate::config::Service;
-use crate::decide::plan::{Danger, Kind, ServiceKey, dangers, wanted};
+use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -24,7 +24,7 @@ impl Accepted {
     #[must_use]
     pub fn without_secrets(mut self) -> Accepted {
         for danger in self.now.iter_mut().chain(&mut self.before) {
-            danger.words = hide(&danger.words);
+            danger.description = hide(&danger.description);
             danger.way_out = hide(&danger.way_out);
         }
         self
@@ -69,16 +69,16 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let actions = wanted(&run.desired, &memory, &sight.observed);
     let mut found = dangers(&run.desired, &memory, &sight.observed);
     let stands = |danger: &Danger| match danger.kind {
-        Kind::ProjectMismatch => true,
+        DangerKind::ProjectMismatch => true,
         // It can be accepted before any change is refused for it.
-        Kind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
-        _ => actions.iter().any(|action| danger.lies_in(action)),
+        DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
+        _ => actions.iter().any(|action| danger.is_caused_by(action)),
     };
     // What was made otherwise and needs no change is made anew only for somebody who has nothing else to accept.
     let only_otherwise = !found.iter().any(stands);
-    found.retain(|one| stands(one) || only_otherwise && one.kind == Kind::MadeOtherwise);
+    found.retain(|one| stands(one) || only_otherwise && one.kind == DangerKind::MadeOtherwise);
     let (refused, found): (Vec<Danger>, Vec<Danger>) =
-        found.into_iter().partition(|danger| danger.kind == Kind::NotAllowed);
+        found.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
     let of = refused
         .iter()
         .flat_map(|one| one.services.iter().map(move |name| ServiceKey::new(&one.project, name)));

@@ -102,7 +102,7 @@ pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) 
         let key = refused
             .iter()
             .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;
-        let message = format!("{} is refused: {}", key.service, danger.words);
+        let message = format!("{} is refused: {}", key.service, danger.description);
         let way_out = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
         let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, way_out);
         (!record.accepted.contains(&danger.fingerprint)).then_some(problem)

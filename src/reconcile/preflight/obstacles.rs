@@ -76,12 +76,13 @@ impl Obstacles<'_> {
         };
         let past = self.record.service(&action.key());
         let had = |path: &String| past.is_some_and(|past| past.files.contains_key(path));
-        match (action.step, action.reason) {
-            (Step::Start, _) | (Step::Recreate, Reason::Unhealthy | Reason::Dependent) => {
+        match action.step {
+            Step::Recreate if action.follows() => true,
+            Step::Start | Step::Recreate => {
                 !declared.files.keys().filter(|p| self.held.touches(p)).all(had)
             }
-            (Step::Recreate | Step::Signal, _) => true,
-            (Step::Remove | Step::Nothing, _) => false,
+            Step::Signal => true,
+            Step::Remove | Step::Nothing => false,
         }
     }
 }

@@ -117,7 +117,7 @@ fn needs(declared: &Value) -> Vec<Need> {
     let tied = sharing::of(declared).into_iter().filter_map(|tie| match tie.parent {
         Parent::Container(of) => Some(Need {
             of: plain(&of),
-            words: tie.shared.words(),
+            words: tie.shared.phrase(),
             field: tie.shared.mode_key().unwrap_or("volumes_from"),
             alive: tie.shared != Shared::Volumes,
         }),

@@ -61,7 +61,23 @@ fn beside_git(action: &Action, story: &Story) -> Option<String> {
             Some(network) => format!("healed: {name} was not in its {network}"),
             None => format!("{name} shares something with what changed"),
         }),
-        _ => None,
+        Reason::Image
+        | Reason::Config
+        | Reason::Files
+        | Reason::Missing
+        | Reason::Orphan
+        | Reason::Settled
+        | Reason::Adopted
+        | Reason::Unknown
+        | Reason::Completed
+        | Reason::NeedsBuild
+        | Reason::Held
+        | Reason::Refused
+        | Reason::Observed
+        | Reason::Deferred
+        | Reason::Paused
+        | Reason::Quarantined
+        | Reason::Blocked => None,
     }
 }
 

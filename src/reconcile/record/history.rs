@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
 use crate::config::Config;
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
@@ -81,16 +81,7 @@ pub fn write_troubles(host: &Clients<'_>, config: &Config, problems: &[Problem])
 
 /// What is wanted and not done, of those that somebody has to know of.
 fn waits(action: &Action) -> Option<PendingService> {
-    let waits = match action.reason {
-        Reason::Quarantined
-        | Reason::Held
-        | Reason::Refused
-        | Reason::Observed
-        | Reason::Deferred
-        | Reason::Blocked
-        | Reason::NeedsBuild => action.step == Step::Nothing,
-        _ => false,
-    };
+    let waits = action.reason.is_pending() && action.step == Step::Nothing;
     waits.then(|| PendingService {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::outcome::{bad, outcome, unreached, waiting_for_files};
 use super::scripts::Scripts;
 use super::{Deeds, Purpose, Run};
-use crate::decide::plan::{Action, Reason, ServiceKey, Step, Waits};
+use crate::decide::plan::{Action, ServiceKey, Step, Waits};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::observe::Observation;
@@ -202,7 +202,7 @@ impl Run<'_> {
 
     /// Writes down what was seen for the first time, as long as the files are there that it was made from.
     fn keep_first_sight(&self) {
-        let is_first = self.record.memory().is_first_sight();
+        let is_first = self.record.memory().is_takeover();
         let Some(lock) = self.lock.filter(|_| is_first) else { return };
         if let Err(problem) = self.cx.state.store(lock, &self.record) {
             log::debug!("{problem}");
@@ -243,7 +243,7 @@ impl Run<'_> {
         };
         let mut back: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         let mut mounted = BTreeSet::new();
-        for key in kept.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
+        for key in kept.waits.by_service.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
             let past = self.record.service(key);
             let declared = self.desired.service(key).map(|declared| &declared.files);
             let files = past.map(|past| &past.files).into_iter().chain(declared);
@@ -264,7 +264,8 @@ impl Run<'_> {
     /// The files of those who do not wait.
     fn files_of_followers(&self, waits: &Waits) -> BTreeSet<String> {
         let follow = self.desired.stacks.iter().flat_map(|stack| {
-            let waits = |name: &str| waits.of.contains_key(&ServiceKey::new(&stack.project, name));
+            let waits =
+                |name: &str| waits.by_service.contains_key(&ServiceKey::new(&stack.project, name));
             stack.services.iter().filter(move |(name, _)| !waits(name)).map(|(_, one)| one)
         });
         follow.flat_map(|service| service.files.keys().cloned()).collect()
@@ -292,9 +293,7 @@ impl Run<'_> {
         report: &mut ServiceReport,
     ) {
         let (stacks, desired) = self.effective();
-        let stays = |action: &Action| {
-            matches!(action.reason, Reason::Refused | Reason::Deferred | Reason::Held)
-        };
+        let stays = |action: &Action| action.reason.keeps_commit();
         let arrived = self.in_force.is_none()
             && report.error.is_none()
             && held.0.is_empty()

@@ -173,7 +173,7 @@ impl Run<'_> {
 
     /// Whether a compose service is kept on, or put back to, what is in force.
     pub(super) fn restores(&self, key: &ServiceKey) -> bool {
-        let waits = self.in_force.as_ref().map(|kept| &kept.waits.of);
+        let waits = self.in_force.as_ref().map(|kept| &kept.waits.by_service);
         waits.and_then(|waits| waits.get(key)).is_some_and(Wait::restores)
     }
 

@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use super::{Purpose, Run};
 use crate::decide::plan::{ImageFact, ServiceKey, Wait, Waits};
-use crate::decide::quarantine::{self, AllFailed, Failed, Target};
+use crate::decide::quarantine::{self, AllFailed, QuarantinedTarget, ServiceTarget};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::source::target::short;
 use crate::state::Quarantine;
@@ -34,23 +34,23 @@ impl Run<'_> {
             let declared = stacks
                 .flat_map(|s| s.services.keys().map(|name| ServiceKey::new(&s.project, name)));
             let all = recorded.chain(declared);
-            waits.of = all.map(|key| (key, Wait::Hold(words.clone()))).collect();
+            waits.by_service = all.map(|key| (key, Wait::Hold(words.clone()))).collect();
         } else if !self.record.quarantine.is_empty() {
             let failed = self.failed();
-            waits.of = quarantine::waits(&failed, &self.desired, images, now);
+            waits.by_service = quarantine::waits(&failed, &self.desired, images, now);
         }
         for renamed in self.stacks.renamed.iter().filter(|_| self.purpose == Purpose::Follow) {
             if !self.record.accepted.contains(&renamed.fingerprint()) {
                 let wait = || Wait::Window(format!("project {} may take its place", renamed.to));
                 for name in &renamed.services {
                     let key = ServiceKey::new(&renamed.from, name);
-                    waits.of.entry(key).or_insert_with(wait);
+                    waits.by_service.entry(key).or_insert_with(wait);
                 }
             }
         }
         for key in &self.unmade {
             let wait = || Wait::Window("it can be made".to_owned());
-            waits.of.entry(key.clone()).or_insert_with(wait);
+            waits.by_service.entry(key.clone()).or_insert_with(wait);
         }
         waits
     }
@@ -62,8 +62,8 @@ impl Run<'_> {
         for (project, services) in &self.record.quarantine {
             for (name, list) in services {
                 let key = ServiceKey::new(project, name);
-                let one = |one: &Quarantine| Failed {
-                    target: Target {
+                let one = |one: &Quarantine| QuarantinedTarget {
+                    target: ServiceTarget {
                         definition: self.stacks.reading(&key, &one.target),
                         files: one.target.files.clone(),
                         env: one.target.env_sha256.clone(),
@@ -76,7 +76,7 @@ impl Run<'_> {
                         Purpose::Follow if one.told_here => DateTime::<Utc>::UNIX_EPOCH,
                         Purpose::Follow | Purpose::Undo => until,
                     }),
-                    words: words(one),
+                    description: words(one),
                 };
                 all.insert(key.clone(), list.iter().map(one).collect());
             }
@@ -86,19 +86,20 @@ impl Run<'_> {
 
     /// What a run has to say as long as somebody waits for a target that failed.
     pub(super) fn waiting(&self) -> Option<Problem> {
-        let waits = &self.in_force.as_ref()?.waits.of;
+        let waits = &self.in_force.as_ref()?.waits.by_service;
         let first = |wanted: fn(&Wait) -> bool| waits.iter().find(|(_, wait)| wanted(wait));
         let retry = format!("`renew retry {}` tries it again now", self.service.name.as_str());
         if let Some((ServiceKey { service: name, .. }, wait)) =
             first(|wait| matches!(wait, Wait::Quarantine(_)))
         {
-            let message = format!("the target of {name} is not tried again: it {}", wait.words());
+            let message =
+                format!("the target of {name} is not tried again: it {}", wait.description());
             let resolution = format!("push another one; {retry}");
             return Some(Problem::engine(Cause::Quarantined, message, resolution));
         }
         let (ServiceKey { service: name, .. }, wait) =
             first(|wait| matches!(wait, Wait::Retry(_)))?;
-        let message = format!("{name} is {}", wait.words());
+        let message = format!("{name} is {}", wait.description());
         Some(Problem::engine(Cause::RetriedLater, message, retry))
     }
 }

@@ -1,8 +1,8 @@
 //! Plans repairs against the running version while changes are pending.
 
 use crate::decide::plan::{
-    Action, ContainerFact, Definition, Desired, Kind, Memory, Observed, Wait, Waits, dangers, plan,
-    put_off, resting,
+    Action, ContainerFact, DangerKind, Definition, Desired, HealingPlan, Memory, Observed, Wait,
+    Waits, dangers, plan, put_off, resting,
 };
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::Stacks;
@@ -32,14 +32,15 @@ impl InForce {
         let mut remembered = self.stacks.memory(&sight.record);
         let mut desired = resting(&self.desired, &self.waits);
         let observed = self.told_apart(&sight.observed, &sight.record, &mut desired);
-        if self.waits.of.values().any(Wait::restores) {
+        if self.waits.by_service.values().any(Wait::restores) {
             // What was put elsewhere by the target that failed stays where it is, and is nobody's loss.
             let found = dangers(&desired, &remembered, &observed).into_iter();
-            let moved = found.filter(|danger| danger.kind == Kind::MountMoved);
+            let moved = found.filter(|danger| danger.kind == DangerKind::MountMoved);
             remembered.accepted.extend(moved.map(|danger| danger.fingerprint));
         }
         let healed = plan(&desired, &remembered, &observed);
-        put_off(actions, (&healed, &self.desired), declared, memory, &sight.observed, &self.waits)
+        let healed = HealingPlan { actions: &healed, current: &self.desired };
+        put_off(actions, &healed, declared, memory, &sight.observed, &self.waits)
     }
 
     /// What was seen, with the containers of those that are restored told apart: only the recorded ones
@@ -47,7 +48,7 @@ impl InForce {
     /// of its image.
     fn told_apart(&self, observed: &Observed, record: &Record, desired: &mut Desired) -> Observed {
         let mut observed = observed.clone();
-        for key in self.waits.of.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
+        for key in self.waits.by_service.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
             let past = record.service(key);
             let mut all_in_force = true;
             let mine = |c: &&mut ContainerFact| c.belongs_to(key);

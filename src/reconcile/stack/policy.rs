@@ -7,9 +7,7 @@ use serde_json::Value;
 
 use crate::config::value::choice;
 use crate::config::{ImageCheck, Reason, Service};
-use crate::decide::plan::{
-    Changes, Desired, DesiredService, Fetch, FilesAction, Heal, Policy, ServiceKey, Waits,
-};
+use crate::decide::plan::{Changes, Desired, DesiredService, Fetch, Policy, ServiceKey, Waits};
 use crate::reconcile::source::worktree::Moving;
 
 /// How a compose service may be treated while the changes of its service may be made at `changes`.
@@ -21,16 +19,8 @@ pub fn of(service: &Service, compose_service: &str, changes: &Changes) -> Policy
         on_config: effective.recreate_on.contains(Reason::Config),
         on_files: effective.recreate_on.contains(Reason::Files),
         on_unhealthy: effective.recreate_on.contains(Reason::Unhealthy),
-        files: match effective.files_action {
-            choice::FilesAction::Recreate => FilesAction::Recreate,
-            choice::FilesAction::Signal(name) => FilesAction::Signal(name),
-            choice::FilesAction::Nothing => FilesAction::Nothing,
-        },
-        heal: match effective.heal {
-            choice::Heal::All => Heal::All,
-            choice::Heal::Crashed => Heal::Crashed,
-            choice::Heal::None => Heal::Nothing,
-        },
+        files: effective.files_action,
+        heal: effective.heal,
         changes: match effective.mode {
             choice::Mode::Apply => changes.clone(),
             choice::Mode::Observe => Changes::Observed,
@@ -107,7 +97,7 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     let (mut staying, mut moving) = (Vec::new(), Vec::new());
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
-            let stays = waits.of.contains_key(&ServiceKey::new(&stack.project, name))
+            let stays = waits.by_service.contains_key(&ServiceKey::new(&stack.project, name))
                 || service.policy.changes != Changes::Allowed;
             let list = if stays { &mut staying } else { &mut moving };
             list.push(service);

@@ -1,13 +1,13 @@
-//! What becomes of parents and dependents when a part of a plan turns out not to be possible: the
-//! gate refused it, its image could not be had, its files did not come.
+//! Keeps parents and dependents consistent when part of a plan is impossible: the gate refused it,
+//! its image is not available, or its files did not move.
 
 use super::super::action::{Action, Reason, Step};
 use super::super::types::{ContainerState, Desired, Observed};
-use super::{World, by_key, cut_off};
-use crate::decide::plan::sharing::resolve;
+use super::{Propagation, by_key, cut_off};
+use crate::decide::plan::ties::ties;
 
-/// The plan after some of it turned out not to be possible: what would only have followed a parent
-/// that stays is left as it is, and a parent that runs stays when a dependent cannot follow.
+/// The actions that remain when only some are `possible`. A dependent stays if its parent stays,
+/// and a running parent stays if a dependent cannot follow.
 #[must_use]
 pub fn together(
     planned: &[Action],
@@ -15,19 +15,19 @@ pub fn together(
     observed: &Observed,
     possible: impl Fn(&Action) -> bool,
 ) -> Vec<Action> {
-    let ties = resolve(desired);
-    let world = World { desired, ties: &ties, observed };
+    let ties = ties(desired);
+    let propagation = Propagation { desired, ties: &ties, observed };
     let mut going: Vec<Action> = planned.iter().filter(|a| possible(a)).cloned().collect();
     loop {
         let before = going.len();
         let all = going.clone();
-        going.retain(|action| world.has_cause(action, &all) || !action.containers.is_empty());
-        for action in going.iter_mut().filter(|action| !world.has_cause(action, &all)) {
-            // It stands still, and the parent it had is still there.
+        going.retain(|action| propagation.has_cause(action, &all) || !action.containers.is_empty());
+        for action in going.iter_mut().filter(|action| !propagation.has_cause(action, &all)) {
+            // The dependent is stopped and its parent stays, so a start is enough.
             (action.step, action.reason, action.pull) = (Step::Start, Reason::Stopped, false);
         }
         let all = going.clone();
-        going.retain(|action| !world.leaves_behind(action, planned, &all));
+        going.retain(|action| !propagation.leaves_behind(action, planned, &all));
         if going.len() == before {
             return going;
         }
@@ -36,33 +36,28 @@ pub fn together(
 
 /// The plan as the gate left it, with [`together`] applied to it.
 #[must_use]
-pub fn settle(planned: Vec<Action>, desired: &Desired, observed: &Observed) -> Vec<Action> {
+pub fn settle(mut planned: Vec<Action>, desired: &Desired, observed: &Observed) -> Vec<Action> {
     let going = together(&planned, desired, observed, |action| action.step != Step::Nothing);
-    let settle = |action: Action| {
-        if action.step == Step::Nothing {
-            return action;
+    for action in planned.iter_mut().filter(|action| action.step != Step::Nothing) {
+        let key = action.key();
+        if let Some(remaining) = going.iter().find(|other| other.belongs_to(&key)) {
+            action.clone_from(remaining);
+        } else {
+            action.detail =
+                format!("waits for a service that it has to change with; {}", action.wanted());
+            (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
         }
-        let same = |going: &&Action| going.key() == action.key();
-        let detail = format!(
-            "waits for what it shares with others; wanted: {} ({})",
-            action.step.name(),
-            action.reason.name()
-        );
-        let (step, reason) = (Step::Nothing, Reason::Refused);
-        let waits = || Action { step, reason, detail, pull: false, ..action.clone() };
-        going.iter().find(same).cloned().unwrap_or_else(waits)
-    };
-    planned.into_iter().map(settle).collect()
+    }
+    planned
 }
 
-impl World<'_> {
-    /// Whether what this action is about is still so: it is no dependent's, or a repair, or the
-    /// parent that it follows goes as well.
+impl Propagation<'_> {
+    /// Returns false for a recreate that would only follow a parent which is not in `going`.
     fn has_cause(&self, action: &Action, going: &[Action]) -> bool {
         if (action.reason, action.step) != (Reason::Dependent, Step::Recreate) {
             return true;
         }
-        let containers = self.containers(action);
+        let containers = self.observed.present(&action.key());
         let running = containers.iter().any(|c| c.state == ContainerState::Running);
         let all = by_key(going);
         self.cause(action, &all, running).is_some()
@@ -70,16 +65,17 @@ impl World<'_> {
             || cut_off(action, &containers).is_some()
     }
 
-    /// Whether replacing a running parent would cut off a running dependent that was to be replaced
-    /// with it and is not.
+    /// Returns true if replacing a running parent would cut off a running dependent that is not
+    /// replaced with it.
     fn leaves_behind(&self, parent: &Action, planned: &[Action], going: &[Action]) -> bool {
-        if parent.step != Step::Recreate || !self.runs(&parent.key()) {
+        if parent.step != Step::Recreate || !self.observed.is_up(&parent.key()) {
             return false;
         }
-        let stays = |a: &&Action| {
-            let replaced = |g: &Action| g.key() == a.key() && g.step == Step::Recreate;
-            self.runs(&a.key()) && !going.iter().any(replaced)
-        };
-        planned.iter().filter(stays).any(|a| self.namespace(a, parent).is_some())
+        planned.iter().any(|dependent| {
+            let key = dependent.key();
+            self.observed.is_up(&key)
+                && !going.iter().any(|a| a.belongs_to(&key) && a.step == Step::Recreate)
+                && self.namespace(dependent, parent).is_some()
+        })
     }
 }

@@ -4,32 +4,32 @@ use std::collections::BTreeSet;
 
 use super::super::tests::{World, container, decide, world};
 use super::super::{
-    ContainerState, Definition, DesiredService, ImageFact, Mount, Orphans, Source, dangers, plan,
-    wanted, withholds,
+    ContainerState, Definition, DesiredService, ImageFact, Mount, MountSource, Orphans, dangers,
+    plan, wanted, withholds,
 };
 
 use ContainerState::{Absent, Exited, Paused, Running};
 
-fn volume(name: &str) -> Source {
-    Source::Volume(name.into())
+fn volume(name: &str) -> MountSource {
+    MountSource::Volume(name.into())
 }
 
-fn nameless() -> Source {
-    Source::Anonymous("0123456789abcdef".repeat(4))
+fn nameless() -> MountSource {
+    MountSource::Anonymous("0123456789abcdef".repeat(4))
 }
 
 /// The container has this at `/data`.
-fn has(world: &mut World, source: Source) {
+fn has(world: &mut World, source: MountSource) {
     let mount = Mount { target: "/data".into(), source };
     world.observed.containers[0].mounts.push(mount);
 }
 
-fn declares(world: &mut World, source: Source) {
+fn declares(world: &mut World, source: MountSource) {
     world.service().mounts.declared.insert("/data".into(), source);
 }
 
 /// What becomes of a changed definition when `/data` is this and would be that.
-fn from_to(from: Source, to: Option<Source>) -> String {
+fn from_to(from: MountSource, to: Option<MountSource>) -> String {
     decide(|w| {
         w.service().definition = "e".into();
         has(w, from);
@@ -41,18 +41,18 @@ fn from_to(from: Source, to: Option<Source>) -> String {
 
 #[test]
 fn data_stays_where_it_is() {
-    let bind = |path: &str| Source::Bind(path.into());
+    let bind = |path: &str| MountSource::Bind(path.into());
     for (from, to, expected) in [
         (volume("a"), Some(volume("a")), "recreate config"),
         (volume("a"), Some(volume("b")), "none refused"),
         (volume("a"), Some(bind("/a")), "none refused"),
-        (volume("a"), Some(Source::Other("tmpfs".into())), "none refused"),
-        (volume("a"), Some(Source::Anonymous(String::new())), "none refused"),
+        (volume("a"), Some(MountSource::Other("tmpfs".into())), "none refused"),
+        (volume("a"), Some(MountSource::Anonymous(String::new())), "none refused"),
         (volume("a"), None, "none refused"),
         (bind("/a"), Some(bind("/a")), "recreate config"),
         (bind("/a"), Some(bind("/b")), "none refused"),
         (bind("/a"), None, "none refused"),
-        (nameless(), Some(Source::Anonymous(String::new())), "recreate config"),
+        (nameless(), Some(MountSource::Anonymous(String::new())), "recreate config"),
         (nameless(), Some(volume("a")), "none refused"),
         (nameless(), None, "recreate config"),
     ] {
@@ -160,7 +160,7 @@ fn accepted(first: impl FnOnce(&mut World), then: impl FnOnce(&mut World)) -> St
         first(world);
         let found = dangers(&world.desired, &world.memory, &world.observed);
         let actions = wanted(&world.desired, &world.memory, &world.observed);
-        let refused = |danger: &super::Danger| actions.iter().any(|a| danger.lies_in(a));
+        let refused = |danger: &super::Danger| actions.iter().any(|a| danger.is_caused_by(a));
         world.memory.accepted =
             found.into_iter().filter(refused).map(|danger| danger.fingerprint).collect();
         then(world);

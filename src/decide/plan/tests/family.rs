@@ -2,8 +2,8 @@
 //! keeps the other.
 
 use super::super::{
-    Action, Changes, Heal, Join, Joined, Mount, Parent, Shared, Source, Tie, Wait, Waits, at_rest,
-    put_off,
+    Action, Changes, Heal, HealingPlan, Join, Joined, Mount, MountSource, Parent, Shared, Tie,
+    Wait, Waits, at_rest, put_off,
 };
 use super::{ContainerState, World, container, decide, plan, service, world};
 
@@ -38,7 +38,7 @@ fn a_dependent_follows_its_parent_unless_something_stands_against_it() {
     assert_eq!(decide(changed), "recreate dependent; recreate config");
     let drops_data = |w: &mut World| {
         changed(w);
-        let source = Source::Volume("data".into());
+        let source = MountSource::Volume("data".into());
         let n = w.observed.containers.iter_mut().find(|c| c.compose_service == "n").unwrap();
         n.mounts.push(Mount { target: "/data".into(), source });
     };
@@ -104,8 +104,14 @@ fn outside_a_window_a_repair_goes_on_and_a_change_waits() {
         let healed = plan(&at_rest(&in_force), &w.memory, &w.observed);
         let actions = plan(&w.desired, &w.memory, &w.observed);
         let told = |a: &Action| format!("{} {}", a.step.name(), a.reason.name());
-        let put_off =
-            put_off(actions, (&healed, &in_force), &w.desired, &w.memory, &w.observed, &noon());
+        let put_off = put_off(
+            actions,
+            &HealingPlan { actions: &healed, current: &in_force },
+            &w.desired,
+            &w.memory,
+            &w.observed,
+            &noon(),
+        );
         put_off.iter().map(told).collect::<Vec<_>>().join("; ")
     };
     assert_eq!(outside(changed, Joined::Holds), "none deferred; none deferred");

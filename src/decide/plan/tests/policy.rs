@@ -1,7 +1,7 @@
 //! Table tests of what the operator allows.
 
 use super::super::{
-    Action, Changes, FilesAction, Heal, Reason, Step, Wait, Waits, at_rest, put_off,
+    Action, Changes, FilesAction, Heal, HealingPlan, Reason, Step, Wait, Waits, at_rest, put_off,
 };
 use super::{
     BTreeMap, ContainerState, ImageFact, Lifetime, Orphans, Registry, World, container, decide,
@@ -243,7 +243,14 @@ fn outside(change: impl FnOnce(&mut World)) -> Vec<Action> {
     let healed = plan(&at_rest(&in_force), memory, observed);
     let actions = plan(&world.desired, memory, observed);
     let noon = Waits { all: Some(Wait::Window("noon".into())), ..Waits::default() };
-    put_off(actions, (&healed, &in_force), &world.desired, memory, observed, &noon)
+    put_off(
+        actions,
+        &HealingPlan { actions: &healed, current: &in_force },
+        &world.desired,
+        memory,
+        observed,
+        &noon,
+    )
 }
 
 #[test]

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use chrono_tz::Europe::Berlin;
+use renew::decide::schedule::Schedule;
+use renew::decide::scheduler::{
+    Event, First, Now, STEP, Scheduler, SchedulerAction, Task, Trigger,
+};
 
-use super::{Action, Event, First, Now, STEP, Scheduler, Task, Trigger};
-use crate::decide::random::Random;
-use crate::decide::schedule::Schedule;
+use crate::random::Random;
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const SCHEDULES: [&str; 6] =
@@ -38,9 +40,11 @@ impl Life {
     fn new(seed: u64) -> Life {
         // The hours around both changes of the clock are part of it.
         let begin = ["2026-03-28T22:00:00Z", "2026-10-24T22:00:00Z", "2028-02-28T20:00:00Z"];
-        let wall = begin[usize::try_from(seed % 3).unwrap()].parse().unwrap();
+        let wall = begin[usize::try_from(seed % 3).expect("a valid value")]
+            .parse()
+            .expect("a valid value");
         Life {
-            random: Random(seed),
+            random: Random::new(seed),
             scheduler: Scheduler::new(Berlin),
             now: Now { wall, monotonic: Duration::ZERO },
             tasks: BTreeMap::new(),
@@ -57,15 +61,16 @@ impl Life {
 
     /// Lets time pass, or sets the wall clock. Returns whether it was set back.
     fn pass_time(&mut self) -> bool {
-        let seconds = match self.random.next(20) {
+        let seconds = match self.random.below(20) {
             0 => 0,
-            1 => self.random.next(86_400),
-            _ => self.random.next(100),
+            1 => self.random.below(86_400),
+            _ => self.random.below(100),
         };
         self.now.monotonic += Duration::from_secs(seconds);
-        let mut wall = TimeDelta::seconds(i64::try_from(seconds).unwrap());
-        let step = TimeDelta::seconds(i64::try_from(self.random.next(400_000)).unwrap());
-        match self.random.next(30) {
+        let mut wall = TimeDelta::seconds(i64::try_from(seconds).expect("a valid value"));
+        let step =
+            TimeDelta::seconds(i64::try_from(self.random.below(400_000)).expect("a valid value"));
+        match self.random.below(30) {
             0 => wall += step,
             1 => wall -= step,
             // A suspend: the monotonic clock stands still.
@@ -74,24 +79,25 @@ impl Life {
         }
         let before = self.now.wall;
         self.now.wall += wall;
-        let passed = TimeDelta::seconds(i64::try_from(seconds).unwrap());
+        let passed = TimeDelta::seconds(i64::try_from(seconds).expect("a valid value"));
         self.now.wall - before < passed - STEP
     }
 
     fn next_time(&self, task: &Task) -> DateTime<Utc> {
-        task.schedule.next_after(self.now.wall, &Berlin, task.anchor).unwrap()
+        task.schedule.next_after(self.now.wall, &Berlin, task.anchor).expect("a valid value")
     }
 
     fn some_event(&mut self) -> Event {
-        match self.random.next(12) {
+        match self.random.below(12) {
             0 => self.some_configuration(),
-            1 | 2 => Event::Wanted(self.random.pick(&NAMES).to_owned()),
+            1 | 2 => Event::Wanted((*self.random.pick(&NAMES)).to_owned()),
             3..=7 if !self.running.is_empty() => {
                 let all: Vec<String> = self.running.iter().cloned().collect();
-                let nth = usize::try_from(self.random.next(all.len() as u64)).unwrap();
+                let nth =
+                    usize::try_from(self.random.below(all.len() as u64)).expect("a valid value");
                 Event::Ended(all[nth].clone())
             }
-            8 if self.random.next(40) == 0 => Event::Stop,
+            8 if self.random.below(40) == 0 => Event::Stop,
             _ => Event::Woken,
         }
     }
@@ -99,17 +105,17 @@ impl Life {
     fn some_configuration(&mut self) -> Event {
         let mut tasks = Vec::new();
         for name in NAMES {
-            if self.random.next(4) == 0 {
+            if self.random.below(4) == 0 {
                 continue;
             }
-            let schedule = match (self.tasks.get(name), self.random.next(3)) {
+            let schedule = match (self.tasks.get(name), self.random.below(3)) {
                 (Some(known), 1..) => known.schedule.clone(),
-                _ => Schedule::parse(self.random.pick(&SCHEDULES)).unwrap(),
+                _ => Schedule::parse(self.random.pick::<&str>(&SCHEDULES)).expect("a valid value"),
             };
             tasks.push(Task { service: name.to_owned(), schedule, anchor: DateTime::UNIX_EPOCH });
         }
-        let workers = usize::try_from(self.random.next(4)).unwrap();
-        let first = self.random.pick(&[First::Now, First::Scheduled]);
+        let workers = usize::try_from(self.random.below(4)).expect("a valid value");
+        let first = *self.random.pick(&[First::Now, First::Scheduled]);
         Event::Configured { tasks, workers, first }
     }
 
@@ -149,14 +155,14 @@ impl Life {
         for action in actions {
             assert!(!self.stopped, "{action:?} after everything had stopped");
             match action {
-                Action::Run { service, trigger } => self.ran(&service, trigger),
-                Action::Skipped { service, count } => {
+                SchedulerAction::Run { service, trigger } => self.ran(&service, trigger),
+                SchedulerAction::Skipped { service, count } => {
                     assert!(
                         skipped.remove(&service) && count > 0,
                         "{service} skipped a tick it had not"
                     );
                 }
-                Action::Stopped => self.stopped = true,
+                SchedulerAction::Stopped => self.stopped = true,
             }
         }
         assert_eq!(skipped, BTreeSet::new(), "ticks that nobody told of");
@@ -235,16 +241,18 @@ fn a_gap_of_days_is_one_run() {
     };
     let task = |service: &str| Task {
         service: service.to_owned(),
-        schedule: Schedule::parse("* * * * *").unwrap(),
+        schedule: Schedule::parse("* * * * *").expect("a valid value"),
         anchor: DateTime::UNIX_EPOCH,
     };
     let tasks = vec![task("b"), task("a")];
     let configured = Event::Configured { tasks, workers: 1, first: First::Scheduled };
     assert_eq!(scheduler.on(at(0), configured), []);
-    let run =
-        |service: &str| Action::Run { service: service.to_owned(), trigger: Trigger::Schedule };
+    let run = |service: &str| SchedulerAction::Run {
+        service: service.to_owned(),
+        trigger: Trigger::Schedule,
+    };
     assert_eq!(scheduler.on(at(10_000), Event::Woken), [run("a")]);
     assert_eq!(scheduler.on(at(10_000), Event::Ended("a".to_owned())), [run("b")]);
     assert_eq!(scheduler.on(at(10_000), Event::Ended("b".to_owned())), []);
-    assert_eq!(scheduler.on(at(10_000), Event::Stop), [Action::Stopped]);
+    assert_eq!(scheduler.on(at(10_000), Event::Stop), [SchedulerAction::Stopped]);
 }

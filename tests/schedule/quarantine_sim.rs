@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
-
-use super::{AllFailed, Failed, Target, waits};
-use crate::decide::plan::{
+use renew::decide::plan::{
     Action, ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack,
-    ImageFact, Lifetime, Memory, Mounts, Observed, Policy, ProjectMemory, Reason, ServiceKey,
-    ServiceMemory, Step, Waits, is_change, plan, put_off, resting,
+    HealingPlan, ImageFact, Lifetime, Memory, Mounts, Observed, Policy, ProjectMemory, Reason,
+    ServiceKey, ServiceMemory, Step, Waits, is_change, plan, put_off, resting,
 };
-use crate::decide::random::Random;
+use renew::decide::quarantine::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
+
+use crate::random::Random;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -112,7 +112,17 @@ impl Host {
         let (memory, observed) = (self.memory(), self.observed());
         let healed = plan(&resting(&kept, &waits), &memory, &observed);
         let actions = plan(&declared, &memory, &observed);
-        (put_off(actions, (&healed, &kept), &declared, &memory, &observed, &waits), waits)
+        (
+            put_off(
+                actions,
+                &HealingPlan { actions: &healed, current: &kept },
+                &declared,
+                &memory,
+                &observed,
+                &waits,
+            ),
+            waits,
+        )
     }
 
     /// Makes one container, good or not.
@@ -176,9 +186,11 @@ impl Host {
 
     fn condemn(&mut self, bad: &BTreeSet<String>, changed: &BTreeSet<String>, first: &str) {
         for name in changed {
-            let target = Target { definition: self.git[name].clone(), ..Target::default() };
+            let target =
+                ServiceTarget { definition: self.git[name].clone(), ..ServiceTarget::default() };
             let with = (!bad.contains(name)).then(|| of(first));
-            let failed = Failed { target, with, until: None, words: String::new() };
+            let failed =
+                QuarantinedTarget { target, with, until: None, description: String::new() };
             self.failed.entry(of(name)).or_default().push(failed);
         }
     }
@@ -186,7 +198,7 @@ impl Host {
 
 /// One host's life. Returns it after it was left alone for a while.
 fn live(seed: u64, kills: bool) -> Host {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut host = Host::default();
     for name in NAMES {
         host.git.insert(name.to_owned(), format!("{name}0"));
@@ -194,11 +206,11 @@ fn live(seed: u64, kills: bool) -> Host {
         host.record.insert(name.to_owned(), (format!("{name}0"), host.made));
     }
     for _ in 0..60 {
-        let name = NAMES[random.next(3) as usize];
-        match random.next(10) {
+        let name = NAMES[random.below(3) as usize];
+        match random.below(10) {
             // New, or one that was there before.
             0..=4 => {
-                let definition = format!("{name}{}", random.next(12));
+                let definition = format!("{name}{}", random.below(12));
                 host.git.insert(name.to_owned(), definition);
             }
             5 => {
@@ -209,7 +221,7 @@ fn live(seed: u64, kills: bool) -> Host {
             6 => drop(host.runs.remove(name)),
             _ => {}
         }
-        let kill_after = if kills && random.next(4) == 0 { random.next(3) } else { u64::MAX };
+        let kill_after = if kills && random.below(4) == 0 { random.below(3) } else { u64::MAX };
         host.run(kill_after);
     }
     for _ in 0..4 {

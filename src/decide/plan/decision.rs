@@ -1,0 +1,53 @@
+//! The result of one check of a compose service, from which its action is built.
+
+use super::action::{Reason, Step};
+use super::types::{ImageFact, ServiceMemory};
+
+/// The fields of an action that a check determines.
+pub(super) struct Decision {
+    pub step: Step,
+    pub reason: Reason,
+    pub pull: bool,
+    pub detail: String,
+    pub containers: Vec<String>,
+}
+
+impl Decision {
+    /// A decision that needs no pull and names no container.
+    pub fn new(step: Step, reason: Reason, detail: impl Into<String>) -> Decision {
+        Decision { step, reason, pull: false, detail: detail.into(), containers: Vec::new() }
+    }
+
+    /// Sets whether the image has to be pulled first.
+    pub fn pulling(self, pull: bool) -> Decision {
+        Decision { pull, ..self }
+    }
+
+    /// Sets the containers to act on.
+    pub fn on(self, containers: Vec<String>) -> Decision {
+        Decision { containers, ..self }
+    }
+
+    /// Adds to the detail how the containers were created, if not as git declares.
+    pub fn with_origin(mut self, past: Option<&ServiceMemory>) -> Decision {
+        let Some(past) = past else { return self };
+        let unlike = past.unlike.as_str();
+        let note = if unlike.is_empty() {
+            past.first_seen.clone().unwrap_or_default()
+        } else if self.reason == Reason::Missing {
+            format!("it was made {unlike}, and is made as git declares now")
+        } else {
+            format!("made {unlike}: not as git declares")
+        };
+        if !self.detail.is_empty() && !note.is_empty() {
+            self.detail.push_str("; ");
+        }
+        self.detail.push_str(&note);
+        self
+    }
+}
+
+/// Recreates the containers, after a pull if the image is missing.
+pub(super) fn recreate(reason: Reason, detail: String, image: &ImageFact) -> Decision {
+    Decision::new(Step::Recreate, reason, detail).pulling(image.local_id.is_none())
+}

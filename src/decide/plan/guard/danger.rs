@@ -1,0 +1,88 @@
+//! The dangers that the data guard knows. Plain values.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::action::{Action, Reason, Step};
+
+/// A change that renew does not make without an operator's consent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Danger {
+    /// The kind of danger.
+    pub kind: DangerKind,
+    /// The compose project it is about.
+    pub project: String,
+    /// The compose services whose change is refused. Empty means all, removals included.
+    pub services: BTreeSet<String>,
+    /// The network or volume, as in `network default`; empty for other kinds.
+    pub topology: String,
+    /// A description of the change.
+    pub description: String,
+    /// Advice for the operator.
+    pub way_out: String,
+    /// Identifies this danger for `renew accept`. Contains no secret.
+    pub fingerprint: String,
+}
+
+/// The kinds of [`Danger`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DangerKind {
+    /// A writable mount would be dropped or point elsewhere.
+    MountMoved,
+    /// The containers of the project belong to another directory.
+    ProjectMismatch,
+    /// Containers would be created under the new name of a project.
+    ProjectRenamed,
+    /// Containers would be removed under the old name of a project.
+    ProjectLeft,
+    /// The declaration of an existing top-level network changed.
+    Network,
+    /// The declaration of an existing top-level volume changed.
+    Volume,
+    /// The containers were created outside renew from a definition that is not in git.
+    MadeOtherwise,
+    /// A compose service requests host privileges that the configuration does not allow. `renew
+    /// accept` cannot override this.
+    NotAllowed,
+    /// A compose service could write the git or the state directory. An acceptance lasts as long as
+    /// the exposure.
+    ExposesRepository,
+}
+
+impl DangerKind {
+    /// The public word.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            DangerKind::MountMoved => "mount_moved",
+            DangerKind::ProjectMismatch => "project_mismatch",
+            DangerKind::ProjectRenamed | DangerKind::ProjectLeft => "project_renamed",
+            DangerKind::Network | DangerKind::Volume => "topology",
+            DangerKind::MadeOtherwise => "made_otherwise",
+            DangerKind::NotAllowed => "not_allowed",
+            DangerKind::ExposesRepository => "exposes_repository",
+        }
+    }
+}
+
+impl Danger {
+    /// Returns true if `action` would cause this danger.
+    #[must_use]
+    pub fn is_caused_by(&self, action: &Action) -> bool {
+        let named = self.services.is_empty() || self.services.contains(&action.compose_service);
+        let causes = match self.kind {
+            DangerKind::ProjectLeft => action.step == Step::Remove,
+            DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
+            DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
+            // Otherwise the plan would advise the operator to build it.
+            DangerKind::NotAllowed if action.step == Step::Nothing => {
+                action.reason == Reason::NeedsBuild
+            }
+            DangerKind::NotAllowed
+            | DangerKind::ProjectRenamed
+            | DangerKind::Network
+            | DangerKind::Volume
+            | DangerKind::ExposesRepository => action.makes(),
+        };
+        self.project == action.project && named && causes
+    }
+}

@@ -1,0 +1,89 @@
+//! Limits actions to those that the policy allows. A cancelled action says in its detail what was
+//! wanted.
+
+use super::action::{Action, Reason, Step};
+use super::policy::{Changes, Heal};
+use super::types::{
+    ContainerFact, ContainerState, Desired, DesiredService, Lifetime, ServiceMemory,
+};
+
+/// Cancels an action that would bring up containers which `heal` leaves down. An interrupted change
+/// of renew (`begun`) is resumed regardless of `heal`.
+#[must_use]
+pub fn apply_heal(
+    mut action: Action,
+    service: &DesiredService,
+    past: Option<&ServiceMemory>,
+    containers: &[&ContainerFact],
+    begun: bool,
+) -> Action {
+    let heal = service.policy.heal;
+    if heal == Heal::All || begun {
+        return action;
+    }
+    let by_operator = containers.iter().filter(|c| matches!(c.state, ContainerState::Stopped(_)));
+    let stopped: Vec<&String> = by_operator.map(|c| &c.id).collect();
+    let reason = match action.step {
+        Step::Start if action.reason == Reason::Stopped => {
+            if heal == Heal::Crashed {
+                action.containers.retain(|id| !stopped.contains(&id));
+            } else {
+                action.containers.clear();
+            }
+            if !action.containers.is_empty() {
+                return action;
+            }
+            Reason::Stopped
+        }
+        // Creating a new compose service or an added replica is not healing.
+        Step::Start if past.is_some_and(|past| past.replicas >= service.replicas) => {
+            Reason::Missing
+        }
+        Step::Recreate if !containers.is_empty() && !containers.iter().any(|c| c.is_up()) => {
+            // A one-shot is always down between its runs, and a new target runs it again.
+            let stays_down = heal == Heal::Nothing && service.lifetime == Lifetime::Lasting;
+            if stopped.is_empty() && !stays_down {
+                return action;
+            }
+            action.detail = format!("it does not run; {}", action.wanted_in_detail());
+            Reason::Stopped
+        }
+        Step::Start | Step::Recreate | Step::Remove | Step::Signal | Step::Nothing => {
+            return action;
+        }
+    };
+    let by_whom = match heal {
+        Heal::Crashed if reason == Reason::Missing => "removed by a person, ",
+        Heal::Crashed => "stopped by a person, ",
+        Heal::All | Heal::Nothing => "",
+    };
+    action.detail = format!("{}; {by_whom}left alone: heal is {}", action.detail, heal.word());
+    action.cancel(reason);
+    action
+}
+
+/// Cancels the actions of compose services in `observe` mode.
+#[must_use]
+pub fn apply_observe_mode(mut actions: Vec<Action>, desired: &Desired) -> Vec<Action> {
+    for action in &mut actions {
+        let declared = desired.service(&action.key());
+        let changes = declared.map_or(&desired.changes, |service| &service.policy.changes);
+        if *changes != Changes::Observed {
+            continue;
+        }
+        if action.step != Step::Nothing || action.reason == Reason::Files {
+            action.detail = action.wanted_in_detail();
+            action.cancel(Reason::Observed);
+        } else if action.reason == Reason::Refused {
+            // The detail of a refusal already says what was wanted.
+            action.cancel(Reason::Observed);
+        }
+    }
+    actions
+}
+
+/// Cancels an action that cannot be carried out now, and adds `why` to its detail.
+pub fn blocked(action: &mut Action, why: &str) {
+    action.detail = format!("{why}; {}", action.wanted_in_detail());
+    action.cancel(Reason::Blocked);
+}
