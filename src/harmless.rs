@@ -1,9 +1,9 @@
-//! Text that others wrote, made fit to be shown: it can neither drive a terminal nor forge a line, nor look
-//! like something else. What it says stays.
+//! Escaping of untrusted text for display, so that it cannot control a terminal, forge a line or
+//! disguise itself. The visible content is kept.
 
-/// Whether a character does something else than to be seen: it drives the terminal, turns the direction of
-/// reading, or is nothing to the eye (Unicode: `Cc`, `Cf`, and the separators of lines and paragraphs).
-fn acts(c: char) -> bool {
+/// Returns true for characters that control a terminal, change the reading direction or are
+/// invisible (Unicode `Cc`, `Cf`, and the line and paragraph separators).
+fn needs_escape(c: char) -> bool {
     matches!(
         c,
         '\u{ad}'
@@ -18,21 +18,22 @@ fn acts(c: char) -> bool {
     ) || c.is_control()
 }
 
-/// One line of text, with escapes in the place of whatever acts.
+/// Returns the text as one line, with control and invisible characters escaped.
 #[must_use]
 pub fn one_line(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
-        if acts(c) {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        if needs_escape(c) {
             shown.extend(c.escape_default());
         } else {
             shown.push(c);
         }
-        shown
-    })
+    }
+    shown
 }
 
-/// A text without colours and other orders to a terminal (ECMA-48: `ESC [`, and `ESC ]` up to its end),
-/// which programs write into their logs.
+/// Removes the colours and other terminal sequences that programs write into their logs
+/// (ECMA-48: `ESC [`, and `ESC ]` up to its terminator).
 #[must_use]
 pub fn uncoloured(text: &str) -> String {
     let (mut plain, mut chars) = (String::with_capacity(text.len()), text.chars().peekable());
@@ -44,7 +45,7 @@ pub fn uncoloured(text: &str) -> String {
                 chars.next_if(|c| ('\u{40}'..='\u{7e}').contains(c));
             }
             ('\u{1b}', Some(']')) => {
-                // It ends with BEL or `ESC \`; one that does not is left where its line ends.
+                // The sequence ends with BEL or `ESC \`, or else with its line.
                 while chars.next_if(|c| !matches!(c, '\u{7}' | '\u{1b}' | '\n')).is_some() {}
                 if chars.next_if_eq(&'\u{7}').is_none() && chars.next_if_eq(&'\u{1b}').is_some() {
                     chars.next_if_eq(&'\\');

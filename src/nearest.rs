@@ -1,19 +1,18 @@
-//! "Did you mean": of the words that could stand there, the one that a typing slip is away.
+//! Suggestions for mistyped words ("did you mean").
 
 /// The known word nearest to `word`, if one is near enough to have been meant.
 #[must_use]
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    const ALIKE_MIN: f64 = 0.6;
-    let alike = |other: &str| strsim::normalized_damerau_levenshtein(word, other);
-    // What is so much longer is never near, and to compare it would take memory for each letter of both.
-    let may_be = |other: &&str| word.len() <= 8 * other.len();
-    known
-        .into_iter()
-        .filter(may_be)
-        .map(|other| (alike(other), other))
-        .filter(|(score, _)| *score >= ALIKE_MIN)
-        .max_by(|a, b| a.0.total_cmp(&b.0))
-        .map(|(_, other)| other)
+    const SIMILARITY_MIN: f64 = 0.6;
+    let (mut best, mut best_score) = (None, SIMILARITY_MIN);
+    // A much longer word is never similar, and the comparison takes memory per pair of letters.
+    for candidate in known.into_iter().filter(|candidate| word.len() <= 8 * candidate.len()) {
+        let score = strsim::normalized_damerau_levenshtein(word, candidate);
+        if score >= best_score {
+            (best, best_score) = (Some(candidate), score);
+        }
+    }
+    best
 }
 
 #[cfg(test)]

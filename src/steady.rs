@@ -1,11 +1,11 @@
-//! What git, compose and the engine say of trouble, without what is new in their words each time. So the
-//! same trouble is told in the same words, and whoever compares them sees that nothing has changed.
+//! Removal of volatile parts from the error messages of git, compose and the engine, so that a
+//! repeated failure has the same message each time.
 
-/// What is cut out: between two texts, as many characters as are of a kind.
-type Passing = (&'static str, fn(char) -> bool, &'static str);
+/// A volatile part: the text before it, the class of its characters, and the text after it.
+type Volatile = (&'static str, fn(char) -> bool, &'static str);
 
-const PASSING: &[Passing] = &[
-    // Files and folders that are made for one try: of moby, containerd and git.
+const VOLATILE: &[Volatile] = &[
+    // Temporary files and directories of moby, containerd and git.
     ("GetImageBlob", is_digit, ""),
     ("containerd-mount", is_digit, ""),
     ("/snapshots/", is_digit, "/"),
@@ -14,25 +14,25 @@ const PASSING: &[Passing] = &[
     ("tmp_obj_", is_alphanumeric, ""),
     ("tmp_objdir-incoming-", is_alphanumeric, ""),
     ("objects/incoming-", is_alphanumeric, ""),
-    // Processes of runc, which are gone.
+    // Process ids of runc.
     ("/proc/", is_digit, "/"),
     ("nsexec[", is_digit, "]"),
     ("nsexec-1[", is_digit, "]"),
-    // How long curl waited, and what it got until then.
+    // Timings and byte counts of curl.
     (" after ", is_digit, " ms"),
     (" after ", is_digit, " milliseconds"),
     (" with ", is_digit, " bytes remaining"),
     (" with ", is_digit, " out of "),
     (" out of ", is_digit, " bytes received"),
     ("error: ", is_digit, " bytes of body"),
-    // How long a registry wants to be left alone, and what it calls the question.
-    ("retry-after: ", is_of_word, ""),
-    ("RequestID: ", is_of_word, ""),
-    ("request id: ", is_of_word, ""),
-    // The end of a network that the engine made for one start.
-    (" (", is_of_id, "): Bind for "),
-    (" (", is_of_id, "): failed to bind "),
-    (" (", is_of_id, "): Error starting userland proxy"),
+    // Retry delays and request ids of registries.
+    ("retry-after: ", is_word_char, ""),
+    ("RequestID: ", is_word_char, ""),
+    ("request id: ", is_word_char, ""),
+    // The id of a network endpoint, which is new for each start.
+    (" (", is_hex_digit, "): Bind for "),
+    (" (", is_hex_digit, "): failed to bind "),
+    (" (", is_hex_digit, "): Error starting userland proxy"),
 ];
 
 fn is_digit(c: char) -> bool {
@@ -43,57 +43,61 @@ fn is_alphanumeric(c: char) -> bool {
     c.is_ascii_alphanumeric()
 }
 
-fn is_of_word(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     !c.is_whitespace() && !",;)\"".contains(c)
 }
 
-fn is_of_id(c: char) -> bool {
+fn is_hex_digit(c: char) -> bool {
     c.is_ascii_hexdigit()
 }
 
-/// The message with `…` in the place of what is new each time, and without the own end of a connection
-/// (`10.0.0.2:42353->`), whose port is.
+/// Replaces volatile parts by `…`, and removes the local end of a connection (`10.0.0.2:42353->`),
+/// whose port changes.
 #[must_use]
 pub fn steady(message: String) -> String {
-    let mut told = without_own_ends(message);
-    for (before, passes, after) in PASSING {
-        if told.contains(before) {
-            told = cut(&told, before, *passes, after);
+    let mut result = without_local_ends(message);
+    for (before, class, after) in VOLATILE {
+        if result.contains(before) {
+            result = cut(&result, before, *class, after);
         }
     }
-    told
+    result
 }
 
-fn cut(text: &str, before: &str, passes: fn(char) -> bool, after: &str) -> String {
-    let (mut told, mut rest) = (String::with_capacity(text.len()), text);
+fn cut(text: &str, before: &str, class: fn(char) -> bool, after: &str) -> String {
+    let (mut result, mut rest) = (String::with_capacity(text.len()), text);
     while let Some((front, behind)) = rest.split_once(before) {
-        told.push_str(front);
-        told.push_str(before);
-        let end = behind.trim_start_matches(passes);
+        result.push_str(front);
+        result.push_str(before);
+        let end = behind.trim_start_matches(class);
         let found = end.len() < behind.len() && end.starts_with(after);
         if found {
-            told.push('…');
+            result.push('…');
         }
         rest = if found { end } else { behind };
     }
-    told + rest
+    result + rest
 }
 
-fn without_own_ends(message: String) -> String {
+fn without_local_ends(message: String) -> String {
     if !message.contains("->") {
         return message;
     }
-    let one = |word: &str| match word.split_once("->") {
-        Some((own, other)) if is_end(own) && is_end(other.trim_end_matches(':')) => {
-            other.to_owned()
-        }
-        _ => word.to_owned(),
-    };
-    message.split(' ').map(one).collect::<Vec<_>>().join(" ")
+    message.split(' ').map(without_local_end).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether a word is an address with a port.
-fn is_end(word: &str) -> bool {
+fn without_local_end(word: &str) -> &str {
+    match word.split_once("->") {
+        Some((local, peer))
+            if is_socket_address(local) && is_socket_address(peer.trim_end_matches(':')) =>
+        {
+            peer
+        }
+        _ => word,
+    }
+}
+
+fn is_socket_address(word: &str) -> bool {
     word.parse::<std::net::SocketAddr>().is_ok()
 }
 

@@ -278,7 +278,7 @@ pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> 
             let mut file_errors = Vec::new();
             for problem in problems_of(&errors) {
                 let message = format!("as {branch} has it now: {}", problem.message);
-                file_errors.push(problem.saying(message));
+                file_errors.push(problem.with_message(message));
             }
             UsableConfig { file_errors, ..first }
         }

@@ -165,7 +165,7 @@ impl<'a> Compose<'a> {
         if done.ok() {
             return Ok(done);
         }
-        Err(unresolved::why(scope, &without_warnings(&done.complaint())))
+        Err(unresolved::problem(scope, &without_warnings(&done.complaint())))
     }
 
     fn exec_problem(&self, error: &ExecError) -> Problem {

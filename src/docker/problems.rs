@@ -1,4 +1,4 @@
-//! From what docker's clients say to what a person can act on: the key and the way out of each.
+//! Conversion of the errors of docker's clients into problems.
 
 use super::credentials::CredentialsError;
 use super::engine::{EngineError, PullError, PullFailure};
@@ -10,29 +10,26 @@ impl From<EngineError> for Problem {
         if let EngineError::Cancelled = error {
             return Problem::interrupted();
         }
-        let reason = match &error {
+        let cause = match &error {
             EngineError::BadHost(_) => Cause::DockerHost,
             EngineError::NotRunning(_) => Cause::EngineNotRunning,
             EngineError::Denied(_) => Cause::EngineDenied,
             EngineError::TooOld { .. } => Cause::EngineTooOld,
             EngineError::Refused { message, .. } => {
-                diagnose(message).map_or(Cause::EngineRefused, |(reason, _)| reason)
+                diagnose(message).map_or(Cause::EngineRefused, |(cause, _)| cause)
             }
             _ => Cause::Engine,
         };
-        Problem::engine(reason, error.to_string(), error.way_out())
+        Problem::engine(cause, error.to_string(), error.way_out())
     }
 }
 
 impl From<PullError> for Problem {
     fn from(error: PullError) -> Problem {
-        if let PullFailure::Cancelled = error.failure {
-            return Problem::interrupted();
-        }
-        if let PullFailure::Engine(cause) = error.failure {
-            return cause.into();
-        }
-        let (reason, resolution) = match &error.failure {
+        let message = error.to_string();
+        let (cause, resolution) = match error.failure {
+            PullFailure::Cancelled => return Problem::interrupted(),
+            PullFailure::Engine(error) => return error.into(),
             PullFailure::NotFound(_) => {
                 (Cause::ImageNotFound, "correct `image:` in git, or push the image")
             }
@@ -45,7 +42,7 @@ impl From<PullError> for Problem {
             ),
             PullFailure::RateLimited(_) => (
                 Cause::PullRateLimited,
-                "it passes, and renew tries again by itself; or log in for more",
+                "renew tries again by itself; `docker login` may raise the limit",
             ),
             PullFailure::Network(_) => (
                 Cause::PullNetwork,
@@ -59,11 +56,9 @@ impl From<PullError> for Problem {
             PullFailure::Stalled(_) => {
                 (Cause::PullStalled, "check the network and the registry, or raise timeouts.pull")
             }
-            PullFailure::Other(_) | PullFailure::Engine(_) | PullFailure::Cancelled => {
-                (Cause::PullFailed, "try `docker pull` by hand")
-            }
+            PullFailure::Other(_) => (Cause::PullFailed, "try `docker pull` by hand"),
         };
-        Problem::engine(reason, error.to_string(), resolution)
+        Problem::engine(cause, message, resolution)
     }
 }
 

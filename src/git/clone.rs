@@ -157,7 +157,7 @@ fn run_clone(
         ),
         _ => return Err(problem),
     };
-    Err(problem.mended_by(resolution))
+    Err(problem.with_resolution(resolution))
 }
 
 /// Makes a temporary folder on the file system of `dir`.

@@ -30,7 +30,7 @@ pub fn retry_if_damaged<'a, T>(
     repair(git, remote, branch).map_err(|failure| {
         let why = &failure.message;
         let message = format!("{}; it could not be repaired: {why}", problem.message);
-        problem.clone().saying(message)
+        problem.clone().with_message(message)
     })?;
     log::warn!("added what {remote} has of {branch} to {}", git.top.display());
     work(git)

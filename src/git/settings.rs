@@ -104,7 +104,7 @@ pub(super) fn open_distrusted(mut git: Git<'_>, problem: Problem) -> Result<Git<
     match git.run(&["rev-parse", "HEAD"]) {
         Ok(done) if done.ok() => {
             let resolution = format!("{}; {MEANWHILE}", problem.resolution);
-            Ok(Git { distrust: Some(problem.mended_by(resolution)), ..git })
+            Ok(Git { distrust: Some(problem.with_resolution(resolution)), ..git })
         }
         _ => Err(problem),
     }

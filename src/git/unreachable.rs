@@ -23,7 +23,7 @@ pub(super) fn name_remote_on_timeout(git: &Git<'_>, remote: &str, problem: Probl
         return problem;
     }
     let message = format!("remote {}: {}", remote_label(git, remote), problem.message);
-    problem.saying(message)
+    problem.with_message(message)
 }
 
 /// Builds the problem for a failed fetch. `remote` is a [`remote_label`].

@@ -1,5 +1,5 @@
-//! What went wrong, in the four parts every surface shows: a stable key, what happened, what to do
-//! about it, and what kind of trouble it is. Decides no exit code and prints nothing.
+//! Failures as all output shows them: a cause, a message, a resolution and a kind of trouble.
+//! This module decides no exit code and prints nothing.
 
 mod cause;
 pub mod foreign;
@@ -12,7 +12,7 @@ pub use cause::{Cause, Evidence, Owner, Retry};
 use crate::secrets::hide;
 use crate::steady::steady;
 
-/// A failure that a person can act on. It is as wide as a pointer, since half of all results carry one.
+/// A failure that a person can act on. It is boxed, since half of all results carry one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem(Box<Parts>);
 
@@ -21,11 +21,11 @@ pub struct Problem(Box<Parts>);
 pub struct Parts {
     /// The cause, which decides the consequences.
     pub cause: Cause,
-    /// What failed, on what, and why.
+    /// A description of the failed operation, its object and the error.
     pub message: String,
-    /// What to do about it.
+    /// Advice that fixes the problem.
     pub resolution: String,
-    /// What kind of trouble it is.
+    /// The broad kind of the failure.
     pub trouble: Trouble,
 }
 
@@ -36,11 +36,11 @@ pub enum Trouble {
     Setup,
     /// The engine or compose: pull, up, verify.
     Engine,
-    /// Refused until something else is true.
+    /// A change is refused until a condition is met.
     Refused,
     /// Somebody else works on the same service.
     Busy,
-    /// We were asked to stop.
+    /// The process was asked to stop.
     Interrupted,
 }
 
@@ -52,7 +52,7 @@ impl Problem {
         message: impl Into<String>,
         resolution: impl Into<String>,
     ) -> Problem {
-        Problem::of(Parts {
+        Problem::from_parts(Parts {
             cause,
             message: message.into(),
             resolution: resolution.into(),
@@ -60,35 +60,34 @@ impl Problem {
         })
     }
 
-    /// A problem of the given parts, such as one that was kept. Its message is the same whenever the
-    /// trouble is.
+    /// Builds a problem, for example from stored parts, and removes volatile text from its message.
     #[must_use]
-    pub fn of(parts: Parts) -> Problem {
+    pub fn from_parts(parts: Parts) -> Problem {
         Problem(Box::new(Parts { message: steady(parts.message), ..parts }))
     }
 
-    /// The same trouble with another message.
+    /// Replaces the message.
     #[must_use]
-    pub fn saying(mut self, message: String) -> Problem {
+    pub fn with_message(mut self, message: String) -> Problem {
         self.message = steady(message);
         self
     }
 
-    /// The same trouble with another way out.
+    /// Replaces the resolution.
     #[must_use]
-    pub fn mended_by(mut self, resolution: String) -> Problem {
+    pub fn with_resolution(mut self, resolution: String) -> Problem {
         self.resolution = resolution;
         self
     }
 
-    /// The same without what nobody may say.
+    /// Hides secrets in the message and the resolution.
     #[must_use]
     pub fn without_secrets(self) -> Problem {
         let (message, resolution) = (hide(&self.message), hide(&self.resolution));
-        self.saying(message).mended_by(resolution)
+        self.with_message(message).with_resolution(resolution)
     }
 
-    /// The parts, to be kept one by one.
+    /// Returns the parts by value.
     #[must_use]
     pub fn into_parts(self) -> Parts {
         *self.0

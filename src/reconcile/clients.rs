@@ -165,7 +165,7 @@ impl<'a> Clients<'a> {
         Engine::connect(Some(address.as_str())).map_err(|error| {
             let problem = Problem::from(error);
             let message = format!("{} ({})", problem.message, address.origin());
-            problem.saying(message)
+            problem.with_message(message)
         })
     }
 

@@ -297,7 +297,7 @@ fn unresolved(
     }
     let message = export.around().real(&problem.message);
     let resolution = export.around().real(&problem.resolution);
-    let problem = env.blame(copy, problem.saying(message).mended_by(resolution));
+    let problem = env.blame(copy, problem.with_message(message).with_resolution(resolution));
     let hidden = secrets::of_compose(&problem.message, texts, &export.written(opened));
-    problem.saying(hidden)
+    problem.with_message(hidden)
 }

@@ -63,7 +63,7 @@ const LEFTOVER_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Runs one service of a sync. Nothing of what it knows in secret leaves it.
 pub fn run(cx: &Context<'_>, service: &Service) -> ServiceReport {
-    let _run = secrets::Scope::open();
+    let _run = secrets::SecretScope::open();
     secrets::know(of_service(service));
     run_alone(cx, service).without_secrets()
 }

@@ -1,5 +1,5 @@
-//! What this process knows and must not say: for each run that is under way, and for good. A run hides what it
-//! knows itself, so that what it says does not depend on who runs beside it; the log hides what anybody knows.
+//! The secrets known to this process, per run and process-wide. A run does not hide the secrets of
+//! other runs, so its output does not depend on them. The log hides the secrets of all runs.
 
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
@@ -7,25 +7,33 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 
-use super::{Secrets, hide_by, to_hide};
+use super::set::{Secrets, hide_by, to_hide};
 
-/// So much is known for good; the oldest is forgotten first.
+/// The most process-wide sets. The oldest is dropped first.
 const LASTING_MAX: usize = 256;
-/// Shorter values are in too much by chance.
+/// Shorter values occur in a document by chance too often.
 const CHARS_MIN: usize = 4;
 
 struct Known {
-    /// By the number of the run.
+    /// The secrets of each active run, with its number.
     runs: Vec<(u64, Secrets)>,
     lasting: VecDeque<Secrets>,
     last_run: u64,
+}
+
+impl Known {
+    /// Returns the process-wide sets and the set of this thread's run.
+    fn for_this_thread(&self) -> Vec<&Secrets> {
+        let own = self.runs.iter().find(|(run, _)| Some(*run) == RUN.get());
+        self.lasting.iter().chain(own.map(|(_, secrets)| secrets)).collect()
+    }
 }
 
 static KNOWN: Mutex<Known> =
     Mutex::new(Known { runs: Vec::new(), lasting: VecDeque::new(), last_run: 0 });
 
 thread_local! {
-    /// The run that this thread is at.
+/// The number of this thread's current run.
     static RUN: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
@@ -33,32 +41,32 @@ fn known() -> MutexGuard<'static, Known> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A run on this thread: what becomes known in it is hidden in all that it says, and forgotten when this is dropped.
-pub struct Scope {
+/// A guard for a run on this thread. Secrets registered meanwhile are forgotten when it is dropped.
+pub struct SecretScope {
     run: u64,
     around: Option<u64>,
 }
 
-impl Scope {
-    /// Begins one; one around it goes on afterwards.
+impl SecretScope {
+    /// Opens a scope. An enclosing scope resumes when this one ends.
     #[must_use]
-    pub fn open() -> Scope {
+    pub fn open() -> SecretScope {
         let mut known = known();
         known.last_run += 1;
         let run = known.last_run;
         known.runs.push((run, Secrets::default()));
-        Scope { run, around: RUN.replace(Some(run)) }
+        SecretScope { run, around: RUN.replace(Some(run)) }
     }
 }
 
-impl Drop for Scope {
+impl Drop for SecretScope {
     fn drop(&mut self) {
         RUN.set(self.around);
         known().runs.retain(|(run, _)| *run != self.run);
     }
 }
 
-/// Takes down what must not be said: in the run of this thread, or for good where there is none.
+/// Registers secrets for this thread's run, or process-wide outside a run.
 pub fn know(secrets: Secrets) {
     let mut known = known();
     let here = RUN.get();
@@ -73,15 +81,13 @@ pub fn know(secrets: Secrets) {
     }
 }
 
-/// The text without secrets: of the run of this thread, of the process, and in addresses.
+/// Hides the secrets of this thread's run and of the process, and credentials in URLs.
 #[must_use]
 pub fn hide(text: &str) -> String {
-    let (known, here) = (known(), RUN.get());
-    let own = known.runs.iter().filter(|(run, _)| Some(*run) == here).map(|(_, own)| own);
-    hide_by(&known.lasting.iter().chain(own).collect::<Vec<_>>(), text)
+    hide_by(&known().for_this_thread(), text)
 }
 
-/// A line of the log without the secrets of anybody: whoever writes it may help several runs.
+/// Hides the secrets of all runs in a log line, since its thread may serve several runs.
 #[must_use]
 pub fn hide_in_log(line: &str) -> String {
     let known = known();
@@ -89,18 +95,19 @@ pub fn hide_in_log(line: &str) -> String {
     hide_by(&known.lasting.iter().chain(runs).collect::<Vec<_>>(), line)
 }
 
-/// The secrets of this run that stand in the texts of a document.
+/// Returns the secrets of this run that occur in the strings of a document.
 #[must_use]
 pub fn known_in(document: &Value) -> BTreeSet<String> {
     let mut texts = Vec::new();
     collect(document, &mut texts);
-    let (known, here) = (known(), RUN.get());
-    let own = known.runs.iter().filter(|(run, _)| Some(*run) == here).map(|(_, own)| own);
-    let values = to_hide(&known.lasting.iter().chain(own).collect::<Vec<_>>());
-    let stands = |value: &&str| {
-        value.chars().count() >= CHARS_MIN && texts.iter().any(|text| text.contains(*value))
-    };
-    values.into_iter().filter(stands).map(str::to_owned).collect()
+    let known = known();
+    let mut found = BTreeSet::new();
+    for value in to_hide(&known.for_this_thread()) {
+        if value.chars().count() >= CHARS_MIN && texts.iter().any(|text| text.contains(value)) {
+            found.insert(value.to_owned());
+        }
+    }
+    found
 }
 
 fn collect<'v>(document: &'v Value, texts: &mut Vec<&'v str>) {
@@ -116,7 +123,7 @@ fn collect<'v>(document: &'v Value, texts: &mut Vec<&'v str>) {
 mod tests {
     use serde_json::json;
 
-    use super::{Scope, hide, hide_in_log, know, known_in};
+    use super::{SecretScope, hide, hide_in_log, know, known_in};
     use crate::secrets::Secrets;
 
     fn of(value: &str) -> Secrets {
@@ -128,11 +135,11 @@ mod tests {
     #[test]
     fn a_run_hides_its_own_secrets_and_the_log_those_of_all() {
         let said = "first-canary-1 and second-canary-2";
-        let outer = Scope::open();
+        let outer = SecretScope::open();
         know(of("first-canary-1"));
         assert_eq!(hide(said), "*** and second-canary-2");
         {
-            let _inner = Scope::open();
+            let _inner = SecretScope::open();
             know(of("second-canary-2"));
             assert_eq!(hide(said), "first-canary-1 and ***");
             assert_eq!(hide_in_log(said), "*** and ***");

@@ -1,46 +1,50 @@
-//! A text in all the ways in which it can be read: as it is, with the escapes of Go, JSON and shells, with percent
-//! codes (RFC 3986), and with what is in base64 in it. So a value is found however it was quoted. Changes nothing.
+//! Search and masking of values in a text, however they are quoted: literally, with the escapes of
+//! Go, JSON and shells, percent-encoded (RFC 3986), or in base64.
 
 use std::ops::Range;
 
-/// Whoever quotes what was quoted before does not do so without end.
+/// The replacement for hidden text.
+const HIDDEN: &str = "***";
+/// The most decodings of one text. It bounds nested quoting.
 const READINGS_MAX: usize = 8;
-/// A longer text is read in fewer ways, since each of them is a copy.
+/// A longer text gets fewer decodings, since each is a copy.
 const SHORT_BYTES_MAX: usize = 64 << 10;
 const READINGS_OF_LONG_MAX: usize = 3;
-/// A shorter piece of a value says nothing about it.
+/// A shorter fragment reveals nothing about its value.
 const PIECE_CHARS_MIN: usize = 4;
 /// A shorter value is found only where it stands alone.
 const CHARS_MIN: usize = 4;
-/// The same of one that is all letters or all digits: it may be a part of any word or number.
+/// The same limit for a value of only letters or only digits, which may occur inside any word.
 const WORD_CHARS_MIN: usize = 8;
-/// So long are [`CHARS_MIN`] bytes in base64.
+/// The length of [`CHARS_MIN`] bytes in base64.
 const BASE64_CHARS_MIN: usize = 6;
 
-/// One way to read a text.
+/// One decoding of a text.
 #[derive(Default, PartialEq, Eq)]
 struct Reading {
     bytes: Vec<u8>,
-    /// Where each of them begins in the text, and where that ends.
+    /// The offset of each byte in the original text, followed by the length of that text.
     from: Vec<usize>,
 }
 
-/// What a code stands for.
+/// The value of an escape sequence.
 enum Meaning {
     Byte(u8),
     Char(char),
 }
 
-/// Reads a code at the beginning of some bytes, and says how long it is.
+/// Decodes the escape sequence at the start of the bytes, and returns its value and length.
 type Code = fn(&[u8]) -> Option<(Meaning, usize)>;
 
-/// What a text can be read as, itself first.
+/// Returns the text itself, followed by its decodings.
 pub(super) fn texts(text: &str) -> Vec<String> {
-    let read = |reading: &Reading| String::from_utf8_lossy(&reading.bytes).into_owned();
-    readings(text).iter().map(read).collect()
+    readings(text)
+        .iter()
+        .map(|reading| String::from_utf8_lossy(&reading.bytes).into_owned())
+        .collect()
 }
 
-/// Where any of the values stands, in whatever form, or a piece that was cut out of one and is not ordinary.
+/// Returns the ranges of the values in any encoding, and of their fragments that are not ordinary.
 pub(super) fn places(
     text: &str,
     values: &[&str],
@@ -53,6 +57,21 @@ pub(super) fn places(
     }
     find_base64(text, values, &mut places);
     places
+}
+
+/// Replaces the ranges by `***`. Ranges that touch or overlap are replaced together.
+pub(super) fn cover(text: &str, mut places: Vec<Range<usize>>) -> String {
+    places.sort_by_key(|place| place.start);
+    let (mut shown, mut end) = (String::with_capacity(text.len()), None);
+    for place in places {
+        if end.is_none_or(|end| place.start > end) {
+            shown.push_str(text.get(end.unwrap_or(0)..place.start).unwrap_or_default());
+            shown.push_str(HIDDEN);
+        }
+        end = end.max(Some(place.end));
+    }
+    shown.push_str(text.get(end.unwrap_or(0)..).unwrap_or_default());
+    shown
 }
 
 fn readings(text: &str) -> Vec<Reading> {
@@ -73,7 +92,7 @@ fn readings(text: &str) -> Vec<Reading> {
 }
 
 impl Reading {
-    /// The same with its codes read; nothing if it has none. Each code begins with one of these bytes.
+    /// Decodes the sequences that start with a byte of `begins`. Returns `None` if there are none.
     fn decoded(&self, begins: &[u8], code: Code) -> Option<Reading> {
         if !self.bytes.iter().any(|byte| begins.contains(byte)) {
             return None;
@@ -100,7 +119,7 @@ impl Reading {
         self.from.extend(bytes.iter().map(|_| from));
     }
 
-    /// The place of some of its bytes in the text: up to where the next code begins.
+    /// Maps a range of decoded bytes to the original text, extended to whole sequences.
     fn place(&self, bytes: Range<usize>) -> Range<usize> {
         let last = self.from[bytes.end - 1];
         let next = self.from[bytes.end..].iter().find(|from| **from > last);
@@ -118,36 +137,33 @@ impl Reading {
         }
     }
 
-    /// Whether no word goes on before or behind these bytes.
+    /// Returns true if the range has a word boundary at both ends.
     fn stands_alone(&self, bytes: Range<usize>) -> bool {
         let before = bytes.start.checked_sub(1).and_then(|at| self.bytes.get(at));
-        let goes_on = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
-        !before.is_some_and(goes_on) && !self.bytes.get(bytes.end).is_some_and(goes_on)
+        !before.copied().is_some_and(is_word_byte)
+            && !self.bytes.get(bytes.end).copied().is_some_and(is_word_byte)
     }
 
-    /// Compose and the engine split a value at colons, dashes and the like, and complain about one piece.
+    /// Finds fragments of values. Compose and the engine split a value at colons, dashes and the
+    /// like, and quote one fragment in their error.
     fn find_pieces(
         &self,
         values: &[&str],
         is_ordinary: &dyn Fn(&str) -> bool,
         places: &mut Vec<Range<usize>>,
     ) {
-        let splits = |byte: &u8| {
-            byte.is_ascii() && !byte.is_ascii_alphanumeric() && !b"-_.+~!*#^".contains(byte)
-        };
         let mut next = 0;
-        for piece in self.bytes.split(splits) {
+        for piece in self.bytes.split(|byte| is_separator(*byte)) {
             let start = next;
             next += piece.len() + 1;
             let Ok(piece) = std::str::from_utf8(piece) else { continue };
-            // What ends a sentence is no part of it.
+            // Surrounding punctuation is not part of the fragment.
             let is_edge = |c: char| !c.is_alphanumeric();
             let rest = piece.trim_start_matches(is_edge);
             let (start, piece) = (start + piece.len() - rest.len(), rest.trim_end_matches(is_edge));
-            let is_cut = |value: &&str| value.len() > piece.len() && value.contains(piece);
             if piece.chars().count() >= PIECE_CHARS_MIN
                 && !is_ordinary(piece)
-                && values.iter().any(is_cut)
+                && values.iter().any(|value| value.len() > piece.len() && value.contains(piece))
             {
                 places.push(self.place(start..start + piece.len()));
             }
@@ -155,39 +171,48 @@ impl Reading {
     }
 }
 
-/// Whether a value is so short, or so much like a word, that it would be found everywhere.
+fn is_word_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
+}
+
+fn is_separator(byte: u8) -> bool {
+    byte.is_ascii() && !byte.is_ascii_alphanumeric() && !b"-_.+~!*#^".contains(&byte)
+}
+
+/// Returns true if a value is so short, or so much like a word, that it would match everywhere.
 fn must_stand_alone(value: &str) -> bool {
     let is_word =
         value.chars().all(char::is_alphabetic) || value.bytes().all(|b| b.is_ascii_digit());
     value.chars().count() < if is_word { WORD_CHARS_MIN } else { CHARS_MIN }
 }
 
-/// Finds words that have a value in base64, of either alphabet (RFC 4648): `Basic` and `X-Registry-Auth` headers,
-/// and what else is passed on so. What stands before it may be of the same letters, so it may begin anywhere.
+/// Finds words that contain a value in either base64 alphabet (RFC 4648), such as `Basic` and
+/// `X-Registry-Auth` headers. The encoded part may begin at any offset of a word.
 fn find_base64(text: &str, values: &[&str], places: &mut Vec<Range<usize>>) {
     let values: Vec<&[u8]> = values
         .iter()
         .map(|value| value.as_bytes())
         .filter(|value| value.len() >= CHARS_MIN)
         .collect();
-    let has_one = |bytes: &[u8]| {
-        values.iter().any(|value| bytes.windows(value.len()).any(|part| part == *value))
-    };
     let mut next = 0;
     for word in text.as_bytes().split(|byte| !is_base64(*byte)) {
         let start = next;
         next += word.len() + 1;
-        // Words of a language are no base64 of anything.
+        // An all-lowercase word is prose.
         let is_mixed = word.iter().any(|byte| !byte.is_ascii_lowercase());
         if word.len() >= BASE64_CHARS_MIN
             && is_mixed
-            && (0..4).any(|skipped| has_one(&from_base64(&word[skipped..])))
+            && (0..4).any(|skipped| contains_any(&from_base64(&word[skipped..]), &values))
         {
             let padding =
                 text[start + word.len()..].bytes().take_while(|byte| *byte == b'=').count();
             places.push(start..start + word.len() + padding);
         }
     }
+}
+
+fn contains_any(bytes: &[u8], values: &[&[u8]]) -> bool {
+    values.iter().any(|value| bytes.windows(value.len()).any(|part| part == *value))
 }
 
 fn is_base64(byte: u8) -> bool {
@@ -213,7 +238,7 @@ fn from_base64(word: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// An escape as `%q` of Go, JSON, env files or a shell have it, or a `$` that compose has doubled.
+/// Decodes an escape of Go's `%q`, JSON, env files or shells, or a `$` that compose has doubled.
 fn escape(text: &[u8]) -> Option<(Meaning, usize)> {
     let byte = |byte: u8| Some((Meaning::Byte(byte), 2));
     match *text.get(1)? {
@@ -226,7 +251,7 @@ fn escape(text: &[u8]) -> Option<(Meaning, usize)> {
         b'f' => byte(12),
         b'r' => byte(b'\r'),
         c @ (b'\\' | b'"' | b'\'' | b'/' | b'$' | b'`') => byte(c),
-        // Durations are quoted so, byte for byte (`quote` in Go's time/format.go).
+        // Go quotes invalid durations byte by byte (`quote` in time/format.go).
         b'x' => Some((Meaning::Byte(u8::try_from(number(text, 2..4, 16)?).ok()?), 4)),
         b'0'..=b'3' => Some((Meaning::Byte(u8::try_from(number(text, 1..4, 8)?).ok()?), 4)),
         b'u' => unicode(text),
@@ -235,7 +260,7 @@ fn escape(text: &[u8]) -> Option<(Meaning, usize)> {
     }
 }
 
-/// `\u00fc`, or two of them for what is further up (RFC 8259, section 7).
+/// Decodes `\u00fc`, or a surrogate pair (RFC 8259, section 7).
 fn unicode(text: &[u8]) -> Option<(Meaning, usize)> {
     let first = number(text, 2..6, 16)?;
     if let Some(c) = char::from_u32(first) {
@@ -246,7 +271,7 @@ fn unicode(text: &[u8]) -> Option<(Meaning, usize)> {
     Some((Meaning::Char(char::decode_utf16(halves).next()?.ok()?), 12))
 }
 
-/// `%2F`, or the blank that a `+` is in a query.
+/// Decodes `%2F`, or the `+` that means a space in a query.
 fn percent(text: &[u8]) -> Option<(Meaning, usize)> {
     match text.first()? {
         b'+' => Some((Meaning::Byte(b' '), 1)),
@@ -256,7 +281,7 @@ fn percent(text: &[u8]) -> Option<(Meaning, usize)> {
 
 fn number(text: &[u8], digits: Range<usize>, radix: u32) -> Option<u32> {
     let digits = std::str::from_utf8(text.get(digits)?).ok()?;
-    // A sign is none of them.
+    // `from_str_radix` would accept a sign.
     let is_number = digits.bytes().all(|digit| digit.is_ascii_alphanumeric());
     u32::from_str_radix(digits, radix).ok().filter(|_| is_number)
 }

@@ -1,20 +1,20 @@
-//! Which values are settings that everybody may read in a message: docs/configuration.md has the rule in words.
-//! Knows the name of a variable and what it is set to, and looks nowhere.
+//! The rule that separates harmless settings from secrets, as described in docs/configuration.md.
+//! It uses only the name and the value of a variable.
 
-/// What is said under any name.
+/// Values that are harmless under any name.
 const SWITCHES: &[&str] =
     &["", "0", "1", "true", "false", "yes", "no", "on", "off", "null", "none"];
-/// A word of a name with one of these in it, or with one of those at its end, speaks of a secret.
-const TELLING: &[&str] = &["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL", "PRIVATE"];
-const TELLING_ENDS: &[&str] = &["PASS", "PWD", "KEY", "AUTH", "SALT", "CERT", "CRED"];
-const TELLING_WORDS: &[&str] = &["PIN", "PSK", "OTP", "SEED"];
-/// Behind such a name stands where a secret is, and not the secret.
+/// Substrings, word endings and whole words that mark a variable's name as secret.
+const SECRET_PARTS: &[&str] = &["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL", "PRIVATE"];
+const SECRET_ENDS: &[&str] = &["PASS", "PWD", "KEY", "AUTH", "SALT", "CERT", "CRED"];
+const SECRET_WORDS: &[&str] = &["PIN", "PSK", "OTP", "SEED"];
+/// Words in the name of a variable that holds the path of a secret.
 const PLACES: &[&str] = &["FILE", "DIR", "PATH", "SOCK"];
-/// Behind such a name stands which build of a program is meant: its words may be ids of commits.
+/// Words in the name of a variable that identifies a build. Its value may contain commit ids.
 const BUILDS: &[&str] =
     &["IMAGE", "TAG", "VERSION", "COMMIT", "REVISION", "RELEASE", "BUILD", "SHA", "DIGEST"];
-/// A name that ends so says how something secret is dealt with.
-const MANNERS: &[&str] = &[
+/// Last words in the name of a variable that configures the handling of a secret.
+const OPTIONS: &[&str] = &[
     "ALGORITHM",
     "COUNT",
     "ENABLED",
@@ -30,39 +30,42 @@ const MANNERS: &[&str] = &[
     "TTL",
     "TYPE",
 ];
-/// Letters behind a number.
+/// Units that may follow a number.
 const UNITS: &[&str] = &["ms", "s", "m", "h", "d", "k", "g", "b", "kb", "mb", "gb"];
-/// A longer word, or number, is none that people use.
+/// The longest ordinary word, and below it the longest ordinary number.
 const LETTERS_MAX: usize = 12;
 const DIGITS_MAX: usize = 5;
-/// A word of a host or a path may be longer: these are made of several.
+/// The longest word in a host name or a path, where words are often run together.
 const JOINED_LETTERS_MAX: usize = 24;
-/// Git shortens ids to so many digits at least.
+/// The shortest abbreviation of a commit id in git.
 const COMMIT_DIGITS_MIN: usize = 7;
 
-/// Whether a value turns something on or off, or is none.
+/// Returns true for a boolean or empty value.
 pub(super) fn is_switch(value: &str) -> bool {
     SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch))
 }
 
-/// Whether what a variable is set to is no secret.
+/// Returns true if the value of a variable is not a secret.
 pub(super) fn is_setting(name: &str, value: &str) -> bool {
     let (name, value) = (name.to_ascii_uppercase(), value.trim());
     let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphabetic()).collect();
-    let any_is = |list: &[&str]| words.iter().any(|word| list.contains(word));
-    let is_place = value.starts_with('/') && any_is(PLACES);
-    let is_manner = words.last().is_some_and(|last| MANNERS.contains(last));
-    let is_telling = !is_manner && is_telling(&name, &words);
-    is_switch(value) || (!is_telling || is_place) && is_plain(value, any_is(BUILDS))
+    let is_place = value.starts_with('/') && has_any(&words, PLACES);
+    let is_option = words.last().is_some_and(|last| OPTIONS.contains(last));
+    let names_secret = !is_option && names_secret(&name, &words);
+    is_switch(value) || (!names_secret || is_place) && is_plain(value, has_any(&words, BUILDS))
 }
 
-fn is_telling(name: &str, words: &[&str]) -> bool {
-    words.iter().any(|word| TELLING_WORDS.contains(word))
-        || TELLING.iter().any(|part| name.contains(part))
-        || words.iter().any(|word| TELLING_ENDS.iter().any(|end| word.ends_with(end)))
+fn has_any(words: &[&str], list: &[&str]) -> bool {
+    words.iter().any(|word| list.contains(word))
 }
 
-/// A word, a number, or several that are joined to a path, a host or a version.
+fn names_secret(name: &str, words: &[&str]) -> bool {
+    has_any(words, SECRET_WORDS)
+        || SECRET_PARTS.iter().any(|part| name.contains(part))
+        || words.iter().any(|word| SECRET_ENDS.iter().any(|end| word.ends_with(end)))
+}
+
+/// Returns true for a word, a number, or several of them joined to a path, a host or a version.
 fn is_plain(value: &str, is_build: bool) -> bool {
     if value.chars().all(|c| c.is_ascii_alphanumeric()) {
         let number = value.trim_end_matches(|c: char| c.is_ascii_alphabetic());
@@ -70,27 +73,27 @@ fn is_plain(value: &str, is_build: bool) -> bool {
         let is_measure = is_number(number) && UNITS.contains(&unit.as_str());
         return is_word(value) || is_measure || is_build && is_commit(value);
     }
-    let is_joined = value.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@+".contains(c));
-    let is_known = |word: &str| is_word(word) || is_numbered(word) || is_long_word(word);
-    let is_commits =
-        || words(value).all(|word| is_known(word) || is_commit(word) || is_build_of(word));
-    match is_build {
-        true => is_joined && is_commits(),
-        false => {
-            is_joined
-                && !value.contains('@')
-                && value.contains(['/', '.'])
-                && words(value).all(is_known)
-        }
+    if !value.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@+".contains(c)) {
+        return false;
     }
+    if is_build {
+        return words(value)
+            .all(|word| is_segment(word) || is_commit(word) || is_build_marker(word));
+    }
+    !value.contains('@') && value.contains(['/', '.']) && words(value).all(is_segment)
 }
 
-/// Whether there is nothing in it but words, each with a small number at its end at the most.
+/// Returns true for an ordinary part of a path or a host name.
+fn is_segment(word: &str) -> bool {
+    is_word(word) || is_numbered(word) || is_long_word(word)
+}
+
+/// Returns true if the value has only words, each of which may end in a small number.
 pub(super) fn is_worded(value: &str) -> bool {
     words(value).all(|word| is_word(word) || is_numbered(word))
 }
 
-/// Whether a piece of a value is nothing that only the value has: words, numbers, and names that stand in git.
+/// Returns true if a fragment has only words, numbers and public names, and so reveals nothing.
 pub(super) fn is_ordinary(piece: &str, is_name: impl Fn(&str) -> bool) -> bool {
     words(piece).all(|word| is_word(word) || is_name(word))
 }
@@ -118,8 +121,8 @@ fn is_long_word(text: &str) -> bool {
     text.len() <= JOINED_LETTERS_MAX && text.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
-/// What people mark builds with: `ls210`, `sha256`, `2024T10Z`.
-fn is_build_of(text: &str) -> bool {
+/// Returns true for a build marker such as `ls210`, `sha256` or `2024T10Z`.
+fn is_build_marker(text: &str) -> bool {
     let letters = text.trim_end_matches(|c: char| c.is_ascii_digit());
     let is_time = text.bytes().all(|byte| byte.is_ascii_digit() || b"TZ".contains(&byte));
     is_time

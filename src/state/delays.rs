@@ -91,7 +91,12 @@ impl Delay {
         }
         let StoredProblem { reason, message, resolution } = self.told.clone();
         let trouble = if self.setup { Trouble::Setup } else { Trouble::Engine };
-        Some(Problem::of(Parts { cause: Cause::from_key(&reason), message, resolution, trouble }))
+        Some(Problem::from_parts(Parts {
+            cause: Cause::from_key(&reason),
+            message,
+            resolution,
+            trouble,
+        }))
     }
 
     /// Describes the time of the next try, and the command that tries now.

@@ -41,7 +41,7 @@ impl RecordSecrets {
 
 #[cfg(test)]
 mod tests {
-    use crate::secrets::{Scope, Secrets, know};
+    use crate::secrets::{SecretScope, Secrets, know};
     use crate::state::{Record, StateDir};
 
     #[test]
@@ -53,7 +53,7 @@ mod tests {
         let image = "registry.example/c4n4ry-image/web:1";
         let mut record = Record { commit: image.to_owned(), ..Record::default() };
         let store = |record: &Record, known: &[&str]| {
-            let _run = Scope::open();
+            let _run = SecretScope::open();
             let mut secrets = Secrets::default();
             known.iter().for_each(|value| secrets.add(value));
             know(secrets);

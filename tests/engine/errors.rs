@@ -135,7 +135,7 @@ fn a_broken_compose_file_in_composes_own_words() {
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", "services:\n  web:\n  image: x\n   b: 1\n")], "Not YAML");
     let real = sandbox.host.join("compose.yaml").display().to_string();
-    sandbox.complains(1, &[]).says("compose_config", &[&real, "line 4"], "mend the compose file");
+    sandbox.complains(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
     sandbox.commit(&[("compose.yaml", &THREE.replace("image: IMAGES/db:1", "imgae: x"))], "A typo");
     sandbox.complains(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "mend");
     sandbox.only_changed(&before, &[]);

@@ -1,4 +1,4 @@
-//! Why compose did not resolve files, and what to do about it.
+//! Problems for compose files that `docker compose config` rejects.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,26 +8,25 @@ use crate::problem::foreign::compose::{is_remote_refused, missing_env_file};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::read_bounded;
 
-/// How addresses begin from which compose takes files (its `remote` package).
+/// Prefixes of the URLs from which compose loads files (its `remote` package).
 const ADDRESSES: [&str; 7] =
     ["oci://", "https://", "http://", "git://", "ssh://", "git@", "github.com/"];
 
-/// No compose file is larger.
+/// The largest compose file that is searched for URLs.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// Why compose did not resolve files, in its own words; of a file that is no YAML they name
-/// the line and not the file.
-pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
+/// Builds the problem from compose's error. It adds the file names, which YAML errors lack.
+pub(super) fn problem(scope: &Scope, complaint: &str) -> Problem {
     let files: Vec<String> = scope.files.iter().map(|file| file.display().to_string()).collect();
     if is_remote_refused(complaint) {
-        let elsewhere = scope.files.iter().flat_map(|file| elsewhere(file));
-        let elsewhere = elsewhere.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
-        let what = if elsewhere.is_empty() { "another place" } else { &elsewhere.join(", ") };
+        let urls: BTreeSet<String> = scope.files.iter().flat_map(|file| urls_in(file)).collect();
+        let urls = Vec::from_iter(urls);
+        let what = if urls.is_empty() { "another place" } else { &urls.join(", ") };
         return Problem::setup(
             Cause::RemoteInclude,
             format!("{} takes a part of the stack from {what}", files.join(", ")),
             "copy it into the repository, or bring it as a submodule (repo.submodules): what is \
-             deployed has to be in the commit; until then the last good target stays in force",
+             deployed has to be in the commit; until then the running version stays",
         );
     }
     let message = format!("compose cannot resolve {}: {complaint}", files.join(", "));
@@ -43,23 +42,26 @@ pub(super) fn why(scope: &Scope, complaint: &str) -> Problem {
         None => Problem::setup(
             Cause::ComposeConfig,
             message,
-            "mend the compose file in git; until then the last good target stays in force",
+            "fix the compose file in git; until then the running version stays",
         ),
     }
 }
 
-/// The addresses that a compose file names where it could name a file.
-fn elsewhere(file: &Path) -> Vec<String> {
+/// Returns the words of a compose file that look like the URL of a remote file.
+fn urls_in(file: &Path) -> Vec<String> {
     let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let words = text.split(|c: char| c.is_whitespace() || "'\",[]{}".contains(c));
-    let is_address = |word: &&str| ADDRESSES.iter().any(|begin| word.starts_with(begin));
-    words.filter(is_address).map(without_user).collect()
+    words
+        .filter(|word| ADDRESSES.iter().any(|prefix| word.starts_with(prefix)))
+        .map(without_user)
+        .collect()
 }
 
-/// An address without what may be a token in it.
+/// Removes the user part of a URL, which may be a token.
 fn without_user(address: &str) -> String {
-    let parts =
-        address.split_once("://").and_then(|(way, rest)| Some((way, rest.split_once('@')?.1)));
-    parts.map_or_else(|| address.to_owned(), |(way, rest)| format!("{way}://{rest}"))
+    let parts = address
+        .split_once("://")
+        .and_then(|(scheme, rest)| Some((scheme, rest.split_once('@')?.1)));
+    parts.map_or_else(|| address.to_owned(), |(scheme, rest)| format!("{scheme}://{rest}"))
 }

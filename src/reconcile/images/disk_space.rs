@@ -62,7 +62,7 @@ pub fn name_the_disk(host: &Clients<'_>, image: &str, problem: Problem) -> Probl
         format!("; its layers bring {} to {root}, and more once they are unpacked", bytes(size))
     });
     let message = format!("{}{}", problem.message, brings.unwrap_or_default());
-    problem.saying(message).mended_by(format!(
+    problem.with_message(message).with_resolution(format!(
         "free space on the disk of {root}: see `df -h {root}` and `docker system df`, then \
          `docker image prune` and `docker builder prune`; renew tries again by itself"
     ))

@@ -41,7 +41,7 @@ pub fn accept(
     order: &Order<'_>,
     service: &Service,
 ) -> Result<Accepted, Problem> {
-    let _run = secrets::Scope::open();
+    let _run = secrets::SecretScope::open();
     let accepted = foreseeing(host, order, |cx, unreached| {
         for problem in cx.report(unreached).problems {
             // The next run works towards the same older commit, or refuses what is not this.

@@ -82,7 +82,7 @@ impl Resolver<'_> {
             Reading { compose: self.compose, scope, root: real(export.root()), temp: self.temp() };
         ask(&reading).map_err(|problem| {
             let message = export.around().real(&problem.message);
-            problem.saying(message)
+            problem.with_message(message)
         })
     }
 

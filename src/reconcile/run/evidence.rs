@@ -200,7 +200,7 @@ mod tests {
     fn a_password_that_was_changed_since_is_hidden_too() {
         let mut declared = Secrets::default();
         declared.add("new-password");
-        let _run = secrets::Scope::open();
+        let _run = secrets::SecretScope::open();
         secrets::know(declared);
         let given = ["DB_PASSWORD=old-password", "LEVEL=debug"].map(str::to_owned).to_vec();
         let words = LogTail {

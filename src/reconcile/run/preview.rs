@@ -21,7 +21,7 @@ use crate::secrets;
 
 /// Says what [`run`](super::run) would do, and which images it would fetch. Changes nothing.
 pub fn foresee(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<String>) {
-    let _run = secrets::Scope::open();
+    let _run = secrets::SecretScope::open();
     secrets::know(of_service(service));
     let foretold = || match paused(cx, service)? {
         Some(report) => Ok(report),

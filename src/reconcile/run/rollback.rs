@@ -52,7 +52,7 @@ impl Run<'_> {
                 report.notes.push(format!("put back: {}", names.join(", ")));
                 // Its container is gone, and `docker logs` would show those of the one put back.
                 report.error = report.error.take().map(|error| {
-                    error.mended_by(format!(
+                    error.with_resolution(format!(
                         "push another target, or `renew retry {name}` tries this one again; \
                          `renew why {name}` has what its container wrote last"
                     ))

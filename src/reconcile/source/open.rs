@@ -80,7 +80,7 @@ pub fn open_for_plan<'a>(
 ) -> Result<Git<'a>, Problem> {
     open(host, config, deadline).map_err(|problem| match config.repo.url {
         Some(_) if is_missing(&problem) => {
-            problem.mended_by("`renew sync` clones it from repo.url".to_owned())
+            problem.with_resolution("`renew sync` clones it from repo.url".to_owned())
         }
         _ => problem,
     })

@@ -130,5 +130,5 @@ pub fn foretold(problem: Problem) -> Problem {
         "`renew sync` has what is damaged sent again by the remote; should that not help, {}",
         problem.resolution
     );
-    problem.mended_by(resolution)
+    problem.with_resolution(resolution)
 }

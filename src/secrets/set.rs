@@ -1,0 +1,112 @@
+//! A set of secret values, and the hiding of them in a text. It has no global state.
+
+use std::collections::BTreeSet;
+
+use super::reading::{self, cover};
+use super::{address, setting};
+
+/// Single letters are not hidden: they occur in every text.
+const CHARS_MIN: usize = 2;
+/// Shorter lines of a multi-line value, such as brackets, are not hidden on their own.
+const LINE_CHARS_MIN: usize = 4;
+
+/// A set of values to hide. It has no `Debug`, which would print them.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Secrets {
+    values: BTreeSet<String>,
+    /// Names that are public in git. They stay visible even if a password equals one.
+    names: BTreeSet<String>,
+}
+
+impl Secrets {
+    /// Adds a secret value, unless it is a switch such as `true`. A value with escapes is also
+    /// added in its decoded forms.
+    pub fn add(&mut self, value: &str) {
+        for read in reading::texts(value) {
+            self.enter(read.trim());
+            address::secrets_in(&read).for_each(|part| self.enter(part));
+        }
+    }
+
+    fn enter(&mut self, value: &str) {
+        let has_content =
+            value.chars().count() >= CHARS_MIN && value.contains(char::is_alphanumeric);
+        if !has_content || setting::is_switch(value) || !self.values.insert(value.to_owned()) {
+            return;
+        }
+        // An error message may quote a single line.
+        let lines = value.lines().map(str::trim).filter(|line| line.len() < value.len());
+        for line in lines.filter(|line| line.chars().count() >= LINE_CHARS_MIN) {
+            if !setting::is_setting("", line) {
+                self.enter(line);
+            }
+        }
+    }
+
+    /// Adds the value of a variable, unless it is a harmless setting.
+    pub fn add_variable(&mut self, name: &str, value: &str) {
+        if !setting::is_setting(name, value) {
+            self.add(value);
+        }
+    }
+
+    /// Adds the secrets of a URL that renew requests: the credentials, the query values, and path
+    /// segments that are not plain words.
+    pub fn add_address(&mut self, url: &str) {
+        address::secrets_in(url).for_each(|part| self.add(part));
+        let path = url.split(['?', '#']).next().unwrap_or_default().split('/').skip(3);
+        path.filter(|part| !setting::is_worded(part)).for_each(|part| self.add(part));
+    }
+
+    /// Keeps the name of a compose service or an image visible, since it is public in git.
+    pub fn spare(&mut self, name: &str) {
+        self.names.insert(name.to_owned());
+    }
+
+    /// Returns true if exactly this value is in the set.
+    #[must_use]
+    pub fn has(&self, value: &str) -> bool {
+        self.values.contains(value)
+    }
+
+    /// Adds the values and names of another set.
+    pub fn join(&mut self, others: Secrets) {
+        self.values.extend(others.values);
+        self.names.extend(others.names);
+    }
+
+    /// Hides the values of this set, and credentials in URLs.
+    #[must_use]
+    pub fn hide(&self, text: &str) -> String {
+        hide_by(&[self], text)
+    }
+
+    /// Hides every fragment of a value in an error message, even an ordinary word, unless the
+    /// fragment occurs in `public`.
+    #[must_use]
+    pub fn hide_all_pieces(&self, complaint: &str, public: &str) -> String {
+        let places = reading::places(complaint, &to_hide(&[self]), &|piece| public.contains(piece));
+        cover(complaint, places.into_iter().chain(address::places(complaint)).collect())
+    }
+}
+
+/// Returns the values of all sets, except public names.
+pub(super) fn to_hide<'s>(sets: &[&'s Secrets]) -> Vec<&'s str> {
+    let values = sets.iter().copied().flat_map(|set| set.values.iter());
+    values.filter(|value| !is_name(sets, value)).map(String::as_str).collect()
+}
+
+fn is_name(sets: &[&Secrets], word: &str) -> bool {
+    sets.iter().any(|set| set.names.contains(word))
+}
+
+/// Hides the values of all sets, and credentials in URLs.
+pub(super) fn hide_by(sets: &[&Secrets], text: &str) -> String {
+    let mut places = address::places(text);
+    let values = to_hide(sets);
+    if !values.is_empty() {
+        let is_ordinary = |piece: &str| setting::is_ordinary(piece, |word| is_name(sets, word));
+        places.extend(reading::places(text, &values, &is_ordinary));
+    }
+    cover(text, places)
+}
