@@ -305,3 +305,60 @@ fn what_ships_checks_for_overflow() {
     let release = sections.find(|one| one.starts_with("profile.release]")).expect("a profile");
     assert!(release.contains("\noverflow-checks = true"));
 }
+
+/// Returns true if a line matches a reason, a message or a program's output against fixed text.
+fn compares_text(line: &str) -> bool {
+    const TEXTS: &[&str] = &[
+        "reason",
+        "cause.key()",
+        "message",
+        "resolution",
+        "detail",
+        "complaint",
+        "stderr",
+        ".status",
+    ];
+    const TESTS: &[&str] =
+        &[" == ", " != ", ".contains(", ".starts_with(", ".ends_with(", ".strip_prefix("];
+    let line = line.replace(".as_str()", "").replace("complaint()", "complaint");
+    for text in TEXTS {
+        for test in TESTS {
+            if line.contains(&format!("{text}{test}\""))
+                || line.contains(&format!("{text}{test}&format!"))
+            {
+                return true;
+            }
+        }
+    }
+    line.contains("cause.key()")
+        && ["match ", "matches!", "==", "!=", "contains("].iter().any(|test| line.contains(test))
+}
+
+#[test]
+fn no_decision_compares_the_text_of_a_reason_or_message() {
+    let mut problems = Vec::new();
+    for (path, text) in sources("src") {
+        let is_test =
+            path.ends_with("tests.rs") || path.parent().is_some_and(|dir| dir.ends_with("tests"));
+        if is_test || ["problem", "steady"].contains(&module_of(&path).as_str()) {
+            continue;
+        }
+        for (number, line) in (1..).zip(product(&text).lines()) {
+            if compares_text(line) {
+                problems.push(format!(
+                    "{}:{number}: match on a Cause, or translate the text in problem::foreign",
+                    path.display()
+                ));
+            }
+        }
+    }
+    complain(&problems);
+    for (line, bad) in [
+        ("error.reason == \"exited\"", true),
+        ("LIST.contains(&problem.cause.key())", true),
+        ("done.complaint().contains(\"denied\")", true),
+        ("problem.cause == Cause::Exited", false),
+    ] {
+        assert_eq!(compares_text(line), bad, "{line}");
+    }
+}

@@ -12,7 +12,7 @@ use super::time::ago;
 use super::untrusted_text::one_line;
 use crate::decide::plan::Reason;
 use crate::decide::repeat::{gist, goes_on, is_due};
-use crate::problem::Trouble;
+use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::secrets::hide;
 use crate::state::reported::{ReportedProblem, ReportedProblems};
@@ -69,7 +69,7 @@ fn compare(
             key.starts_with('~') || report.services.iter().any(|service| service.name == *key);
         if checked && !found.contains_key(key) {
             after.remove(key);
-            if entry.reason != BUSY {
+            if Cause::from_key(&entry.reason) != Cause::Busy {
                 resolved.push(resolved_line(key, entry, now));
             }
         }
@@ -94,9 +94,6 @@ fn compare(
     (SyncOutput::All(resolved), after)
 }
 
-/// The stored reason for a service that another run has locked. Its end is not reported.
-const BUSY: &str = "busy";
-
 /// All current problems, keyed by service or, for problems of the pass, by `~` and the reason.
 /// A continuing problem keeps its start time and its first message.
 fn current_problems(
@@ -117,7 +114,8 @@ fn current_problems(
         let Some(known) = before.get(key) else { continue };
         let other_target = entry.undone.is_some() && entry.undone != known.undone;
         // A locked service was not examined, so its known problem remains.
-        if entry.reason == BUSY || !other_target && goes_on(&known.gist, &entry.gist) {
+        let is_busy = Cause::from_key(&entry.reason) == Cause::Busy;
+        if is_busy || !other_target && goes_on(&known.gist, &entry.gist) {
             *entry = known.clone();
         }
     }
@@ -129,7 +127,7 @@ fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<Report
         (service.result == Some(Outcome::RolledBack)).then(|| service.story.commit.clone());
     if let Some(problem) = &service.error {
         let busy = problem.trouble == Trouble::Busy;
-        let reason = if busy { BUSY } else { problem.cause.key() };
+        let reason = if busy { &Cause::Busy } else { &problem.cause }.key();
         return Some(new_entry(reason, &problem.message, undone, now));
     }
     let mut left = Vec::new();

@@ -40,19 +40,19 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
     if GitMessage::UntrustedHostKey.is_in(&complaint) {
         return Problem::setup(
             Cause::GitHostKey,
-            format!("the host key of remote {remote} is not one that is trusted: {complaint}"),
-            "ask who runs the server for its host key, and only then put it into \
-             repo.known_hosts_file (or the owner's known_hosts); an attacker looks like this",
+            format!("the host key of remote {remote} is not trusted: {complaint}"),
+            "ask the server's operator for its host key, and only then put it into \
+             repo.known_hosts_file (or the owner's known_hosts); this could be an attack",
         );
     }
     if GitMessage::Denied.is_in(&complaint) {
         let by_hand = format!(
-            "make `git -C {top} fetch {name}` work without a question as the owner of \
+            "make `git -C {top} fetch {name}` work without a prompt as the owner of \
                  the tree, or set repo.ssh_key_file or repo.token_file"
         );
         return Problem::setup(
             Cause::GitAuth,
-            format!("remote {remote} refused us: {complaint}"),
+            format!("remote {remote} denied access: {complaint}"),
             git.credentials.hint.clone().unwrap_or(by_hand),
         );
     }
@@ -62,7 +62,7 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
         ),
         true => format!(
             "check the address (`git -C {top} remote set-url {name} URL` corrects it); a \
-             server may say the same of a repository that we may not read"
+             server may give the same answer when read access is missing"
         ),
         false => "check the network and the git server".to_owned(),
     };
