@@ -78,7 +78,7 @@ fn compare(
         return (SyncOutput::All(Vec::new()), after);
     }
     let any_due = found.iter().any(|(key, entry)| match before.get(key) {
-        Some(known) => is_due(known.since, known.told, now) || known.since != entry.since,
+        Some(known) => is_due(known.since, known.reported_at, now) || known.since != entry.since,
         None => true,
     });
     let prints = !resolved.is_empty()
@@ -89,7 +89,7 @@ fn compare(
         return (SyncOutput::Nothing, after);
     }
     after.extend(
-        found.into_iter().map(|(key, entry)| (key, ReportedProblem { told: now, ..entry })),
+        found.into_iter().map(|(key, entry)| (key, ReportedProblem { reported_at: now, ..entry })),
     );
     (SyncOutput::All(resolved), after)
 }
@@ -152,7 +152,7 @@ fn new_entry(
     now: DateTime<Utc>,
 ) -> ReportedProblem {
     let (reason, message) = (reason.to_owned(), hide(message));
-    ReportedProblem { reason, gist: gist(&message), message, undone, since: now, told: now }
+    ReportedProblem { reason, gist: gist(&message), message, undone, since: now, reported_at: now }
 }
 
 /// Returns true if a run changed or adopted something successfully.

@@ -55,7 +55,7 @@ fn resume(
     let mut lines = Vec::new();
     for name in names {
         let before = pause::end(&state, &name, clock)?;
-        lines.push(match before.filter(|pause| pause.holds(clock.now())) {
+        lines.push(match before.filter(|pause| pause.is_active(clock.now())) {
             Some(_) => format!("{name}: resumed; the next `renew sync` looks after it"),
             None => format!("{name}: was not paused"),
         });

@@ -111,8 +111,8 @@ fn read_status(file: Option<&ConfigFile>) -> HostStatus {
         Ok(live) => (live, None),
         Err(silent) => (None, Some(Attention::from(silent))),
     };
-    let mut status = HostStatus::look(&usable.config, now, live);
+    let mut status = HostStatus::read(&usable.config, now, live);
     status.problems.splice(0..0, usable.file_errors);
-    status.human.extend(silent);
+    status.needs_human.extend(silent);
     status
 }

@@ -95,7 +95,8 @@ fn collect(usable: &UsableConfig, name: &str, signals: &Signals) -> Result<Servi
         .unlike()
         .map(|(name, how)| format!("{name} was made {how}: not as git declares"))
         .collect();
-    let delays = record.delays.notes(&name, now).iter().map(|note| record.say(note)).collect();
+    let delays =
+        record.delays.notes(&name, now).iter().map(|note| record.hide_secrets(note)).collect();
     let hold = record.hold;
     Ok(ServiceState { name, history, paused, hold, delays, begun, unlike, found, now })
 }

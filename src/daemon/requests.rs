@@ -62,13 +62,13 @@ pub fn handler(
             if why.is_none()
                 && let Some(late) = longest_overdue(&shared.read().config, clock.now())
             {
-                return Reply::Health { since: late.since, why: Some(late.told.message) };
+                return Reply::Health { since: late.since, why: Some(late.problem.message) };
             }
             Reply::Health { since, why }
         }
         ControlCommand::Status => {
             let config = shared.read().config;
-            let status = HostStatus::look(&config, clock.now(), Some(shared.live()));
+            let status = HostStatus::read(&config, clock.now(), Some(shared.live()));
             let mut text = serde_json::to_string(&status.document()).unwrap_or_default();
             text.push('\n');
             Reply::Document(text)

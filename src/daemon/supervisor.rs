@@ -234,7 +234,7 @@ mod tests {
         let [component] = &components.live()[..] else { panic!("one") };
         assert_eq!((component.name.as_str(), component.state.as_str()), ("fragile", "degraded"));
         assert_eq!(
-            component.error.as_ref().map(|error| error.told.message.as_str()),
+            component.error.as_ref().map(|error| error.problem.message.as_str()),
             Some("no luck")
         );
         drop(supervisor);

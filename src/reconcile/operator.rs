@@ -270,7 +270,7 @@ mod tests {
                     with: None,
                     until: None,
                     tries: 1,
-                    told_here: false,
+                    checked_locally: false,
                 },
             );
             if let Some(begun) = begun {

@@ -18,14 +18,14 @@ pub struct Delay {
     /// Hash of the target that failed. Another target is tried at once; an empty (unknown) hash
     /// matches every target.
     #[serde(default, skip_serializing_if = "String::is_empty", rename = "of")]
-    pub of: String,
+    pub target: String,
     /// Number of consecutive failures.
     pub failures: u32,
     /// Earliest time of the next try.
     pub until: DateTime<Utc>,
     /// The last failure.
     #[serde(rename = "told")]
-    pub told: StoredProblem,
+    pub failure: StoredProblem,
     /// True if that failure was [`Trouble::Setup`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub setup: bool,
@@ -44,7 +44,7 @@ impl Delays {
 
     /// Finds the back-off of a compose service, or of an image if `project` is empty.
     #[must_use]
-    pub fn of(&self, project: &str, name: &str) -> Option<&Delay> {
+    pub fn find(&self, project: &str, name: &str) -> Option<&Delay> {
         self.0.iter().find(|known| known.project == project && known.name == name)
     }
 
@@ -60,22 +60,22 @@ impl Delay {
     pub fn after(
         known: Option<&Delay>,
         (project, name): (&str, &str),
-        of: &str,
+        target: &str,
         problem: &Problem,
         now: DateTime<Utc>,
     ) -> Delay {
-        let (told, setup) = (StoredProblem::from(problem), problem.trouble == Trouble::Setup);
+        let (failure, setup) = (StoredProblem::from(problem), problem.trouble == Trouble::Setup);
         let (project, name) = (project.to_owned(), name.to_owned());
-        let known = known.filter(|known| known.is_of(of));
+        let known = known.filter(|known| known.has_target(target));
         let failures = known.map_or(0, |known| known.failures).saturating_add(1);
         let until = now.checked_add_signed(HEAL.after(failures)).unwrap_or(now);
-        Delay { project, name, of: of.to_owned(), failures, until, told, setup }
+        Delay { project, name, target: target.to_owned(), failures, until, failure, setup }
     }
 
     /// Returns true if the targets are equal, or either is unknown.
     #[must_use]
-    pub fn is_of(&self, of: &str) -> bool {
-        self.of == of || self.of.is_empty() || of.is_empty()
+    pub fn has_target(&self, target: &str) -> bool {
+        self.target == target || self.target.is_empty() || target.is_empty()
     }
 
     /// Returns true if the back-off lasts at `now`. A clock that stepped back does not extend it.
@@ -85,11 +85,11 @@ impl Delay {
 
     /// Returns the stored failure while the back-off for this target lasts.
     #[must_use]
-    pub fn problem(&self, of: &str, now: DateTime<Utc>) -> Option<Problem> {
-        if !self.is_of(of) || !self.lasts(now) {
+    pub fn problem(&self, target: &str, now: DateTime<Utc>) -> Option<Problem> {
+        if !self.has_target(target) || !self.lasts(now) {
             return None;
         }
-        let StoredProblem { reason, message, resolution } = self.told.clone();
+        let StoredProblem { reason, message, resolution } = self.failure.clone();
         let trouble = if self.setup { Trouble::Setup } else { Trouble::Engine };
         Some(Problem::from_parts(Parts {
             cause: Cause::from_key(&reason),
@@ -122,8 +122,8 @@ mod tests {
     #[test]
     fn delays_are_part_of_the_first_format() {
         let record = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
-        assert_eq!(record.delays.of("", "registry.example/web:2").unwrap().failures, 2);
-        assert_eq!(record.delays.of("shop", "db").unwrap().told.reason, "exited");
+        assert_eq!(record.delays.find("", "registry.example/web:2").unwrap().failures, 2);
+        assert_eq!(record.delays.find("shop", "db").unwrap().failure.reason, "exited");
         assert_eq!(String::from_utf8(record.render()).unwrap(), GOLDEN);
     }
 

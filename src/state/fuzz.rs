@@ -79,8 +79,8 @@ fn state_file(input: &[u8]) -> Option<u64> {
     let silences = silent_registries::load(&state);
     let resting: Vec<_> = silences.resting(now).collect();
     let put_aside = local_work::load(&state);
-    let shown: Vec<String> = put_aside.iter().map(|one| one.seen_with()).collect();
-    let cached = state.cached("shop", 0).map(|cached| (cached.holds(&cached.key, now), cached));
+    let shown: Vec<String> = put_aside.iter().map(|one| one.show_command()).collect();
+    let cached = state.cached("shop", 0).map(|cached| (cached.is_valid(&cached.key, now), cached));
     let of_service = (
         History::read(&state, "shop").ok(),
         pause::active(&state, "shop", now).ok(),

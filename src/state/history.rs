@@ -122,7 +122,7 @@ impl From<&Problem> for StoredProblem {
 pub struct ProblemSince {
     /// The problem.
     #[serde(flatten)]
-    pub told: StoredProblem,
+    pub problem: StoredProblem,
     /// Time of its first occurrence.
     pub since: DateTime<Utc>,
 }
@@ -131,7 +131,7 @@ impl ProblemSince {
     /// Stores a problem that first occurred at `since`.
     #[must_use]
     pub fn new(problem: &Problem, since: DateTime<Utc>) -> ProblemSince {
-        ProblemSince { told: StoredProblem::from(problem), since }
+        ProblemSince { problem: StoredProblem::from(problem), since }
     }
 
     /// Stores a problem that occurs at `now`. If it is among `earlier`, it keeps its first time.
@@ -142,7 +142,7 @@ impl ProblemSince {
         now: DateTime<Utc>,
     ) -> ProblemSince {
         let new = ProblemSince::new(problem, now);
-        earlier.iter().find(|known| known.told == new.told).cloned().unwrap_or(new)
+        earlier.iter().find(|known| known.problem == new.problem).cloned().unwrap_or(new)
     }
 }
 
@@ -270,9 +270,9 @@ impl RunStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RunEnding {
     /// The run failed.
-    Badly,
+    Failure,
     /// The run did not fail.
-    Well,
+    Success,
 }
 
 impl StateFile for History {}
@@ -296,7 +296,7 @@ impl History {
 
     /// Records the images that a pass could not check. An image is reported from its second
     /// consecutive pass on, with the time of the first.
-    pub fn unasked(&mut self, images: Vec<UncheckedImage>) {
+    pub fn record_unchecked(&mut self, images: Vec<UncheckedImage>) {
         let known = [std::mem::take(&mut self.unasked), std::mem::take(&mut self.unasked_once)];
         let known = known.concat();
         for new in images {
@@ -309,26 +309,26 @@ impl History {
     }
 
     /// Records the result of a run. An unchanged result keeps its `since`.
-    pub fn end(&mut self, standing: RunStatus, judged: RunEnding) {
-        if self.last.as_ref().is_some_and(|last| last.same(&standing)) {
+    pub fn end(&mut self, status: RunStatus, ending: RunEnding) {
+        if self.last.as_ref().is_some_and(|last| last.same(&status)) {
             return;
         }
-        match (judged, &mut self.last_failure) {
-            (RunEnding::Badly, _) => self.last_failure = Some(standing.clone()),
-            (RunEnding::Well, Some(failure)) if failure.until.is_none() => {
-                failure.until = Some(standing.since);
+        match (ending, &mut self.last_failure) {
+            (RunEnding::Failure, _) => self.last_failure = Some(status.clone()),
+            (RunEnding::Success, Some(failure)) if failure.until.is_none() => {
+                failure.until = Some(status.since);
             }
-            (RunEnding::Well, _) => {}
+            (RunEnding::Success, _) => {}
         }
-        self.last = Some(standing);
+        self.last = Some(status);
     }
 
     /// Records the actions of a run. Repetitions do not push older entries out: a repeated success
     /// is counted, and a repeated failure is dropped, also if several failures alternate.
-    pub fn add(&mut self, entry: HistoryEntry, judged: RunEnding) {
+    pub fn add(&mut self, entry: HistoryEntry, ending: RunEnding) {
         let newest_first = self.entries.iter().rev();
         let mut failures = newest_first.take_while(|old| old.error.is_some() || old.same(&entry));
-        let known = judged == RunEnding::Badly && failures.any(|known| known.same(&entry));
+        let known = ending == RunEnding::Failure && failures.any(|known| known.same(&entry));
         match self.entries.back_mut() {
             _ if known => {}
             Some(newest) if newest.same(&entry) => {

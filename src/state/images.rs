@@ -24,7 +24,7 @@ pub struct Images {
     /// Containers, never started, that keep images from being pruned: their names by image id.
     /// Written before they are made.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", rename = "held")]
-    pub held: BTreeMap<String, String>,
+    pub retained: BTreeMap<String, String>,
     /// The last pull of each reference whose next pull has to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fetched: BTreeMap<String, LastPull>,
@@ -72,7 +72,7 @@ impl Images {
     }
 
     /// Records a pull that left the image `id`. `withheld` is the digest it failed to bring.
-    pub fn has_fetched(
+    pub fn record_pull(
         &mut self,
         image: &str,
         id: &str,
@@ -92,15 +92,15 @@ impl Images {
     pub fn is_empty(&self) -> bool {
         self.pulled.is_empty()
             && self.previous.is_empty()
-            && self.held.is_empty()
+            && self.retained.is_empty()
             && self.fetched.is_empty()
     }
 
     /// Records the images that no longer run, at most `n_kept` per compose service. A service that
     /// left the stack is forgotten with the next change. Returns true if any image was replaced.
     pub fn supersede(&mut self, before: &Projects, after: &Projects, n_kept: usize) -> bool {
-        let mut news = false;
-        for (project, name, old) in each(before) {
+        let mut changed = false;
+        for (project, name, old) in image_ids(before) {
             let now = image_of(after, project, name);
             if old == now {
                 continue;
@@ -109,9 +109,9 @@ impl Images {
             let list = services.entry(name.clone()).or_default();
             list.retain(|id| id != old && id != now);
             list.insert(0, old.to_owned());
-            news = true;
+            changed = true;
         }
-        if news {
+        if changed {
             let declared = |project: &str, name: &str| {
                 !image_of(before, project, name).is_empty()
                     || !image_of(after, project, name).is_empty()
@@ -123,7 +123,7 @@ impl Images {
             }
             self.previous.retain(|_, services| !services.is_empty());
         }
-        news
+        changed
     }
 
     /// The images that ran before and are kept.
@@ -133,7 +133,7 @@ impl Images {
 }
 
 /// Every compose service that has an image.
-fn each(projects: &Projects) -> impl Iterator<Item = (&String, &String, &str)> {
+fn image_ids(projects: &Projects) -> impl Iterator<Item = (&String, &String, &str)> {
     projects.iter().flat_map(|(project, record)| {
         let services = record.services.iter();
         services
@@ -181,14 +181,14 @@ mod tests {
         let withheld =
             |images: &Images, meant, here, now| images.is_withheld("w:1", meant, here, at(now));
         assert!(!withheld(&images, "w@2", "i1", 0));
-        images.has_fetched("w:1", "i1", Some("w@2".to_owned()), at(0));
+        images.record_pull("w:1", "i1", Some("w@2".to_owned()), at(0));
         assert!(withheld(&images, "w@2", "i1", 0) && withheld(&images, "w@2", "i1", 9));
         assert!(!withheld(&images, "w@3", "i1", 1), "the tag has moved on");
         assert!(!withheld(&images, "w@2", "i2", 1), "somebody has pulled");
         assert!(!withheld(&images, "w@2", "i1", 10) && !withheld(&images, "w@2", "i1", -1));
-        images.has_fetched("w:1", "i1", Some("w@2".to_owned()), at(10));
+        images.record_pull("w:1", "i1", Some("w@2".to_owned()), at(10));
         assert!(withheld(&images, "w@2", "i1", 29) && !withheld(&images, "w@2", "i1", 30));
-        images.has_fetched("w:1", "i2", None, at(30));
+        images.record_pull("w:1", "i2", None, at(30));
         assert!(!withheld(&images, "w@2", "i2", 30), "it came");
         let day = Duration::from_secs(24 * 3600);
         assert!(!images.is_due("w:1", day, at(31)) && images.is_due("w:1", day, at(30 + 24 * 60)));
@@ -228,9 +228,9 @@ mod tests {
             for (after, expected) in steps {
                 let after = projects(after);
                 let was = shown(&images);
-                let news = images.supersede(&before, &after, n_kept);
+                let changed = images.supersede(&before, &after, n_kept);
                 assert_eq!(shown(&images), expected, "{n_kept} {after:?}");
-                assert!(news || was == expected, "no news, and yet another list");
+                assert!(changed || was == expected, "no news, and yet another list");
                 before = after;
             }
         }

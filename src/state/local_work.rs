@@ -42,7 +42,7 @@ pub struct SavedWorkEntry {
 impl SavedWorkEntry {
     /// The command that shows it.
     #[must_use]
-    pub fn seen_with(&self) -> String {
+    pub fn show_command(&self) -> String {
         let (tree, name) = (self.tree.display(), &self.reference);
         match self.edited.is_empty() {
             true => format!("git -C {tree} log -p --max-count=5 {name}"),
@@ -53,7 +53,7 @@ impl SavedWorkEntry {
 
     /// Returns true if the reference still exists. Operators delete it when they are done with it.
     #[must_use]
-    pub fn is_there(&self) -> bool {
+    pub fn exists(&self) -> bool {
         // A reftable is binary and is not searched.
         if self.repository.join(&self.reference).exists()
             || self.repository.join("reftable").exists()
@@ -107,7 +107,7 @@ mod tests {
         let one = &file.put_aside[0];
         assert_eq!(one.edited, ["conf/web.conf"]);
         assert_eq!(
-            one.seen_with(),
+            one.show_command(),
             format!("git -C /opt/shop diff {0}^ {0}", "refs/renew/saved/20261121T030042-829Z")
         );
         assert_eq!(serde_json::to_string_pretty(&file).unwrap() + "\n", GOLDEN, "and written so");

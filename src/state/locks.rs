@@ -64,7 +64,7 @@ impl StateDir {
     ///
     /// # Errors
     /// Fails after waiting for `patience`, on an I/O error, and on cancellation.
-    pub fn turn_at(
+    pub fn lock_project(
         &self,
         project: &str,
         patience: Duration,

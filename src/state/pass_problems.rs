@@ -77,7 +77,7 @@ mod tests {
         let found: Vec<_> = pass_problems::load(&state)
             .unwrap()
             .into_iter()
-            .map(|t| (t.told.reason, t.since))
+            .map(|t| (t.problem.reason, t.since))
             .collect();
         assert_eq!(found, [("config".to_owned(), at(2)), ("git_fetch".to_owned(), at(1))]);
         pass_problems::save(&state, std::iter::empty(), at(3)).unwrap();

@@ -51,7 +51,7 @@ impl Pause {
 
     /// Returns true if the pause has not expired.
     #[must_use]
-    pub fn holds(&self, now: DateTime<Utc>) -> bool {
+    pub fn is_active(&self, now: DateTime<Utc>) -> bool {
         self.until.is_none_or(|until| now < until)
     }
 }
@@ -73,7 +73,7 @@ pub fn active(
     service: &str,
     now: DateTime<Utc>,
 ) -> Result<Option<Pause>, Problem> {
-    Ok(Pause::load(&state.file_of(FOLDER, service))?.filter(|pause| pause.holds(now)))
+    Ok(Pause::load(&state.file_of(FOLDER, service))?.filter(|pause| pause.is_active(now)))
 }
 
 /// Lists the services that have a pause, expired or not.
@@ -118,7 +118,7 @@ pub fn end(state: &StateDir, service: &str, clock: &dyn Clock) -> Result<Option<
 /// # Errors
 /// Fails if the file cannot be read or removed.
 pub fn remove_expired(state: &StateDir, service: &str, clock: &dyn Clock) -> Result<bool, Problem> {
-    Ok(remove_if(state, service, clock, |pause| !pause.holds(clock.now()))?.is_some())
+    Ok(remove_if(state, service, clock, |pause| !pause.is_active(clock.now()))?.is_some())
 }
 
 fn remove_if(
@@ -173,7 +173,7 @@ mod tests {
         let written = serde_json::to_string_pretty(&pause).unwrap();
         assert_eq!(written + "\n", GOLDEN, "and written so");
         for (now, holds) in [(until - TimeDelta::seconds(1), true), (until, false)] {
-            assert_eq!(pause.holds(now), holds, "{now}");
+            assert_eq!(pause.is_active(now), holds, "{now}");
         }
     }
 
@@ -186,7 +186,7 @@ mod tests {
         );
         for cut in 0..GOLDEN.trim_end().len() {
             let pause = Pause::parse(&GOLDEN.as_bytes()[..cut], Path::new("f")).unwrap();
-            assert!(pause.until.is_none() && pause.holds(at("2100-01-01T00:00:00Z")), "{cut}");
+            assert!(pause.until.is_none() && pause.is_active(at("2100-01-01T00:00:00Z")), "{cut}");
         }
     }
 

@@ -39,7 +39,7 @@ pub struct Quarantine {
     pub tries: u32,
     /// True if the cause can be checked on this host. That check then replaces the back-off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not", rename = "told_here")]
-    pub told_here: bool,
+    pub checked_locally: bool,
 }
 
 /// Failed targets by compose project and service, the oldest first.

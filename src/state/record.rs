@@ -183,7 +183,7 @@ impl Record {
 
     /// Hides the secrets of this record in `text`.
     #[must_use]
-    pub fn say(&self, text: &str) -> String {
+    pub fn hide_secrets(&self, text: &str) -> String {
         self.secrets.secrets().hide(text)
     }
 

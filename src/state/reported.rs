@@ -28,7 +28,7 @@ pub struct ReportedProblem {
     pub since: DateTime<Utc>,
     /// Time of the last report.
     #[serde(rename = "told")]
-    pub told: DateTime<Utc>,
+    pub reported_at: DateTime<Utc>,
 }
 
 /// Reported problems by service; those of the pass as a whole by `~` and their key.
@@ -85,7 +85,7 @@ mod tests {
             message: "web exited".to_owned(),
             undone: Some("abc".to_owned()),
             since: DateTime::UNIX_EPOCH,
-            told: DateTime::UNIX_EPOCH,
+            reported_at: DateTime::UNIX_EPOCH,
         };
         let all = ReportedProblems::from([("shop".to_owned(), said)]);
         reported::save(&state, all.clone()).unwrap();

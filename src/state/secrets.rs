@@ -61,12 +61,16 @@ mod tests {
             state.record("shop").unwrap()
         };
         let read = store(&record, &["c4n4ry-image", "c4n4ry-elsewhere"]);
-        assert_eq!(read.say(image), "registry.example/***/web:1");
-        assert_eq!(read.say("c4n4ry-elsewhere"), "c4n4ry-elsewhere", "it is not in there");
+        assert_eq!(read.hide_secrets(image), "registry.example/***/web:1");
+        assert_eq!(read.hide_secrets("c4n4ry-elsewhere"), "c4n4ry-elsewhere", "it is not in there");
         assert_eq!(read, record, "what it says is the same");
         record = Record { release: 2, ..read };
         let read = store(&record, &[]);
-        assert_eq!(read.say(image), "registry.example/***/web:1", "also when it is known no more");
+        assert_eq!(
+            read.hide_secrets(image),
+            "registry.example/***/web:1",
+            "also when it is known no more"
+        );
         record = Record { commit: "another".to_owned(), ..read };
         assert!(store(&record, &[]).secrets.is_empty(), "what has gone from it is not kept");
     }

@@ -46,7 +46,7 @@ impl Silences {
 
     /// Records a request at `now`. A timeout, with its message in `silent`, lengthens the back-off;
     /// any answer ends it.
-    pub fn heard(&mut self, registry: &str, silent: Option<&str>, now: DateTime<Utc>) {
+    pub fn record_request(&mut self, registry: &str, silent: Option<&str>, now: DateTime<Utc>) {
         let at = self.0.iter().position(|known| known.registry == registry);
         let before = at.map(|at| self.0.remove(at));
         let Some(why) = silent else { return };
@@ -93,17 +93,17 @@ mod tests {
         let at = |seconds| DateTime::UNIX_EPOCH + TimeDelta::seconds(seconds);
         let mut silences = Silences::default();
         let rests = |silences: &Silences, now| silences.resting(at(now)).count();
-        silences.heard("r:5000", None, at(0));
+        silences.record_request("r:5000", None, at(0));
         assert_eq!(silences, Silences::default(), "it answered");
-        silences.heard("r:5000", Some("no answer"), at(0));
-        silences.heard("other", None, at(1));
+        silences.record_request("r:5000", Some("no answer"), at(0));
+        silences.record_request("other", None, at(1));
         assert_eq!([0, 59, 60].map(|now| rests(&silences, now)), [1, 1, 0]);
         assert_eq!(rests(&silences, -1), 0, "the clock was set back");
-        silences.heard("r:5000", Some("no answer"), at(60));
+        silences.record_request("r:5000", Some("no answer"), at(60));
         assert_eq!([179, 180].map(|now| rests(&silences, now)), [1, 0], "two minutes");
-        (0..20).for_each(|_| silences.heard("r:5000", Some("no answer"), at(1000)));
+        (0..20).for_each(|_| silences.record_request("r:5000", Some("no answer"), at(1000)));
         assert_eq!([1599, 1600].map(|now| rests(&silences, now)), [1, 0], "never above ten");
-        silences.heard("r:5000", None, at(1600));
+        silences.record_request("r:5000", None, at(1600));
         assert_eq!(silences, Silences::default());
     }
 

@@ -41,18 +41,18 @@ mod tests {
             since: at(minutes),
         };
         let mut history = History::default();
-        history.unasked(vec![one("web:1", "it wants 300 s of rest", 0)]);
+        history.record_unchecked(vec![one("web:1", "it wants 300 s of rest", 0)]);
         assert!(history.unasked.is_empty(), "it may have passed by the next time");
-        history.unasked(vec![one("web:1", "it wants 240 s of rest", 1)]);
+        history.record_unchecked(vec![one("web:1", "it wants 240 s of rest", 1)]);
         assert_eq!(history.unasked, [one("web:1", "it wants 300 s of rest", 0)]);
         let before = history.clone();
-        history.unasked(vec![one("web:1", "it wants 120 s of rest", 3)]);
+        history.record_unchecked(vec![one("web:1", "it wants 120 s of rest", 3)]);
         assert_eq!(history, before, "nothing is written");
-        history.unasked(vec![one("web:1", "no answer", 6), one("web:2", "no answer", 6)]);
-        history.unasked(vec![one("web:1", "no answer", 9), one("web:2", "no answer", 9)]);
+        history.record_unchecked(vec![one("web:1", "no answer", 6), one("web:2", "no answer", 6)]);
+        history.record_unchecked(vec![one("web:1", "no answer", 9), one("web:2", "no answer", 9)]);
         let told = history.unasked.iter().map(|one| (one.why.as_str(), one.since));
         assert_eq!(told.collect::<Vec<_>>(), [("no answer", at(0)), ("no answer", at(6))]);
-        history.unasked(Vec::new());
+        history.record_unchecked(Vec::new());
         assert_eq!(history, History::default());
     }
 }

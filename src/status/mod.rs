@@ -24,7 +24,7 @@ pub struct HostStatus {
     /// The services of this host, in the order of the configuration.
     pub services: Vec<ServiceStatus>,
     /// Conditions that need an operator.
-    pub human: Vec<Attention>,
+    pub needs_human: Vec<Attention>,
     /// Settings that work, but put the host at risk.
     pub warnings: Vec<Attention>,
     /// Saved local work, oldest first.
@@ -51,57 +51,61 @@ pub struct Document<'s> {
 impl HostStatus {
     /// Reads the stored status of the services of `config`, and adds the daemon's `live` status.
     #[must_use]
-    pub fn look(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
-        let mut seen = HostStatus { at: now, ..HostStatus::default() };
+    pub fn read(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
+        let mut status = HostStatus { at: now, ..HostStatus::default() };
         if let Err(bad) = zone::check() {
             let message = format!("{bad}: times are in UTC");
             let resolution = "correct TZ or /etc/localtime";
-            seen.human.push(Attention::new(None, "time_zone", message, resolution));
+            status.needs_human.push(Attention::new(None, "time_zone", message, resolution));
         }
-        seen.human.extend(live.iter().flat_map(needs_human::of_daemon));
-        seen.live = live;
-        seen.warnings.extend(risks::of(config).into_iter().map(|(_, risk)| Attention::from(risk)));
+        status.needs_human.extend(live.iter().flat_map(needs_human::of_daemon));
+        status.live = live;
+        status
+            .warnings
+            .extend(risks::of(config).into_iter().map(|(_, risk)| Attention::from(risk)));
         let state = StateDir::at(&config.state_dir);
         if let Err(problem) = state.check() {
-            seen.problems.push(problem);
-            return seen;
+            status.problems.push(problem);
+            return status;
         }
         match pass_problems::load(&state) {
-            Ok(troubles) => {
-                seen.human.extend(troubles.into_iter().map(|error| Attention::of(None, error)))
-            }
-            Err(problem) => seen.problems.push(problem),
+            Ok(troubles) => status
+                .needs_human
+                .extend(troubles.into_iter().map(|error| Attention::from_stored(None, error))),
+            Err(problem) => status.problems.push(problem),
         }
-        seen.put_aside =
-            local_work::load(&state).into_iter().filter(SavedWorkEntry::is_there).collect();
+        status.put_aside =
+            local_work::load(&state).into_iter().filter(SavedWorkEntry::exists).collect();
         let former = known_services::former(&state, &config.path, &config.files_here());
         for name in &former.removed {
             if let Ok(record) = state.record(name) {
-                seen.human.extend(needs_human::of_gone(name, &record));
+                status.needs_human.extend(needs_human::of_removed(name, &record));
             }
         }
         let state = state.under_former_names(&former.renamed);
         for service in config.here() {
             let name = service.name.as_str();
             let overdue = skipped::overdue(&state, name, service.longest_wait(), now);
-            seen.human.extend(overdue.map(|complaint| Attention::of(Some(name), complaint)));
-            match ServiceStatus::look(&state, service, now) {
-                Ok(stand) => {
-                    seen.human.extend(needs_human::of(&stand));
-                    for warning in &stand.history.exposures {
-                        seen.warnings.push(Attention::new(
+            status
+                .needs_human
+                .extend(overdue.map(|error| Attention::from_stored(Some(name), error)));
+            match ServiceStatus::read(&state, service, now) {
+                Ok(stored) => {
+                    status.needs_human.extend(needs_human::of_service(&stored));
+                    for warning in &stored.history.exposures {
+                        status.warnings.push(Attention::new(
                             Some(name),
                             "exposes_repository",
                             warning,
                             risks::MOUNT_LESS,
                         ));
                     }
-                    seen.services.push(stand);
+                    status.services.push(stored);
                 }
-                Err(problem) => seen.problems.push(problem),
+                Err(problem) => status.problems.push(problem),
             }
         }
-        seen
+        status
     }
 
     /// Finds the daemon's status of a service.
@@ -112,10 +116,10 @@ impl HostStatus {
 
     /// Returns the next tick of a service: the daemon's if one runs, else the schedule's.
     #[must_use]
-    pub fn next_of(&self, stand: &ServiceStatus) -> Option<DateTime<Utc>> {
-        match self.live_of(&stand.name) {
+    pub fn next_of(&self, stored: &ServiceStatus) -> Option<DateTime<Utc>> {
+        match self.live_of(&stored.name) {
             Some(live) => live.next,
-            None => stand.next,
+            None => stored.next,
         }
     }
 
@@ -124,8 +128,12 @@ impl HostStatus {
     pub fn document(&self) -> Document<'_> {
         Document {
             daemon: self.live.as_ref(),
-            services: self.services.iter().map(|stand| stand.part(self.next_of(stand))).collect(),
-            needs_human: &self.human,
+            services: self
+                .services
+                .iter()
+                .map(|stored| stored.part(self.next_of(stored)))
+                .collect(),
+            needs_human: &self.needs_human,
             warnings: &self.warnings,
             put_aside: &self.put_aside,
             errors: self

@@ -44,9 +44,9 @@ impl Attention {
 
     /// Describes a stored problem of a service, or of renew as a whole.
     #[must_use]
-    pub fn of(service: Option<&str>, complaint: ProblemSince) -> Attention {
-        let ProblemSince { told, since } = complaint;
-        let part = Attention::new(service, &told.reason, told.message, told.resolution);
+    pub fn from_stored(service: Option<&str>, stored: ProblemSince) -> Attention {
+        let ProblemSince { problem, since } = stored;
+        let part = Attention::new(service, &problem.reason, problem.message, problem.resolution);
         Attention { since: Some(since), ..part }
     }
 }
@@ -67,11 +67,11 @@ pub fn of_daemon(live: &Live) -> impl Iterator<Item = Attention> {
     });
     let broken = live.services.iter().filter_map(|service| {
         let end = service.last.as_ref().filter(|end| end.result == "panicked")?;
-        Some(Attention::of(Some(&service.name), end.error.clone()?))
+        Some(Attention::from_stored(Some(&service.name), end.error.clone()?))
     });
     let unwell = live.components.iter().filter(|component| component.state != "running");
     let unwell = unwell.filter_map(|component| {
-        let part = Attention::of(None, component.error.clone()?);
+        let part = Attention::from_stored(None, component.error.clone()?);
         let message = format!("{} is {}: {}", component.name, component.state, part.message);
         Some(Attention { message, since: Some(component.since), ..part })
     });
@@ -79,7 +79,7 @@ pub fn of_daemon(live: &Live) -> impl Iterator<Item = Attention> {
 }
 
 /// Describes the containers of a service that left the configuration, until a sync reports them.
-pub fn of_gone(name: &str, record: &Record) -> Option<Attention> {
+pub fn of_removed(name: &str, record: &Record) -> Option<Attention> {
     let mut left = Vec::new();
     for (project, past) in &record.projects {
         let services: Vec<&str> = past.services.keys().map(String::as_str).collect();
@@ -90,39 +90,39 @@ pub fn of_gone(name: &str, record: &Record) -> Option<Attention> {
         "not in the configuration any more: nobody looks after {}, which may run on",
         left.join("; ")
     );
-    let way_out = format!("`docker compose -p {project} down` removes what runs, but no volume");
-    Some(Attention::new(Some(name), "service_removed", message, way_out))
+    let resolution = format!("`docker compose -p {project} down` removes what runs, but no volume");
+    Some(Attention::new(Some(name), "service_removed", message, resolution))
 }
 
 /// Lists the conditions of one service.
 #[must_use]
-pub fn of(stand: &ServiceStatus) -> Vec<Attention> {
-    let name = stand.name.as_str();
+pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
+    let name = status.name.as_str();
     let mut parts = Vec::new();
-    if let Some(hold) = &stand.record.hold {
+    if let Some(hold) = &status.record.hold {
         let message = format!("held on release {}", hold.release);
-        let way_out = format!("`renew retry {name}` lets it follow git again");
-        let part = Attention::new(Some(name), "held", message, way_out);
+        let resolution = format!("`renew retry {name}` lets it follow git again");
+        let part = Attention::new(Some(name), "held", message, resolution);
         parts.push(Attention { since: Some(hold.since), ..part });
     }
-    if let Some(pause) = &stand.paused {
+    if let Some(pause) = &status.paused {
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-        let way_out = format!("`renew resume {name}` gives it back");
+        let resolution = format!("`renew resume {name}` gives it back");
         let part =
-            Attention::new(Some(name), "paused", format!("paused without an end{why}"), way_out);
+            Attention::new(Some(name), "paused", format!("paused without an end{why}"), resolution);
         let forever = pause.until.is_none();
         parts.extend(forever.then_some(Attention { since: Some(pause.since), ..part }));
         return parts;
     }
-    let troubled = stand.history.last.as_ref().and_then(|last| trouble(name, last));
-    parts.extend(troubled.map(|part| Attention { since: stand.since(), ..part }));
-    parts.extend(unasked(name, &stand.history.unasked));
-    let unlike = stand.record.unlike().map(|(compose_service, how)| {
+    let troubled = status.history.last.as_ref().and_then(|last| trouble(name, last));
+    parts.extend(troubled.map(|part| Attention { since: status.since(), ..part }));
+    parts.extend(unasked(name, &status.history.unasked));
+    let unlike = status.record.unlike().map(|(compose_service, how)| {
         let message = format!("{compose_service} was made {how}: not as git declares");
-        let way_out = format!(
+        let resolution = format!(
             "put into git what is to stay; `renew accept {name}` has it made as git declares"
         );
-        Attention::new(Some(name), "made_otherwise", message, way_out)
+        Attention::new(Some(name), "made_otherwise", message, resolution)
     });
     parts.extend(unlike);
     parts
@@ -131,22 +131,22 @@ pub fn of(stand: &ServiceStatus) -> Vec<Attention> {
 /// Describes the images whose tags could not be checked, grouped by cause.
 fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
     let mut causes: Vec<(&UncheckedImage, Vec<&str>)> = Vec::new();
-    for one in images {
-        match causes.iter_mut().find(|(first, _)| first.why == one.why) {
+    for image in images {
+        match causes.iter_mut().find(|(first, _)| first.why == image.why) {
             Some((first, names)) => {
-                names.push(&one.image);
-                if one.since < first.since {
-                    *first = one;
+                names.push(&image.image);
+                if image.since < first.since {
+                    *first = image;
                 }
             }
-            None => causes.push((one, vec![&one.image])),
+            None => causes.push((image, vec![&image.image])),
         }
     }
     let mut parts = Vec::new();
     for (first, images) in causes {
         let message = format!("cannot ask for {}: {}", images.join(", "), first.why);
-        let way_out = format!("{}; renew asks again by itself", first.resolution);
-        let part = Attention::new(Some(name), "image_unknown", message, way_out);
+        let resolution = format!("{}; renew asks again by itself", first.resolution);
+        let part = Attention::new(Some(name), "image_unknown", message, resolution);
         parts.push(Attention { since: Some(first.since), ..part });
     }
     parts
@@ -154,11 +154,11 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
 
 /// Describes the failure or refusal of the last run.
 fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
-    let part = |reason: &str, message: &str, way_out: String| {
-        Some(Attention::new(Some(name), reason, message, way_out))
+    let part = |reason: &str, message: &str, resolution: String| {
+        Some(Attention::new(Some(name), reason, message, resolution))
     };
     if let Some(error) = &last.error {
-        let way_out = match last.result.as_str() {
+        let resolution = match last.result.as_str() {
             // The failure is over: the previous release runs again.
             "rolled_back" => format!(
                 "{}; push another target, or `renew retry {name}` tries it once more",
@@ -166,7 +166,7 @@ fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
             ),
             _ => error.resolution.clone(),
         };
-        return part(&error.reason, &error.message, way_out);
+        return part(&error.reason, &error.message, resolution);
     }
     match (last.result.as_str(), last.gate.as_str()) {
         ("refused", "refused") => part(

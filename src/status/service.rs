@@ -97,12 +97,12 @@ impl<'s> FailurePart<'s> {
 }
 
 fn with_since((problem, since): (&StoredProblem, DateTime<Utc>)) -> ProblemSince {
-    ProblemSince { told: problem.clone(), since }
+    ProblemSince { problem: problem.clone(), since }
 }
 
 impl ServiceStatus {
     /// Reads the state files of a service. Fails if one is unreadable or too new.
-    pub(super) fn look(
+    pub(super) fn read(
         state: &StateDir,
         service: &Service,
         now: DateTime<Utc>,
@@ -153,7 +153,7 @@ impl ServiceStatus {
             past.services.iter().map(move |(name, known)| ImagePart {
                 project,
                 compose_service: name,
-                declared: self.record.say(&known.image),
+                declared: self.record.hide_secrets(&known.image),
                 running: &known.image_id,
             })
         });

@@ -35,8 +35,8 @@ pub fn text(status: &HostStatus, now: DateTime<Utc>) -> String {
     if !status.warnings.is_empty() {
         text.push_str(&list("Warnings:", &status.warnings));
     }
-    if !status.human.is_empty() {
-        text.push_str(&list("Needs a human:", &status.human));
+    if !status.needs_human.is_empty() {
+        text.push_str(&list("Needs a human:", &status.needs_human));
     } else if status.problems.is_empty() {
         // This is only certain if all state could be read.
         text.push_str("Nothing needs a human.\n");
@@ -114,7 +114,7 @@ fn images(services: &[ServiceStatus]) -> String {
                 table.row(&[
                     service.name.as_str(),
                     name,
-                    &one_line(&service.record.say(&known.image)),
+                    &one_line(&service.record.hide_secrets(&known.image)),
                     why,
                 ]);
             }
@@ -133,7 +133,7 @@ fn put_aside(all: &[SavedWorkEntry]) -> String {
         let parts = [saved.edited.join(", "), saved.commits.join("; ")];
         let parts: Vec<&str> = parts.iter().map(String::as_str).filter(|s| !s.is_empty()).collect();
         lines.push(format!("Put aside at {}: {}", minute(saved.at), one_line(&parts.join("; "))));
-        lines.push(format!("  -> `{}`", saved.seen_with()));
+        lines.push(format!("  -> `{}`", saved.show_command()));
     }
     if let (Some(rest @ 1..), Some(saved)) = (all.len().checked_sub(ASIDE_SHOWN), all.first()) {
         let tree = saved.tree.display();

@@ -82,7 +82,7 @@ impl Apply<'_> {
         let record = self.state.running(self.service.name.as_str());
         let deadline = self.service.timeouts.up + work.stack.model().longest_stop(names);
         let waits = (self.host.clock, &self.host.cancel);
-        let _turn = match self.state.turn_at(work.stack.project(), deadline, waits) {
+        let _turn = match self.state.lock_project(work.stack.project(), deadline, waits) {
             // What is down is started also where nothing can be written.
             Err(problem) if problem.cause == Cause::Lock => {
                 log::warn!("{problem}");

@@ -104,7 +104,9 @@ impl Clients<'_> {
     fn record_contacts(&self, asked: Duration) {
         let now = self.clock.now();
         for contact in self.registry().take_contacts() {
-            self.with_silences(|all| all.heard(&contact.registry, contact.silent.as_deref(), now));
+            self.with_silences(|all| {
+                all.record_request(&contact.registry, contact.silent.as_deref(), now)
+            });
             if let (Some((shared, _)), Some(wanted)) = (&self.shared, contact.retry_after) {
                 shared.note_rate_limit(&contact.registry, asked, wanted);
             }

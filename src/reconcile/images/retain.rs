@@ -69,7 +69,7 @@ fn make(engine: &Engine, id: &str, name: &str) -> Result<bool, EngineError> {
 /// Lets go of what nobody may go back to any more, and of what is in use again. What cannot be removed
 /// now is tried again after the next run.
 pub fn let_go(cx: &Context<'_>, record: &mut Record, sight: &Observation) {
-    if record.images.held.is_empty() {
+    if record.images.retained.is_empty() {
         return;
     }
     let used = sight.containers.iter().map(|container| container.image_id.as_str()).collect();
@@ -81,7 +81,7 @@ pub fn let_go(cx: &Context<'_>, record: &mut Record, sight: &Observation) {
             }
         });
         match removed {
-            Ok(()) => drop(record.images.held.remove(&id)),
+            Ok(()) => drop(record.images.retained.remove(&id)),
             Err(problem) => log::debug!("cannot remove {name}: {problem}"),
         }
     }
@@ -92,7 +92,7 @@ fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Holders {
     let kept: BTreeSet<&str> =
         record.image_pairs().map(|(_, id)| id).chain(record.images.kept()).collect();
     let needed = |id: &str| kept.contains(id) && !used.contains(id);
-    let held = record.images.held.iter().filter(|(id, _)| !needed(id));
+    let held = record.images.retained.iter().filter(|(id, _)| !needed(id));
     held.map(|(id, name)| (id.clone(), name.clone())).collect()
 }
 
@@ -120,7 +120,7 @@ mod tests {
             let mut record = Record::default();
             record.projects.insert("shop".to_owned(), project);
             let named = |id: &str| (id.to_owned(), format!("shop-web-kept-{id}"));
-            record.images.held = held.split_whitespace().map(named).collect();
+            record.images.retained = held.split_whitespace().map(named).collect();
             let kept = before.split_whitespace().map(str::to_owned).collect();
             record.images.previous =
                 [("shop".to_owned(), [("web".to_owned(), kept)].into())].into();

@@ -78,7 +78,7 @@ fn leave(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
         return Err(Problem::setup(Cause::NotReached, message, ""));
     }
     tell(cx, name, &record)?;
-    for holder in record.images.held.values() {
+    for holder in record.images.retained.values() {
         match cx.clients.engine()?.remove(&ContainerId(holder.clone())) {
             Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}
             Err(error) => return Err(error.into()),

@@ -55,7 +55,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
             resolution: unknown.resolution.to_owned(),
             since: now,
         });
-        history.unasked(unasked.collect());
+        history.record_unchecked(unasked.collect());
         history.inactive.clone_from(&seen.inactive);
         history.exposures.clone_from(&seen.exposures);
     }
@@ -117,7 +117,7 @@ fn at_rest(result: Outcome) -> Outcome {
 
 fn judged(result: Outcome) -> RunEnding {
     match result {
-        Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined => RunEnding::Badly,
+        Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined => RunEnding::Failure,
         Outcome::Ok
         | Outcome::Changed
         | Outcome::Unverified
@@ -126,7 +126,7 @@ fn judged(result: Outcome) -> RunEnding {
         | Outcome::Observed
         | Outcome::Paused
         | Outcome::Held
-        | Outcome::Skipped => RunEnding::Well,
+        | Outcome::Skipped => RunEnding::Success,
     }
 }
 

@@ -28,7 +28,7 @@ impl Run<'_> {
         let (known, now) = (&self.record.delays, self.host.clock.now());
         let delayed = |action: &Action| {
             let image = action.image.declared.clone().filter(|_| action.pull)?;
-            let problem = known.of("", &image)?.problem(&meant(&image, sight), now)?;
+            let problem = known.find("", &image)?.problem(&meant(&image, sight), now)?;
             Some((image, problem))
         };
         let mut unasked = match self.purpose {
@@ -54,7 +54,7 @@ impl Run<'_> {
         let now = self.host.clock.now();
         let delayed = |action: &Action| {
             let key = action.key();
-            let known = self.record.delays.of(&key.project, &key.service)?;
+            let known = self.record.delays.find(&key.project, &key.service)?;
             let problem = known.problem(&self.would_run(&key, sight), now)?;
             Some((key, problem))
         };
@@ -156,7 +156,7 @@ impl Run<'_> {
     pub(super) fn note_delays(&self, unasked: &Failed, delayed: &Doomed, notes: &mut Vec<String>) {
         let images = unasked.keys().map(|image| ("", image.as_str()));
         let services = delayed.keys().map(|key| (key.project.as_str(), key.service.as_str()));
-        let known = images.chain(services).filter_map(|(p, name)| self.record.delays.of(p, name));
+        let known = images.chain(services).filter_map(|(p, name)| self.record.delays.find(p, name));
         notes.extend(known.map(|delay| delay.note(self.service.name.as_str())));
     }
 
@@ -182,7 +182,7 @@ impl Run<'_> {
         let mut delays = Vec::new();
         let asked = deeds.failed.iter().filter(|(_, one)| one.cause.retry() != Retry::NextRun);
         for (image, problem) in asked {
-            let before = known.of("", image);
+            let before = known.find("", image);
             let stopped = problem.trouble == Trouble::Interrupted;
             let delay = match stopped || deeds.unasked.contains_key(image) {
                 true => before.cloned(),
@@ -200,7 +200,7 @@ impl Run<'_> {
         let waits = |key: &ServiceKey| self.below(key).iter().any(lacks);
         for action in actions.iter().filter(|one| is_tried(one, &deeds.sight)) {
             let key = action.key();
-            let before = known.of(&key.project, &key.service);
+            let before = known.find(&key.project, &key.service);
             let delay = match deeds.verdicts.get(&key) {
                 // The engine refuses at once, and nothing stops for it.
                 Some(Verdict::Bad(problem))
@@ -223,7 +223,8 @@ impl Run<'_> {
                 Some(Verdict::Good | Verdict::Starting) => None,
                 Some(Verdict::Bad(_)) | None => {
                     // Of another target it says nothing.
-                    let same = |known: &&Delay| known.is_of(&self.would_run(&key, &deeds.sight));
+                    let same =
+                        |known: &&Delay| known.has_target(&self.would_run(&key, &deeds.sight));
                     before.filter(same).cloned()
                 }
             };

@@ -38,7 +38,7 @@ impl Run<'_> {
             }
             Purpose::Undo => Holders::new(),
         };
-        begun.images.held.extend(holders.clone());
+        begun.images.retained.extend(holders.clone());
         if begun != self.record {
             match self.cx.state.store(lock, &begun) {
                 Ok(()) => self.record = begun,
@@ -76,7 +76,7 @@ impl Run<'_> {
             let joined = holding.ok().and_then(|holding| holding.join().ok());
             (left, unheld.or(joined).unwrap_or_else(|| holders.keys().cloned().collect()))
         });
-        self.record.images.held.retain(|id, _| !unheld.contains(id));
+        self.record.images.retained.retain(|id, _| !unheld.contains(id));
         let left = left?;
         let (put_off, tried): (Vec<Action>, Vec<Action>) =
             todo.into_iter().partition(|action| left.contains(&action.key()));

@@ -206,7 +206,7 @@ impl Run<'_> {
                 with: cause.filter(|_| own.is_none()).cloned(),
                 until: None,
                 tries: 1,
-                told_here: false,
+                checked_locally: false,
             };
             let is_doubtful = || tried.is_none() && self.engine_is_new();
             if own.is_some_and(|problem| !problem.cause.speaks_against_target() || is_doubtful()) {
@@ -214,7 +214,7 @@ impl Run<'_> {
                 failed.until = Some(now + CHANGE.after(failed.tries));
                 // What is seen now will be seen before the next try. Not without end: something may come
                 // only when the old container goes.
-                failed.told_here = failed.tries <= SEEN_TRIES_MAX
+                failed.checked_locally = failed.tries <= SEEN_TRIES_MAX
                     && tried.is_some_and(|action| self.is_seen(action, &deeds.sight));
             }
             record.quarantine(key, failed);

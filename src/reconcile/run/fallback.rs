@@ -73,7 +73,7 @@ impl Run<'_> {
                     },
                     with: one.with.clone(),
                     until: one.until.map(|until| match self.purpose {
-                        Purpose::Follow if one.told_here => DateTime::<Utc>::UNIX_EPOCH,
+                        Purpose::Follow if one.checked_locally => DateTime::<Utc>::UNIX_EPOCH,
                         Purpose::Follow | Purpose::Undo => until,
                     }),
                     description: words(one),

@@ -95,7 +95,7 @@ impl Run<'_> {
                 log::info!("the registry has another image for {name}, and did not give it");
             }
             if seldom || withheld.is_some() {
-                self.record.images.has_fetched(name, here.id.as_str(), withheld, now);
+                self.record.images.record_pull(name, here.id.as_str(), withheld, now);
             } else {
                 self.record.images.fetched.remove(name);
             }

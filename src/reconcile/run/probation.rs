@@ -222,7 +222,7 @@ fn put_back(
             with: own.is_none().then(|| first.clone()),
             until: None,
             tries: 1,
-            told_here: false,
+            checked_locally: false,
         };
         record.quarantine(&key, failed);
         let project = record.projects.entry(key.project.clone()).or_default();

@@ -73,7 +73,7 @@ impl Stacks {
                 let is_told = service.contained.is_none() || kept.reached.is_some();
                 kept.spec == spec.key_text()
                     && is_told
-                    && kept.holds(&resolver.key(&spec, &env), now)
+                    && kept.is_valid(&resolver.key(&spec, &env), now)
             };
             if let Some(kept) = &cached {
                 resolver.learn(kept);

@@ -85,37 +85,37 @@ fn a_newer_format_is_refused_and_a_broken_file_is_lost() {
 #[test]
 fn only_what_differs_in_more_than_its_time_is_news() {
     let mut history = History::default();
-    history.end(standing("failed", "code 3", 1), RunEnding::Badly);
+    history.end(standing("failed", "code 3", 1), RunEnding::Failure);
     let first = history.clone();
-    history.end(standing("failed", "code 3", 2), RunEnding::Badly);
+    history.end(standing("failed", "code 3", 2), RunEnding::Failure);
     assert_eq!(history, first, "it fails as before");
-    history.end(standing("failed", "code 4", 3), RunEnding::Badly);
+    history.end(standing("failed", "code 4", 3), RunEnding::Failure);
     assert_eq!(history.last.as_ref().unwrap().since, at(3));
     assert_eq!(history.last_failure.as_ref().unwrap().until, None, "it goes on");
-    history.end(standing("ok", "", 4), RunEnding::Well);
-    history.end(standing("ok", "", 5), RunEnding::Well);
+    history.end(standing("ok", "", 4), RunEnding::Success);
+    history.end(standing("ok", "", 5), RunEnding::Success);
     assert_eq!(history.last.as_ref().unwrap().since, at(4));
     let failure = history.last_failure.as_ref().unwrap();
     assert_eq!((failure.since, failure.until), (at(3), Some(at(4))), "what is over is kept");
-    history.end(standing("observed", "", 6), RunEnding::Well);
+    history.end(standing("observed", "", 6), RunEnding::Success);
     assert_eq!(history.last_failure.as_ref().unwrap().until, Some(at(4)));
 }
 
 #[test]
 fn what_repeats_itself_pushes_nothing_out() {
     let mut history = History::default();
-    history.add(entry("a", "failed", 1), RunEnding::Badly);
+    history.add(entry("a", "failed", 1), RunEnding::Failure);
     let first = history.clone();
-    history.add(entry("a", "failed", 2), RunEnding::Badly);
+    history.add(entry("a", "failed", 2), RunEnding::Failure);
     assert_eq!(history, first, "a failure that repeats itself is no news");
     for minutes in 3..99 {
-        history.add(entry("a", "changed", minutes), RunEnding::Well);
+        history.add(entry("a", "changed", minutes), RunEnding::Success);
     }
     let newest = history.entries.back().unwrap();
     assert_eq!((history.entries.len(), newest.times), (2, 96));
     assert_eq!((newest.at, newest.last_at), (at(3), at(98)));
     for count in 0..30 {
-        history.add(entry(&count.to_string(), "changed", 100), RunEnding::Well);
+        history.add(entry(&count.to_string(), "changed", 100), RunEnding::Success);
     }
     let commits: Vec<&str> = history.entries.iter().map(|entry| entry.commit.as_str()).collect();
     assert_eq!(

@@ -88,7 +88,7 @@ impl Worktree<'_> {
         };
         let mut all = local_work::load(self.state);
         let is_again = one.commits.is_empty() && all.iter().any(|old| old.edited == one.edited);
-        let (top, how) = (one.tree.display(), one.seen_with());
+        let (top, how) = (one.tree.display(), one.show_command());
         let message = format!("{what} in {top}, which gave way to git: `{how}` shows it");
         match is_again {
             // A program that writes what git brings does so again and again.
@@ -96,7 +96,7 @@ impl Worktree<'_> {
             false => log::warn!("{message}"),
         }
         all.push(one);
-        all.retain(SavedWorkEntry::is_there);
+        all.retain(SavedWorkEntry::exists);
         let (kept, expired) = sort_out(all, &self.config.retention, now);
         let forgotten = forget(git, &expired);
         if let Err(problem) = forgotten.and_then(|()| local_work::save(self.state, lock, kept)) {
