@@ -10,7 +10,7 @@ use super::table::{Table, WIDTH};
 use super::time::minute;
 use super::untrusted_text::{fold_lines, one_line};
 use crate::config::ConfigFile;
-use crate::decide::plan::is_rollback;
+use crate::decide::plan::DetailKind;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::History;
@@ -163,7 +163,7 @@ pub fn images(done: &PastAction) -> Option<String> {
     match (&image.before, &image.running, new) {
         (Some(before), _, _) if before != declared => Some(format!("{before} -> {declared}")),
         (_, Some(running), Some(now)) if running != now => {
-            let back = is_rollback(&done.detail);
+            let back = DetailKind::from_text(&done.detail) == DetailKind::WentBack;
             Some(if back { format!("back to {declared}") } else { format!("{declared} moved") })
         }
         _ => None,

@@ -15,7 +15,7 @@ use super::signals::Signals;
 use super::time::{ago, minute, took};
 use super::untrusted_text::{self, fold_lines};
 use crate::config::ConfigFile;
-use crate::decide::plan::Reason;
+use crate::decide::plan::{Reason, changed_keys_in};
 use crate::problem::Problem;
 use crate::reconcile::{Finding, Happened, inquire, pause_in_words, short};
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
@@ -264,8 +264,8 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
                 None => format!("    {images} ({ran} -> {})", short_id(image.now.as_deref())),
             });
             // The detail of an image change repeats that line, except for the changed keys.
-            match done.detail.split_once("; changed: ") {
-                Some((_, keys)) if done.reason == Reason::Image.name() => {
+            match changed_keys_in(&done.detail) {
+                Some(keys) if done.reason == Reason::Image.name() => {
                     lines.push(format!("    changed: {keys}"));
                 }
                 _ if done.reason == Reason::Image.name() => {}

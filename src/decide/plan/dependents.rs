@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::action::{Action, Reason, Step};
+use super::detail::CUT_OFF;
 use super::key::ServiceKey;
 use super::policy::Heal;
 use super::sharing::{Join, Joined, Shared};
@@ -235,9 +236,6 @@ fn withheld(parent: &Action, shared: Shared, dependent: &Action) -> Action {
 fn makes_first(action: &Action) -> bool {
     action.step == Step::Start && action.containers.is_empty() && action.image.running.is_none()
 }
-
-/// Begins the detail of an action that gives a container back its networks.
-pub const CUT_OFF: &str = "is not in its ";
 
 /// Describes the networks that a running or starting container has lost. Only a new container gets
 /// its aliases and addresses back.

@@ -3,6 +3,7 @@
 
 use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
+use super::detail::{CHANGED, RECREATED_OUTSIDE};
 use super::key::ServiceKey;
 use super::policy::Fetch;
 use super::types::{
@@ -86,7 +87,7 @@ fn drift(
     {
         let keys = past.map_or("", |past| past.difference.as_str());
         if service.policy.on_config && !keys.is_empty() {
-            decision.detail.push_str(&format!("; changed: {keys}"));
+            decision.detail.push_str(&format!("{CHANGED}{keys}"));
         }
         return Some(decision);
     }
@@ -96,7 +97,7 @@ fn drift(
     if rotated(service, past) && !up_to_date && !completed(service, containers) {
         let detail = match past.difference.as_str() {
             "" => "the env file has other content".to_owned(),
-            keys => format!("the env file has other content; changed: {keys}"),
+            keys => format!("the env file has other content{CHANGED}{keys}"),
         };
         return Some(recreate(Reason::Env, detail, image));
     }
@@ -109,8 +110,8 @@ fn drift(
             return Some(recreate(Reason::Config, detail, image));
         }
         if containers.iter().any(|c| c.definition == Definition::Foreign) {
-            let detail = "recreated outside renew with another definition";
-            return Some(recreate(Reason::Config, detail.to_owned(), image));
+            let detail = format!("{RECREATED_OUTSIDE} with another definition");
+            return Some(recreate(Reason::Config, detail, image));
         }
     }
     files::drift(service, past, containers, image)

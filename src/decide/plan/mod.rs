@@ -4,6 +4,7 @@
 mod action;
 mod decision;
 mod dependents;
+mod detail;
 mod draft;
 mod files;
 mod guard;
@@ -21,7 +22,8 @@ mod waits;
 mod tests;
 
 pub use action::{Action, ImagePair, Reason, Step};
-pub use dependents::{CUT_OFF, settle, together};
+pub use dependents::{settle, together};
+pub use detail::{BACK, DetailKind, changed_keys_in};
 pub use draft::wanted;
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
@@ -36,9 +38,7 @@ pub use types::{
     ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack, ImageFact,
     Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed, ServiceMemory,
 };
-pub use waits::{
-    BACK, HealingPlan, Wait, Waits, at_rest, is_change, is_rollback, put_off, resting,
-};
+pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};
 
 use dependents::follow;
 

@@ -4,21 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::action::{Action, Reason, Step};
+use super::detail::BACK;
 use super::key::ServiceKey;
 use super::policy::FilesAction;
 use super::types::{Desired, Memory, Observed};
-
-/// Begins the detail of an action that recreates a container from the current release.
-pub const BACK: &str = "back to the running version";
-
-/// The wording of [`BACK`] in histories that earlier versions of renew stored.
-const FORMER_BACK: &str = "back to what is in force";
-
-/// Returns true if a detail, possibly a stored one, describes a return to the current release.
-#[must_use]
-pub fn is_rollback(detail: &str) -> bool {
-    detail.starts_with(BACK) || detail.starts_with(FORMER_BACK)
-}
 
 /// The reason why a compose service does not follow git, with a description for people.
 #[derive(Debug, Clone, PartialEq, Eq)]

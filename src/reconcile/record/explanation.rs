@@ -1,7 +1,7 @@
 //! Why a run changed something, in words: the commit that asks for it, or what happened beside git. The
 //! commit that happens to be there is no cause. Pure.
 
-use crate::decide::plan::{Action, BACK, CUT_OFF, Reason};
+use crate::decide::plan::{Action, DetailKind, Reason};
 use crate::reconcile::report::Story;
 
 /// So many files are named; of more nobody knows which it was.
@@ -33,7 +33,8 @@ fn beside_git(action: &Action, story: &Story) -> Option<String> {
     let name = &action.compose_service;
     let before = story.images.get(&action.key());
     let declared = action.image.declared.as_ref();
-    if action.detail.starts_with(BACK) {
+    let kind = DetailKind::from_text(&action.detail);
+    if kind == DetailKind::WentBack {
         return Some(format!("{name} was put back to what is in force"));
     }
     match action.reason {
@@ -45,7 +46,7 @@ fn beside_git(action: &Action, story: &Story) -> Option<String> {
             })
         }
         Reason::Env => Some("the env file was given other content".to_owned()),
-        Reason::Config if action.detail.starts_with("recreated outside renew") => {
+        Reason::Config if kind == DetailKind::RecreatedOutside => {
             Some(format!("somebody else made {name} anew, with another definition"))
         }
         // Nothing has vanished: more of them are wanted.
@@ -57,9 +58,11 @@ fn beside_git(action: &Action, story: &Story) -> Option<String> {
         Reason::Missing if before.is_some() => Some(format!("healed: {name} had no container")),
         Reason::Stopped => Some(format!("healed: {name} had stopped")),
         Reason::Unhealthy => Some(format!("healed: the health check of {name} failed")),
-        Reason::Dependent => Some(match action.detail.strip_prefix(CUT_OFF) {
-            Some(network) => format!("healed: {name} was not in its {network}"),
-            None => format!("{name} shares something with what changed"),
+        Reason::Dependent => Some(match kind {
+            DetailKind::Disconnected(network) => format!("healed: {name} was not in its {network}"),
+            DetailKind::WentBack | DetailKind::RecreatedOutside | DetailKind::Other => {
+                format!("{name} shares something with what changed")
+            }
         }),
         Reason::Image
         | Reason::Config

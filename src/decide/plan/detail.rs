@@ -1,0 +1,64 @@
+//! The `detail` texts of actions. The history stores only the text, which an earlier version of
+//! renew may have written, so a changed phrase must still be read in its old form.
+
+/// A kind of action that only its detail identifies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DetailKind<'d> {
+    /// The container is recreated from the current release.
+    WentBack,
+    /// Somebody else recreated the container with another definition.
+    RecreatedOutside,
+    /// The container lost networks. The value is the rest of the detail, which names them.
+    Disconnected(&'d str),
+    /// Any other action.
+    Other,
+}
+
+impl DetailKind<'_> {
+    /// Classifies the detail of an action.
+    #[must_use]
+    pub fn from_text(detail: &str) -> DetailKind<'_> {
+        if detail.starts_with(BACK) || detail.starts_with(FORMER_BACK) {
+            return DetailKind::WentBack;
+        }
+        if detail.starts_with(RECREATED_OUTSIDE) {
+            return DetailKind::RecreatedOutside;
+        }
+        detail.strip_prefix(CUT_OFF).map_or(DetailKind::Other, DetailKind::Disconnected)
+    }
+}
+
+/// Returns the changed keys of the definition that a detail lists at its end.
+#[must_use]
+pub fn changed_keys_in(detail: &str) -> Option<&str> {
+    detail.split_once(CHANGED).map(|(_, keys)| keys)
+}
+
+/// The start of a detail of kind [`DetailKind::WentBack`].
+pub const BACK: &str = "back to the running version";
+/// The wording of [`BACK`] in histories that earlier versions of renew stored.
+const FORMER_BACK: &str = "back to what is in force";
+/// The start of a detail of kind [`DetailKind::RecreatedOutside`].
+pub const RECREATED_OUTSIDE: &str = "recreated outside renew";
+/// The start of a detail of kind [`DetailKind::Disconnected`].
+pub const CUT_OFF: &str = "is not in its ";
+/// The text before the list of changed keys.
+pub const CHANGED: &str = "; changed: ";
+
+#[cfg(test)]
+mod tests {
+    use super::DetailKind;
+
+    #[test]
+    fn stored_details_are_classified() {
+        for (detail, kind) in [
+            ("back to the running version; held", DetailKind::WentBack),
+            ("back to what is in force; held", DetailKind::WentBack),
+            ("recreated outside renew with another definition", DetailKind::RecreatedOutside),
+            ("is not in its network a any more", DetailKind::Disconnected("network a any more")),
+            ("no container", DetailKind::Other),
+        ] {
+            assert_eq!(DetailKind::from_text(detail), kind, "{detail}");
+        }
+    }
+}
