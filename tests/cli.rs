@@ -494,7 +494,7 @@ fn a_story_is_told_although_docker_does_not_answer() {
         "  -> look at `docker logs shop-web-1`",
         "  web is quarantined: not tried again before its target changes, or `renew",
         "  commit d2a63e1c8722 by Ada: A newer web",
-        "  the release before was that of 9ccd61476638",
+        "  the previous release was at commit 9ccd61476638",
         "  gate open",
         "  recreate web (image), down for 2.1 s",
         "    registry.example/web:1 -> registry.example/web:2 (aa -> bb)",

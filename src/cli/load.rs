@@ -1,4 +1,5 @@
-//! Loads the configuration for commands that work on stored state. Uses neither git nor the network.
+//! Loads the configuration for commands that work on stored state. Uses neither git nor the
+//! network.
 
 use crate::config::{self, Config, ConfigFile, Diagnostic, Service};
 use crate::problem::{Cause, Problem};

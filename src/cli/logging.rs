@@ -1,5 +1,6 @@
 //! Log lines on standard error, filtered by `RUST_LOG`. A terminal gets the bare message; journald
-//! gets a priority prefix (sd-daemon(3)) and adds the time itself. Libraries never log their traffic.
+//! gets a priority prefix (sd-daemon(3)) and adds the time itself. Libraries never log their
+//! traffic.
 //!
 //! Each change is printed once per reader. A terminal gets progress lines, and the reasons in the
 //! final table. The journal gets full lines. A file that takes both streams gets only the table.
@@ -18,8 +19,8 @@ use crate::config::value::choice::LogFormat;
 use crate::reconcile::STEP_LOG;
 use crate::{secrets, sys};
 
-/// Libraries that log only warnings and errors, regardless of `RUST_LOG`. At lower levels they print
-/// requests and responses, which contain the environment of containers.
+/// Libraries that log only warnings and errors, regardless of `RUST_LOG`. At lower levels they
+/// print requests and responses, which contain the environment of containers.
 const LIBRARIES: &[&str] = &["ureq", "rustls"];
 
 /// The destination of standard error.
@@ -46,8 +47,8 @@ impl Destination {
         }
     }
 
-    /// The level without `RUST_LOG`. The final table lists every change, so a reader of both streams
-    /// needs no line for each.
+    /// The level without `RUST_LOG`. The final table lists every change, so a reader of both
+    /// streams needs no line for each.
     fn level(self) -> LevelFilter {
         match self {
             Destination::Terminal | Destination::Journal | Destination::File => LevelFilter::Info,

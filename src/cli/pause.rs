@@ -118,7 +118,7 @@ fn pause_all(
         // The lock is taken for an instant, only to detect a run in progress.
         match state.lock(name) {
             Err(problem) if problem.trouble == Trouble::Busy => {
-                lines.push(format!("  -> {}: that run goes on to its end", problem.message));
+                lines.push(format!("  -> {}: that run will still finish", problem.message));
             }
             _ => {}
         }

@@ -1,6 +1,6 @@
-//! Decides whether an unattended sync prints its report. Cron mails all output, and nobody reads mail
-//! that comes every few minutes. A problem is therefore reported when it begins, changes or ends, and
-//! in between at growing intervals. Prints nothing itself.
+//! Decides whether an unattended sync prints its report. Cron mails all output, and nobody reads
+//! mail that comes every few minutes. A problem is therefore reported when it begins, changes or
+//! ends, and in between at growing intervals. Prints nothing itself.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -165,7 +165,7 @@ fn made_progress(service: &ServiceReport) -> bool {
 fn resolved_line(key: &str, entry: &ReportedProblem, now: DateTime<Utc>) -> String {
     let name = if key.starts_with('~') { "renew" } else { key };
     let message = one_line(entry.message.lines().next().unwrap_or_default());
-    format!("{name}: over, it began {}: {message}", ago(entry.since, now))
+    format!("{name}: resolved, it began {}: {message}", ago(entry.since, now))
 }
 
 /// Returns true if the report holds anything of interest to a person who is not watching.
@@ -240,7 +240,10 @@ mod tests {
         let (_, reported) = compare(&bad, &ReportedProblems::new(), Unattended, at(0));
         let well = report(Outcome::Ok, None, "a");
         let (output, _) = compare(&well, &reported, Unattended, at(3));
-        assert_eq!(output, SyncOutput::All(vec!["app: over, it began 3 min ago: web".to_owned()]));
+        assert_eq!(
+            output,
+            SyncOutput::All(vec!["app: resolved, it began 3 min ago: web".to_owned()])
+        );
         let (_, reported) = compare(&well, &reported, Attended, at(3));
         assert_eq!(compare(&well, &reported, Unattended, at(6)).0, SyncOutput::Nothing);
     }

@@ -1,4 +1,5 @@
-//! `renew run`: starts the daemon and connects it to signals, the configuration file and the engine.
+//! `renew run`: starts the daemon and connects it to signals, the configuration file and the
+//! engine.
 
 use std::sync::Arc;
 

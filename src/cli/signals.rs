@@ -57,8 +57,8 @@ impl Signals {
         signals
     }
 
-    /// Calls `forward` for each signal, on a separate thread. Simultaneous signals of one kind count
-    /// once, and a stop goes before a reload.
+    /// Calls `forward` for each signal, on a separate thread. Simultaneous signals of one kind
+    /// count once, and a stop goes before a reload.
     pub fn forward(forward: impl Fn(SignalRequest) + Send + 'static) {
         let [stop, reload] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
         let flags = [
@@ -126,14 +126,12 @@ fn force_exit(signals: Signals, pause: Duration) {
         clock.sleep(CANCELLED);
         // Log on another thread, because the log itself may be the thing that blocks.
         let _ = std::thread::Builder::new().spawn(|| {
-            log::error!(
-                "left while it waits for something that does not end; the next run takes it up"
-            );
+            log::error!("exiting although an operation hangs; the next run continues the work");
         });
         clock.sleep(Duration::from_secs(1));
         signal_hook::low_level::exit(signals.exit_code().unwrap_or(143).into());
     });
     if let Err(cause) = thread {
-        log::warn!("nothing will end what takes too long: {cause}");
+        log::warn!("cannot start the timer that limits the shutdown: {cause}");
     }
 }

@@ -1,5 +1,5 @@
-//! `renew status`: the state of each service after its last run, and the problems that need a human.
-//! Reads stored state and asks a running daemon for live facts; waits for no run.
+//! `renew status`: the state of each service after its last run, and the problems that need a
+//! human. Reads stored state and asks a running daemon for live facts; waits for no run.
 
 mod text;
 

@@ -81,8 +81,8 @@ impl Table {
     }
 }
 
-/// Breaks text into lines of at most `width` characters, at blanks where there are any, else behind a
-/// `_`, `/` or `-`. Every newline stays one.
+/// Breaks text into lines of at most `width` characters, at blanks where there are any, else behind
+/// a `_`, `/` or `-`. Every newline stays one.
 #[must_use]
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let width = width.max(1);

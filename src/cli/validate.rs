@@ -1,5 +1,5 @@
-//! `renew validate`: checks the configuration offline and shows how renew reads it. Uses neither git
-//! nor the engine nor the network, and writes nothing but its report.
+//! `renew validate`: checks the configuration offline and shows how renew reads it. Uses neither
+//! git nor the engine nor the network, and writes nothing but its report.
 
 mod privileges;
 
@@ -82,7 +82,8 @@ pub struct ValidatedService {
     pub schedule: String,
     /// Its next fire times, RFC 3339 with the local UTC offset.
     pub next: Vec<String>,
-    /// The privileges its stacks ask for, spelled as in `contained.allow`; `None` without `contained`.
+    /// The privileges its stacks ask for, spelled as in `contained.allow`; `None` without
+    /// `contained`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<Vec<String>>,
     /// The compose project of each stack, as far as the files show it. Text output only.
@@ -275,7 +276,7 @@ fn asks(service: &ValidatedService) -> String {
     let Some(asks) = &service.asks else { return String::new() };
     let name = &service.name;
     if asks.is_empty() {
-        return format!("{name} asks this host for nothing beyond what is its own\n\n");
+        return format!("{name} asks this host for nothing that must be allowed\n\n");
     }
     let all: Vec<String> = asks.iter().map(|ask| format!("  {ask:?}")).collect();
     format!("{name} asks this host for this:\n\"allow\": [\n{}\n]\n\n", all.join(",\n"))

@@ -1,5 +1,5 @@
-//! `renew why`: explains the last change of a service, and later incidents that renew did not cause.
-//! Reads stored state, and asks docker if it is reachable.
+//! `renew why`: explains the last change of a service, and later incidents that renew did not
+//! cause. Reads stored state, and asks docker if it is reachable.
 
 use std::collections::BTreeSet;
 
@@ -169,12 +169,12 @@ fn push_state(service: &ServiceState, lines: &mut Vec<String>) {
 fn by_renew(finding: &Finding, service: &ServiceState) -> Option<&'static str> {
     let name = &finding.compose_service;
     if service.begun.contains(name) {
-        return Some("a change of it is not through, and the next run takes it up");
+        return Some("its change is unfinished, and the next run continues it");
     }
     let newest = service.history.entries.back()?;
     let failed = !matches!(newest.result.as_str(), "ok" | "changed");
     let tried = newest.actions.iter().any(|done| done.compose_service == *name);
-    (failed && tried).then_some("it did not get good after the last change")
+    (failed && tried).then_some("it failed after the last change")
 }
 
 /// Describes an incident, as in `web: exit 137, OOM`.
@@ -220,7 +220,7 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
     });
     let from = entry.from.as_ref().filter(|from| **from != entry.commit && !entry.beside_git);
     if let Some(from) = from {
-        lines.push(format!("  the release before was that of {}", short(from)));
+        lines.push(format!("  the previous release was at commit {}", short(from)));
     }
     if entry.gate != "unasked" {
         lines.push(format!("  gate {}", entry.gate));
@@ -233,12 +233,13 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
 /// Appends the compose services that the change left in quarantine.
 fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
     for failed in &entry.quarantined {
-        let compose_service = &failed.compose_service;
+        let member = &failed.compose_service;
         lines.push(match (&failed.with, failed.until) {
-            (Some(with), _) => format!("  {compose_service} was undone with {with} and comes back with it"),
-            (None, Some(until)) => format!("  {compose_service} is tried again from {} on", minute(until)),
+            (Some(with), _) => format!("  {member} went back with {with} and is retried with it"),
+            (None, Some(until)) => format!("  {member} is tried again from {} on", minute(until)),
             (None, None) => format!(
-                "  {compose_service} is quarantined: not tried again before its target changes, or `renew retry {name}`"
+                "  {member} is quarantined: not tried again before its target changes, or \
+                 `renew retry {name}`"
             ),
         });
     }
@@ -260,7 +261,9 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
             let image = &done.image;
             let ran = short_id(image.running.as_deref());
             lines.push(match &image.tried {
-                Some(tried) => format!("    {images} ({ran} -> {}, undone)", short_id(Some(tried))),
+                Some(tried) => {
+                    format!("    {images} ({ran} -> {}, went back)", short_id(Some(tried)))
+                }
                 None => format!("    {images} ({ran} -> {})", short_id(image.now.as_deref())),
             });
             // The detail of an image change repeats that line, except for the changed keys.

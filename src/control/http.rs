@@ -1,5 +1,5 @@
-//! One request and one answer of HTTP/1.1 (RFC 9112), with a bound for everything a caller can send:
-//! the size of the head, the number of its fields, the body, and the time for all of it.
+//! One request and one answer of HTTP/1.1 (RFC 9112), with a bound for everything a caller can
+//! send: the size of the head, the number of its fields, the body, and the time for all of it.
 
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
@@ -96,7 +96,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<(RequestLine, usize, usize)>,
     };
     // If a proxy exposes the socket, a web page must not be able to use it.
     if !values("origin").is_empty() {
-        return Err(RequestError::Bad(403, "a request with an Origin is not taken"));
+        return Err(RequestError::Bad(403, "a request with an Origin is not allowed"));
     }
     match values("host").as_slice() {
         [] => {}
@@ -155,8 +155,8 @@ pub fn answer(
     linger(stream)
 }
 
-/// Discards remaining input. Closing a socket with unread data would make the caller lose the answer
-/// (unix(7), `ECONNRESET`).
+/// Discards remaining input. Closing a socket with unread data would make the caller lose the
+/// answer (unix(7), `ECONNRESET`).
 fn linger(stream: &mut UnixStream) -> io::Result<()> {
     stream.shutdown(Shutdown::Write)?;
     stream.set_read_timeout(Some(LINGER))?;

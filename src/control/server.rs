@@ -1,4 +1,5 @@
-//! Serves a limited number of connections, each on its own thread so that a slow one delays no other.
+//! Serves a limited number of connections, each on its own thread so that a slow one delays no
+//! other.
 
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;

@@ -99,7 +99,7 @@ fn remove_stale(path: &Path) -> Result<(), Problem> {
     match try_connect(path) {
         Ok(()) => Err(taken(path, "somebody listens there")),
         Err(cause) if cause.kind() == io::ErrorKind::ConnectionRefused => {
-            log::info!("{} is of a daemon that is gone: replaced", path.display());
+            log::info!("{} is the socket of a daemon that is gone: replaced", path.display());
             Files::OWN
                 .remove(path)
                 .map_err(|cause| unusable(format!("cannot remove {}: {cause}", path.display())))
@@ -128,7 +128,7 @@ fn unusable(message: String) -> Problem {
     Problem::setup(
         Cause::ControlSocket,
         message,
-        "name another control.socket, or make room for it",
+        "name another control.socket, or make its folder usable",
     )
 }
 

@@ -107,7 +107,7 @@ impl Daemon<'_> {
             return Reply::Refused(Refused::Unknown, vec![problem]);
         }
         let run = self.runs.wanted(&service);
-        log::info!("{service}: run {run} is wanted, asked by uid {}", caller.uid);
+        log::info!("{service}: run {run} is queued, asked by uid {}", caller.uid);
         self.on(Event::Wanted(service.clone()));
         Reply::Accepted { service, run }
     }
@@ -131,7 +131,10 @@ impl Daemon<'_> {
         match self.stopping.and_then(|shutdown| shutdown.overdue(self.clock.monotonic())) {
             Some(ShutdownPhase::Draining) => self.stop(),
             Some(ShutdownPhase::Cancelled) if !self.finished => {
-                log::error!("left behind: {}; the next start ends it", self.running_services());
+                log::error!(
+                    "still running at exit: {}; the next start cleans up",
+                    self.running_services()
+                );
                 self.finished = true;
             }
             Some(ShutdownPhase::Cancelled) | None => {}

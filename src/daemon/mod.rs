@@ -144,7 +144,7 @@ fn listen(
         Ok(()) => Ok(()),
         Err(problem) if problem.cause == Cause::AlreadyRunning => Err(problem),
         Err(problem) => {
-            log::warn!("{problem}; going on without, it is tried again");
+            log::warn!("{problem}; going on without the control socket, and retrying");
             Ok(())
         }
     }
@@ -273,11 +273,7 @@ impl Daemon<'_> {
                 ("panicked", Some(problem))
             }
             JobResult::ConfigMoved => {
-                log::info!(
-                    "{}: the fetch brought another {}",
-                    service,
-                    self.reloader.path.display()
-                );
+                log::info!("{}: the fetch brought a new {}", service, self.reloader.path.display());
                 // `reload` logs the errors.
                 let _ = self.reload();
                 self.moved = Arc::default();

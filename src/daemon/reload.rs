@@ -130,7 +130,8 @@ impl<'a> Reloader<'a> {
     }
 }
 
-/// Returns `config` with the state directory and the socket of `current`: only a restart moves them.
+/// Returns `config` with the state directory and the socket of `current`: only a restart moves
+/// them.
 pub fn keep_fixed_paths(mut config: Config, current: &Config) -> Config {
     for (key, new, old) in [
         ("state_dir", &mut config.state_dir, &current.state_dir),

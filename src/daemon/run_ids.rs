@@ -42,7 +42,8 @@ impl RunTracker {
         self.services.extend(before.into_iter().filter(|(_, entry)| entry.running.is_some()));
     }
 
-    /// Records a request for a run and returns the run's id. All requests before it begins share it.
+    /// Records a request for a run and returns the run's id. All requests before it begins share
+    /// it.
     pub fn wanted(&mut self, service: &str) -> String {
         if let Some(id) = self.services.get(service).and_then(|entry| entry.wanted.clone()) {
             return id;

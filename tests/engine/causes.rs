@@ -105,12 +105,12 @@ fn what_a_bad_container_said_is_kept_and_the_cause_is_named() {
     sandbox.commit(&[("compose.yaml", &bad.replace(STAYS, "exit 4"))], "A bad image");
     sandbox.renew(["sync"]).expect(2);
     let told = why();
-    let ids = told.lines().find(|line| line.contains("undone)")).expect("a line of images");
+    let ids = told.lines().find(|line| line.contains("went back)")).expect("a line of images");
     let (before, after) = ids
         .split_once(" -> ")
         .and_then(|_| {
             let ids = ids.trim().trim_start_matches(|c| c != '(').trim_matches(['(', ')']);
-            ids.strip_suffix(", undone")?.split_once(" -> ")
+            ids.strip_suffix(", went back")?.split_once(" -> ")
         })
         .unwrap_or_else(|| panic!("{told}"));
     assert_ne!(before, after, "{told}");

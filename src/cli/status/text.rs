@@ -26,8 +26,10 @@ pub fn text(status: &HostStatus, now: DateTime<Utc>) -> String {
     for service in &status.services {
         for key in &service.history.inactive {
             let name = &key.service;
-            let line =
-                format!("{}: {name} runs and is not active: no profile of it is on", service.name);
+            let line = format!(
+                "{}: {name} runs and is not active: none of its profiles is on",
+                service.name
+            );
             text.push_str(&fold_lines(&[line]));
         }
     }
@@ -126,7 +128,8 @@ fn images(services: &[ServiceStatus]) -> String {
 /// Number of entries of saved local work that are listed; the rest is counted.
 const ASIDE_SHOWN: usize = 3;
 
-/// Lists the local work that was saved before a checkout, newest first, with the command to view it.
+/// Lists the local work that was saved before a checkout, newest first, with the command to view
+/// it.
 fn put_aside(all: &[SavedWorkEntry]) -> String {
     let mut lines = Vec::new();
     for saved in all.iter().rev().take(ASIDE_SHOWN) {
