@@ -120,7 +120,7 @@ fn a_network_that_somebody_else_uses_stays_and_nothing_stops() {
     let started = |service: &str| sandbox.the(service)["State"]["StartedAt"].clone();
     let since = ["cache", "db", "web"].map(started);
     let sync = sandbox.renew(["sync"]).expect(2);
-    assert!(sync.stderr.contains("cannot be made anew"), "{sync}");
+    assert!(sync.stderr.contains("cannot be recreated"), "{sync}");
     assert_eq!(["cache", "db", "web"].map(started), since, "nothing stopped");
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["rm", "-f", "-v", &stranger]);

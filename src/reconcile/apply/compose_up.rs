@@ -1,29 +1,25 @@
-//! Having compose make containers: how it is asked, out of which model, and whether it did what it
-//! was asked. Used by `apply` alone.
+//! Runs `docker compose up`: prepares for it, retries it, and checks its result.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
-use serde_json::Value;
-
-use super::{Apply, Work, leftovers};
-use crate::decide::plan::{Action, Parent, Reason, Shared, Step, Tie};
+use super::work::StackWork;
+use super::{from_worktree, leftovers};
+use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope, Up};
-use crate::docker::engine::{Container, Network, State};
-use crate::docker::temporary_name::is_temporary;
+use crate::docker::engine::{Container, State};
+use crate::docker::temporary_name::{is_temporary, temporary_name};
 use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::variables;
-use crate::reconcile::stack::Stack;
+use crate::reconcile::preflight::turns::Turn;
+use crate::reconcile::preflight::{Claim, claimed};
 use crate::secrets;
 use crate::sys::exec::Exit;
-use crate::sys::fs::read_own;
 
-/// How long is waited before compose is asked once more, after it was disturbed.
-const AGAIN_AFTER: [Duration; 5] = [
+/// The pauses before each retry of a compose that was disturbed.
+const RETRY_PAUSES: [Duration; 5] = [
     Duration::ZERO,
     Duration::from_millis(200),
     Duration::from_secs(1),
@@ -31,199 +27,173 @@ const AGAIN_AFTER: [Duration; 5] = [
     Duration::from_secs(10),
 ];
 
-impl Work<'_> {
-    /// Who is made in this stack.
-    #[must_use]
-    pub fn made(&self) -> Vec<&str> {
-        let here = |a: &&Action| {
-            a.project == self.stack.project() && self.services.contains_key(&a.compose_service)
-        };
-        let made = self.actions.iter().filter(|action| action.makes()).filter(here);
-        made.map(|action| action.compose_service.as_str()).collect()
+/// Chooses how compose treats existing containers. Compose detects a changed image by itself and
+/// keeps the other containers; only the plan knows of changed definitions and files.
+pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
+    let past = work.apply.sight.record.service(&action.key());
+    let declared = work.services.get(&action.compose_service);
+    let only_image = match (past, declared) {
+        (Some(past), Some(declared)) => {
+            past.definition_sha256 == declared.definition
+                && past.files == declared.files
+                && past.env_sha256 == declared.env
+        }
+        _ => true,
+    };
+    match (action.step, action.reason) {
+        // Each flag needs an `up` of its own, and these services must share one.
+        _ if work.is_created_together(&action.compose_service) => Existing::Replace,
+        // Scale up beside running containers. Unfinished ones have an unknown definition.
+        (Step::Start, _) if action.image.running.is_some() => Existing::Keep,
+        (_, Reason::Image) if only_image => Existing::Compare,
+        _ => Existing::Replace,
     }
 }
 
-impl Apply<'_> {
-    /// What compose is to do about containers that exist. Compose sees by itself which have another
-    /// image, and keeps the rest; of definitions and files the plan is the one who knows.
-    pub fn existing(&self, work: &Work<'_>, action: &Action) -> Existing {
-        let past = self.sight.record.service(&action.key());
-        let declared = work.services.get(&action.compose_service);
-        let only_image = match (past, declared) {
-            (Some(past), Some(declared)) => {
-                past.definition_sha256 == declared.definition
-                    && past.files == declared.files
-                    && past.env_sha256 == declared.env
+/// Runs `up`, and retries if a leftover or another compose was in its way. Returns compose's
+/// complaint, which is empty after a success.
+///
+/// # Errors
+/// When compose cannot be run or times out, or renew is asked to stop.
+pub(super) fn up(
+    work: &StackWork<'_>,
+    names: &[&str],
+    scope: &Scope,
+    existing: Existing,
+) -> Result<String, Problem> {
+    let record = work.apply.state.running(work.apply.service.name.as_str());
+    let deadline = work.apply.service.timeouts.up + work.stack.model().longest_stop(names);
+    let waits = (work.apply.host.clock, &work.apply.host.cancel);
+    let _turn = match work.apply.state.lock_project(work.stack.project(), deadline, waits) {
+        // Containers must be healed even if the state directory cannot be written.
+        Err(problem) if problem.cause == Cause::Lock => {
+            log::warn!("{problem}");
+            None
+        }
+        turn => Some(turn?),
+    };
+    stop_first(work, names);
+    for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
+        leftovers::sweep(work.apply.host, work.stack.project())?;
+        make_room(work, names)?;
+        let up = Up { scope, services: names, existing, deadline, record: &record };
+        let done = from_worktree::up(work, &up)?;
+        if done.ok() {
+            break;
+        }
+        // Hide secrets before the summary drops lines: a secret may span several.
+        let complaint = error_summary(&secrets::hide(&done.complaint()));
+        let taken = taken_name(&complaint);
+        let in_the_way = taken.is_some() || matches!(done.exit, Exit::Signal(_));
+        // A taken temporary name or a vanished container means that the engine is still busy with
+        // the requests of a compose that gave up, such as the one for the whole batch.
+        let vanished = diagnose(&complaint).is_some_and(|(reason, _)| reason == Cause::Vanished);
+        let is_transient = vanished || taken.is_some_and(is_temporary);
+        match pause {
+            Some(pause) if is_transient || in_the_way && *pause == RETRY_PAUSES[0] => {
+                log::info!("compose was disturbed, trying once more: {complaint}");
+                work.apply.host.clock.sleep(*pause);
             }
-            _ => true,
-        };
-        match (action.step, action.reason) {
-            // Compose compares well, but each flag is an `up` of its own, and these must share one.
-            _ if work.is_made_together(&action.compose_service) => Existing::Replace,
-            // Beside containers that run. Of half-made ones nobody knows what they are made from.
-            (Step::Start, _) if action.image.running.is_some() => Existing::Keep,
-            (_, Reason::Image) if only_image => Existing::Compare,
-            _ => Existing::Replace,
+            _ => return Ok(complaint),
         }
     }
+    Ok(String::new())
+}
 
-    /// One `up`, repeated once when a leftover or another compose was in its way. Returns what it complained
-    /// about; whether that matters is for the containers to tell.
-    ///
-    /// # Errors
-    /// When compose cannot be run or did not end in time, and when we are asked to stop.
-    pub fn up(
-        &self,
-        work: &Work<'_>,
-        names: &[&str],
-        scope: &Scope,
-        existing: Existing,
-    ) -> Result<String, Problem> {
-        let record = self.state.running(self.service.name.as_str());
-        let deadline = self.service.timeouts.up + work.stack.model().longest_stop(names);
-        let waits = (self.host.clock, &self.host.cancel);
-        let _turn = match self.state.lock_project(work.stack.project(), deadline, waits) {
-            // What is down is started also where nothing can be written.
-            Err(problem) if problem.cause == Cause::Lock => {
-                log::warn!("{problem}");
-                None
-            }
-            turn => Some(turn?),
-        };
-        self.stop_first(work, names);
-        for pause in AGAIN_AFTER.iter().map(Some).chain([None]) {
-            leftovers::sweep(self.host, work.stack.project())?;
-            self.make_room(work, names)?;
-            let up = Up { scope, services: names, existing, deadline, record: &record };
-            let done = self.compose_up(work, &up)?;
-            if done.ok() {
-                break;
-            }
-            // Before any line is left out: a secret may have several.
-            let words = error_summary(&secrets::hide(&done.complaint()));
-            let taken = taken_name(&words);
-            let in_the_way = taken.is_some() || matches!(done.exit, Exit::Signal(_));
-            // A name that only compose gives, or a container that went away under its hands: the engine is still
-            // at work on what another compose gave up, which may be the one that was asked for all at once.
-            let vanished = diagnose(&words).is_some_and(|(reason, _)| reason == Cause::Vanished);
-            let passes = vanished || taken.is_some_and(is_temporary);
-            match pause {
-                Some(pause) if passes || in_the_way && *pause == AGAIN_AFTER[0] => {
-                    log::info!("compose was disturbed, trying once more: {words}");
-                    self.host.clock.sleep(*pause);
-                }
-                _ => return Ok(words),
-            }
-        }
-        Ok(String::new())
-    }
-
-    /// Stops who lives in the process namespace of another that compose is about to stop: it dies with
-    /// it, and a compose that stops both at once gives up when one ends under its hands.
-    fn stop_first(&self, work: &Work<'_>, names: &[&str]) {
-        let goes_with = |tie: &Tie| match &tie.parent {
+/// Stops the containers that share the process namespace of a container that compose will stop.
+/// They die with it, and compose fails if a container ends while it is being stopped.
+fn stop_first(work: &StackWork<'_>, names: &[&str]) {
+    for &name in names {
+        let Some(declared) = work.services.get(name) else { continue };
+        let dies_with_parent = declared.ties.iter().any(|tie| match &tie.parent {
             Parent::Service(parent) => {
                 tie.shared == Shared::Processes && names.contains(&parent.as_str())
             }
             Parent::Container(_) => false,
-        };
-        let dies = |name: &&str| {
-            work.services.get(*name).is_some_and(|one| one.ties.iter().any(goes_with))
-        };
-        for name in names.iter().copied().filter(dies) {
-            let grace = work.stack.model().longest_stop(&[name]);
-            for container in self.sight.of(&work.key(name)).filter(|c| c.state == State::Running) {
-                let engine = self.host.engine();
-                let stopped = engine.and_then(|engine| Ok(engine.stop(&container.id, grace)?));
-                if let Err(problem) = stopped {
-                    log::debug!("cannot stop {} beforehand: {problem}", container.name);
-                }
+        });
+        if !dies_with_parent {
+            continue;
+        }
+        let grace = work.stack.model().longest_stop(&[name]);
+        for container in work.apply.sight.of(&work.key(name)).filter(|c| c.state == State::Running)
+        {
+            let engine = work.apply.host.engine();
+            let stopped = engine.and_then(|engine| Ok(engine.stop(&container.id, grace)?));
+            if let Err(problem) = stopped {
+                log::debug!("cannot stop {} beforehand: {problem}", container.name);
             }
         }
     }
-
-    /// Whether compose left undone what it was asked for, by what there is now: its exit code is not
-    /// trusted, and the old container that still runs is no success.
-    pub fn undone(
-        &self,
-        work: &Work<'_>,
-        action: &Action,
-        existing: Existing,
-        now: &[&Container],
-    ) -> Option<Problem> {
-        let name = &action.compose_service;
-        let before: BTreeSet<String> = self.sight.ids_of(&action.key());
-        let image = action.image.declared.as_ref();
-        let wanted = image.and_then(|image| self.sight.observed.images.get(image));
-        let wanted = wanted.and_then(|image| image.local_id.as_deref());
-        let replicas = work.services.get(name).map_or(1, |declared| declared.replicas as usize);
-        let stays = |c: &&Container| match existing {
-            Existing::Keep => false,
-            Existing::Compare => wanted.is_some_and(|id| c.image_id.0 != id),
-            Existing::Replace => before.contains(&c.id.0),
-        };
-        if now.iter().copied().any(|container| stays(&container)) {
-            let message = format!("{name} still has its old container");
-            return Some(Problem::engine(
-                Cause::NotReplaced,
-                message,
-                "look at the log of this run",
-            ));
-        }
-        if now.len() < replicas {
-            let message = format!("{name} has {} of {replicas} containers", now.len());
-            return Some(Problem::engine(
-                Cause::NotCreated,
-                message,
-                "look at the log of this run",
-            ));
-        }
-        now.iter().find_map(|container| outside_a_network(work, name, container))
-    }
-
-    /// Writes a model that compose is given in the place of the repository's files. It stays: it is what
-    /// the labels of the containers point to.
-    ///
-    /// # Errors
-    /// When it cannot be written.
-    pub fn keep_model(&self, stack: &Stack, index: usize, model: &Value) -> Result<Scope, Problem> {
-        let path = self.state.model(self.service.name.as_str(), index);
-        let (model, variables) = variables::for_compose(model);
-        let text = model.to_string();
-        let same = read_own(&path).is_ok_and(|before| before == text.as_bytes());
-        if !same {
-            crate::sys::fs::replace(&path, text.as_bytes()).map_err(|cause| {
-                Problem::setup(
-                    Cause::StateWrite,
-                    format!("cannot write {}: {cause}", path.display()),
-                    "free space or make the state directory writable; nothing was changed",
-                )
-            })?;
-        }
-        let directory = stack.folder(&self.top);
-        let directory = if directory.is_dir() { directory } else { self.top.clone() };
-        Ok(Scope {
-            project: Some(stack.project().to_owned()),
-            directory,
-            files: vec![path],
-            // Naming an empty one keeps compose from reading `.env` a second time.
-            env_files: vec![PathBuf::from("/dev/null")],
-            variables,
-            // Or compose takes whoever is behind one for a service that does not exist.
-            profiles: stack.model().profiles(),
-            ..Scope::default()
-        })
-    }
 }
 
-/// A network that a container should be in and is not: such a container runs, looks good, and cannot
-/// be reached.
-fn outside_a_network(work: &Work<'_>, name: &str, container: &Container) -> Option<Problem> {
+/// Stops the containers that still have a port, a name, an address or data that one of `names`
+/// takes over. They are replaced later in this run, because of a swap or a dependency. A container
+/// frees its name by taking the temporary name that compose uses during a recreate.
+fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
+    let engine = work.apply.host.engine()?;
     let model = work.stack.model();
-    let missing = model.networks_of(name).into_iter().find(|network| {
-        let is_in = |one: &Network| one.is_called(network);
-        !container.networks.iter().any(is_in)
-    })?;
+    for Turn { taker, giver, stays, .. } in work.apply.turns {
+        let is_named = taker.project == work.stack.project() && names.contains(&&*taker.service);
+        if !is_named || stays.is_some() {
+            continue;
+        }
+        let Some(wanted) = model.service(&taker.service) else { continue };
+        let own: Vec<&Container> = work.apply.sight.of(taker).collect();
+        for old in work.apply.sight.of(giver) {
+            let claims = claimed(old, &own, model, wanted);
+            // The container may have been replaced by now.
+            let Some(current) = engine.inspect(&old.id)?.filter(|_| !claims.is_empty()) else {
+                continue;
+            };
+            if matches!(current.state, State::Running | State::Restarting) {
+                let listed: Vec<String> = claims.iter().map(Claim::to_string).collect();
+                log::info!("{} gives up {}", old.name, listed.join(", "));
+                engine.stop(&old.id, work.apply.stop_grace(giver))?;
+            }
+            if claims.contains(&Claim::Name(current.name)) {
+                engine.rename(&old.id, &temporary_name(old))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks by the current `containers` of a service that compose carried out its action. Compose's
+/// exit code is not trusted, and an old container that still runs is no success.
+pub(super) fn check_result(
+    work: &StackWork<'_>,
+    action: &Action,
+    existing: Existing,
+    containers: &[&Container],
+) -> Option<Problem> {
+    let name = &action.compose_service;
+    let before: BTreeSet<String> = work.apply.sight.ids_of(&action.key());
+    let image = action.image.declared.as_ref();
+    let wanted = image.and_then(|image| work.apply.sight.observed.images.get(image));
+    let wanted = wanted.and_then(|image| image.local_id.as_deref());
+    let replicas = work.services.get(name).map_or(1, |declared| declared.replicas as usize);
+    let has_old = containers.iter().any(|container| match existing {
+        Existing::Keep => false,
+        Existing::Compare => wanted.is_some_and(|id| container.image_id.0 != id),
+        Existing::Replace => before.contains(&container.id.0),
+    });
+    if has_old {
+        let message = format!("{name} still has its old container");
+        return Some(Problem::engine(Cause::NotReplaced, message, "look at the log of this run"));
+    }
+    if containers.len() < replicas {
+        let message = format!("{name} has {} of {replicas} containers", containers.len());
+        return Some(Problem::engine(Cause::NotCreated, message, "look at the log of this run"));
+    }
+    containers.iter().find_map(|container| outside_a_network(work, name, container))
+}
+
+/// Reports a declared network that a container is not in. Such a container runs and looks healthy,
+/// but cannot be reached.
+fn outside_a_network(work: &StackWork<'_>, name: &str, container: &Container) -> Option<Problem> {
+    let mut declared = work.stack.model().networks_of(name).into_iter();
+    let missing = declared
+        .find(|network| !container.networks.iter().any(|joined| joined.is_called(network)))?;
     let message = format!("{name} is not in its network {missing}");
     let resolution = format!("look at `docker network inspect {missing}`");
     Some(Problem::engine(Cause::NotConnected, message, resolution))

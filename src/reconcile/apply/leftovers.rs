@@ -1,5 +1,5 @@
-//! What a compose that was killed in the middle of a recreate leaves: a container with a temporary
-//! name. Compose itself then fails, or runs it under that name for ever; so it is put right before.
+//! Cleans up after a compose that was killed during a recreate. It leaves a container with a
+//! temporary name, on which the next compose fails, or which it runs under that name for ever.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use crate::docker::temporary_name::{is_temporary, real_name};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 
-/// How long containers that are being made or removed are waited for.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The longest wait for containers that the engine is creating or removing.
+const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Clears the leftovers of one project, once the engine has done what it was last asked for: a compose
-/// that gives up leaves it in the middle of making and removing.
+/// Clears the leftovers of one project. First waits for the engine, which may still be creating
+/// and removing containers for a compose that gave up.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
-pub fn sweep(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
+pub(super) fn sweep(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
     let start = host.clock.monotonic();
     loop {
         let containers = host.engine()?.containers(project)?;
-        let out_of_time = host.clock.monotonic() - start >= PATIENCE || host.cancel.is_set();
+        let out_of_time = host.clock.monotonic() - start >= WAIT_MAX || host.cancel.is_set();
         let removing = containers.iter().any(|container| container.state == State::Removing);
         if out_of_time || !removing {
             let all_known = clear(host.engine()?, &containers)?;
@@ -32,11 +32,11 @@ pub fn sweep(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
     }
 }
 
-/// Clears the leftovers among these. False if the engine does not know one that it has just listed: it
-/// is not made to its end yet, or not quite gone.
+/// Clears the leftovers among `containers`. Returns false if the engine does not find a container
+/// that it has just listed, because it is still being created or removed.
 fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
     let mut all_known = true;
-    let mut known = |done: Result<(), EngineError>| match done {
+    let mut tolerate_missing = |result: Result<(), EngineError>| match result {
         Err(EngineError::Refused { status: 404, .. }) => {
             all_known = false;
             Ok(())
@@ -44,28 +44,28 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
         other => other,
     };
     for leftover in containers.iter().filter(|c| is_temporary(&c.name)) {
-        let same = |c: &&Container| {
+        let original = containers.iter().find(|c| {
             c.id != leftover.id
                 && c.compose_service == leftover.compose_service
                 && c.number == leftover.number
-        };
-        match (containers.iter().find(same), real_name(&leftover.name)) {
+        });
+        match (original, real_name(&leftover.name)) {
             (Some(_), _) if leftover.state != State::Running => {
-                log::info!("removing {}, left by a compose that did not end well", leftover.name);
-                known(engine.remove_by_force(&leftover.id))?;
+                log::info!("removing {}, left by a compose that did not finish", leftover.name);
+                tolerate_missing(engine.remove_by_force(&leftover.id))?;
             }
             (Some(old), Some(name)) => {
                 log::info!("{} replaces {}: finishing what compose began", leftover.name, old.name);
-                known(engine.remove_by_force(&old.id))?;
-                known(engine.rename(&leftover.id, name))?;
+                tolerate_missing(engine.remove_by_force(&old.id))?;
+                tolerate_missing(engine.rename(&leftover.id, name))?;
             }
-            // Somebody else has its name now: it gave it up, and is about to be replaced.
+            // The container handed its name over to another one, and is about to be replaced.
             (None, Some(name)) if containers.iter().any(|other| other.name == name) => {}
             (None, Some(name)) => match engine.rename(&leftover.id, name) {
                 Ok(()) => log::info!("{} is called {name} again", leftover.name),
-                // The same, and whoever has it is of another project.
+                // The name was handed over to a container of another project.
                 Err(EngineError::Refused { status: 409, .. }) => {}
-                failed => known(failed)?,
+                failed => tolerate_missing(failed)?,
             },
             (_, None) => {}
         }

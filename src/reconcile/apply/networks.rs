@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Apply, Work};
+use super::work::{Apply, StackWork};
 use crate::decide::plan::{
     Action, DangerKind, Desired, DesiredStack, ServiceKey, changed_topology,
 };
@@ -11,23 +11,26 @@ use crate::decide::waves::waves;
 use crate::docker::engine::{Container, NetworkInspected};
 use crate::problem::foreign::engine::is_network_gone;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
 use crate::state::Record;
 
-/// Set by compose on the networks it makes.
+/// The label in which compose records the project of a network.
 const PROJECT: &str = "com.docker.compose.project";
 
-/// The networks of a stack that are declared otherwise than they were made.
+/// Lists the networks whose definition changed, each by its key in the record and its engine name.
 fn changed_networks<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(String, &'s str)> {
-    let changed = changed_topology(stack, &record.memory()).into_iter();
-    let changed = changed.filter(|danger| danger.kind == DangerKind::Network);
-    let named = changed.filter_map(|danger| {
-        let real = stack.real_names.get(&danger.topology)?;
-        Some((danger.topology, real.as_str()))
-    });
-    named.collect()
+    let mut changed = Vec::new();
+    for danger in changed_topology(stack, &record.memory()) {
+        if danger.kind == DangerKind::Network
+            && let Some(real) = stack.real_names.get(&danger.topology)
+        {
+            changed.push((danger.topology, real.as_str()));
+        }
+    }
+    changed
 }
 
-/// Whether the networks or volumes of a project are about to change.
+/// Returns true if the networks or volumes of a project are about to change.
 #[must_use]
 pub fn changes(desired: &Desired, record: &Record, project: &str) -> bool {
     let mut stacks = desired.stacks.iter().filter(|stack| stack.project == project);
@@ -35,35 +38,34 @@ pub fn changes(desired: &Desired, record: &Record, project: &str) -> bool {
 }
 
 impl Apply<'_> {
-    /// Lets the networks go whose definition changed, so that compose makes them anew: stops what is
-    /// about to be replaced, and removes them. Compose itself is not asked to do that: depending on
-    /// its version it ignores the change, or wedges when it is not given the whole stack. The
-    /// stopped containers stay, since the new ones take over their anonymous volumes.
+    /// Removes the networks whose definition changed, so that compose recreates them. Depending on
+    /// its version, compose itself ignores the change, or gets stuck without the whole stack. The
+    /// containers in them are stopped but kept: their replacements take over the anonymous volumes.
     ///
-    /// Gives the networks that are gone, by project.
+    /// Returns the networks that are gone, with their projects.
     ///
     /// # Errors
-    /// When somebody else is in such a network (then nothing was stopped), or the engine refuses.
+    /// When another container is in such a network (then nothing was stopped), or the engine
+    /// refuses.
     pub fn release(&self, todo: &[Action]) -> Result<BTreeSet<(String, String)>, Problem> {
         let mut gone = BTreeSet::new();
         for (stack, desired) in self.stacks.list.iter().zip(&self.desired.stacks) {
-            let of_stack = |action: &&Action| {
-                action.project == desired.project
-                    && desired.services.contains_key(&action.compose_service)
-            };
-            let acting: BTreeSet<ServiceKey> =
-                todo.iter().filter(|a| a.makes()).filter(of_stack).map(Action::key).collect();
+            let mut acting: BTreeSet<ServiceKey> =
+                todo.iter().filter(|action| action.makes()).map(Action::key).collect();
+            acting.retain(|key| {
+                key.project == desired.project && desired.services.contains_key(&key.service)
+            });
             if acting.is_empty() {
                 continue;
             }
             let mut leaving: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
-            for one in &acting {
-                leaving.insert(&one.service, self.sight.of(one).collect());
+            for key in &acting {
+                leaving.insert(&key.service, self.sight.of(key).collect());
             }
             let mut networks = Vec::new();
             for (name, real) in changed_networks(desired, &self.sight.record) {
                 if let Some(network) = self.host.engine()?.network(real)? {
-                    is_ours_alone(&network, &desired.project, &leaving)?;
+                    check_removable(&network, &desired.project, &leaving)?;
                     networks.push(network);
                 }
                 gone.insert((desired.project.clone(), name));
@@ -81,7 +83,7 @@ impl Apply<'_> {
             }
             for network in networks {
                 let service = self.service.name.as_str();
-                log::info!("{service}: removing network {} to make it anew", network.name);
+                log::info!("{service}: removing network {} to recreate it", network.name);
                 self.host.engine()?.remove_network(&network.id)?;
             }
         }
@@ -89,71 +91,67 @@ impl Apply<'_> {
     }
 }
 
-impl Apply<'_> {
-    /// Lets the networks go of a project that is empty now and has another name: under that one the same
-    /// addresses may be wanted. One that somebody is in stays.
-    pub fn leave_networks(&self, removed: &[&Action]) {
-        let projects: BTreeSet<&String> = removed.iter().map(|action| &action.project).collect();
-        for project in projects.into_iter().filter(|project| self.stacks.had_another_name(project))
-        {
-            if let Err(problem) = self.leave_networks_of(project) {
-                log::debug!("a network of {project} stays: {problem}");
-            }
+/// Removes the networks of renamed projects that have no containers left, because the new project
+/// may need the same subnets. A network that is in use stays.
+pub(super) fn remove_after_rename(apply: &Apply<'_>, removed: &[&Action]) {
+    let projects: BTreeSet<&String> = removed.iter().map(|action| &action.project).collect();
+    for project in projects.into_iter().filter(|project| apply.stacks.had_another_name(project)) {
+        if let Err(problem) = remove_if_project_empty(apply.host, project) {
+            log::debug!("a network of {project} stays: {problem}");
         }
-    }
-
-    fn leave_networks_of(&self, project: &str) -> Result<(), Problem> {
-        let engine = self.host.engine()?;
-        if !engine.containers(project)?.is_empty() {
-            return Ok(());
-        }
-        let of_project =
-            |one: &NetworkInspected| one.labels.get(PROJECT).is_some_and(|label| label == project);
-        for network in engine.networks()?.into_iter().filter(of_project) {
-            engine.remove_network(&network.id)?;
-        }
-        Ok(())
-    }
-
-    /// Whether a container cannot be started because its network is gone (`docker network prune` takes
-    /// those that only stopped containers are in). It is then made anew, as long as that changes
-    /// nothing else about it.
-    #[must_use]
-    pub fn lost_its_network(&self, work: &Work<'_>, action: &Action, why: &Problem) -> bool {
-        let past = self.sight.record.service(&action.key());
-        let declared = work.services.get(&action.compose_service);
-        let same = past.zip(declared).is_some_and(|(past, declared)| {
-            past.definition_sha256 == declared.definition && past.files == declared.files
-        });
-        same && is_network_gone(&why.message)
     }
 }
 
-/// What is not about to be replaced would lose its network.
-fn is_ours_alone(
+fn remove_if_project_empty(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
+    let engine = host.engine()?;
+    if !engine.containers(project)?.is_empty() {
+        return Ok(());
+    }
+    for network in engine.networks()?.iter().filter(|network| belongs_to(network, project)) {
+        engine.remove_network(&network.id)?;
+    }
+    Ok(())
+}
+
+/// Returns true if a start failed because the network is gone, and recreating the container would
+/// change nothing else. `docker network prune` removes networks with only stopped containers.
+pub(super) fn lost_its_network(work: &StackWork<'_>, action: &Action, failure: &Problem) -> bool {
+    let past = work.apply.sight.record.service(&action.key());
+    let declared = work.services.get(&action.compose_service);
+    let same = past.zip(declared).is_some_and(|(past, declared)| {
+        past.definition_sha256 == declared.definition && past.files == declared.files
+    });
+    same && is_network_gone(&failure.message)
+}
+
+/// Checks that a network belongs to the project, and that all containers in it are being replaced.
+fn check_removable(
     network: &NetworkInspected,
     project: &str,
     leaving: &BTreeMap<&str, Vec<&Container>>,
 ) -> Result<(), Problem> {
-    let leaves = |id: &_| leaving.values().flatten().any(|container| container.id == *id);
-    let others: Vec<&str> = network
-        .containers
-        .iter()
-        .filter(|(id, _)| !leaves(*id))
-        .map(|(_, name)| name.as_str())
-        .collect();
-    let of_project = network.labels.get(PROJECT).is_some_and(|label| label == project);
+    let mut others = Vec::new();
+    for (id, name) in &network.containers {
+        if !leaving.values().flatten().any(|container| container.id == *id) {
+            others.push(name.as_str());
+        }
+    }
+    let of_project = belongs_to(network, project);
     if others.is_empty() && of_project {
         return Ok(());
     }
     let why = if of_project {
-        format!("{} would not be made anew with it", others.join(", "))
+        format!("{} would not be recreated with it", others.join(", "))
     } else {
         format!("it was not made for project {project}")
     };
     Err(Problem::engine(
         Cause::NetworkInUse,
-        format!("network {} cannot be made anew: {why}", network.name),
+        format!("network {} cannot be recreated: {why}", network.name),
         format!("look at `docker network inspect {}`; nothing was stopped", network.name),
     ))
+}
+
+fn belongs_to(network: &NetworkInspected, project: &str) -> bool {
+    network.labels.get(PROJECT).is_some_and(|label| label == project)
 }

@@ -1,45 +1,41 @@
-//! Telling containers of their new files by a signal. Used by `apply` alone; stops nothing.
+//! Signals containers that their mounted files changed. Stops nothing.
 
-use super::{Apply, Work};
+use super::work::StackWork;
 use crate::decide::plan::{Action, FilesAction};
 use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
 use crate::sys::signal;
 
-impl Apply<'_> {
-    /// Sends what runs the signal of its `files_action`. Whether it survived that is for verify to
-    /// see.
-    ///
-    /// # Errors
-    /// When the engine does not answer, or a container does not run any more.
-    pub fn tell(&self, work: &Work<'_>, action: &Action) -> Result<(), Problem> {
-        let declared = work.services.get(&action.compose_service);
-        let Some(FilesAction::Signal(name)) = declared.map(|one| &one.policy.files) else {
-            return Ok(());
-        };
-        let engine = self.host.engine()?;
-        for id in &action.containers {
-            let id = ContainerId(id.clone());
-            let seen = engine.inspect(&id)?;
-            if !seen.is_some_and(|seen| directly(&seen, name)) {
-                engine.kill(&id, name)?;
-            }
+/// Sends the signal of `files_action` to the containers. Verification checks that they survive it.
+///
+/// # Errors
+/// When the engine does not answer, or a container no longer runs.
+pub(super) fn send(work: &StackWork<'_>, action: &Action) -> Result<(), Problem> {
+    let declared = work.services.get(&action.compose_service);
+    let Some(FilesAction::Signal(name)) = declared.map(|declared| &declared.policy.files) else {
+        return Ok(());
+    };
+    let engine = work.apply.host.engine()?;
+    for id in &action.containers {
+        let id = ContainerId(id.clone());
+        if !engine.inspect(&id)?.is_some_and(|container| send_directly(&container, name)) {
+            engine.kill(&id, name)?;
         }
-        Ok(())
     }
+    Ok(())
 }
 
-/// Signals the first process of a container past the engine. To the engine any signal is a person
-/// who stops the container: from then on it does not restart it by itself, whatever its restart
-/// policy says (moby `daemon/kill.go`, `HasBeenManuallyStopped`; moby/moby#41302).
-fn directly(seen: &Inspected, name: &str) -> bool {
-    match signal::send(seen.pid, seen.id.as_str(), name) {
+/// Signals the main process of a container without the engine, and returns true on success. The
+/// engine treats any signal that it delivers as a manual stop, and ignores the restart policy from
+/// then on (moby `daemon/kill.go`, `HasBeenManuallyStopped`; moby/moby#41302).
+fn send_directly(container: &Inspected, name: &str) -> bool {
+    match signal::send(container.pid, container.id.as_str(), name) {
         Ok(()) => true,
         Err(cause) => {
             log::warn!(
                 "{} gets its signal from the engine ({cause}), which will not restart it by itself \
-                 any more until it is started anew: run renew as root, on the host of the engine",
-                seen.name
+                 any more until it is started again: run renew as root, on the host of the engine",
+                container.name
             );
             false
         }

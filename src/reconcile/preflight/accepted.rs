@@ -7,8 +7,8 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
 
-/// Whether a plan refuses a change. Then no files move, be it that what stands still is started as
-/// it was.
+/// Returns true if the plan refuses a change. No files move then, even if stopped containers are
+/// started again.
 #[must_use]
 pub fn refuses(
     actions: &[Action],
@@ -21,8 +21,8 @@ pub fn refuses(
         || withholds(actions, desired, &memory, &sight.observed)
 }
 
-/// What stays accepted after a run: what is still to be done. The rest was used, or git or the
-/// containers say something else now.
+/// Returns the acceptances whose danger still exists after a run. The others were used up, or no
+/// longer match git or the containers.
 #[must_use]
 pub fn still_accepted(
     record: &Record,

@@ -1,126 +1,115 @@
-//! Addresses that a compose file fixes: they have to lie in the network, and nobody else may have them. What
-//! the containers have that it replaces is free by then.
+//! Checks that each fixed address lies in its network and is free. The address of a container that
+//! is being replaced counts as free.
 
 use std::net::IpAddr;
 
+use super::claims::Claim;
+use super::lookup::{Candidate, Preflight, describe_container};
 use super::networks::pools;
-use super::{Candidate, Claim, Preflight, who};
-use crate::decide::plan::{Action, Step};
+use crate::decide::plan::Step;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::addresses::{Address, fixed};
 use crate::sys::http::Cidr;
 
-impl Preflight<'_> {
-    /// What the engine said when it did not start a container, with who is in the way if that can be seen:
-    /// after a reboot the first to come up may have taken what is another's.
-    #[must_use]
-    pub fn explain(&self, action: &Action, refused: Problem) -> Problem {
-        let key = action.key();
-        let Some((stack, declared)) = self.declared(&key) else { return refused };
-        let candidate = Candidate { action, key, stack, declared };
-        let found = match refused.cause {
-            Cause::AddressTaken => self.address(&candidate),
-            Cause::PortTaken => self.port(&candidate),
-            _ => Ok(None),
-        };
-        found.ok().flatten().unwrap_or(refused)
-    }
-
-    /// The first fixed address that cannot be had.
-    pub(super) fn address(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
-        for (network, key, address) in fixed(candidate.model(), candidate.declared) {
-            let found = match &address {
-                Address::Ip(ip) if !self.has_already(candidate, &network, &address)? => {
-                    self.place(candidate, (&network, &key), *ip)?
-                }
-                Address::Ip(_) | Address::Mac(_) => None,
-            };
-            let found = match found {
-                None => self.holder(candidate, &network, &address)?,
-                found => found,
-            };
-            if found.is_some() {
-                return Ok(found);
-            }
+/// Reports the first fixed address that is not available.
+pub(super) fn check(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    for (network, key, address) in fixed(candidate.model(), candidate.declared) {
+        if let Address::Ip(ip) = &address
+            && !has_already(preflight, candidate, &network, &address)?
+            && let Some(problem) = check_range(preflight, candidate, &network, &key, *ip)?
+        {
+            return Ok(Some(problem));
         }
-        Ok(None)
-    }
-
-    /// Whether a container that it replaces shows that the address can be had.
-    fn has_already(
-        &self,
-        candidate: &Candidate<'_>,
-        network: &str,
-        address: &Address,
-    ) -> Result<bool, Problem> {
-        let mut own = self.running()?.iter().filter(|other| candidate.owns(&other.labels));
-        Ok(own.any(|own| own.networks.iter().any(|e| e.is_called(network) && address.is_of(e))))
-    }
-
-    /// That an address lies outside of its network, or that the network itself has it.
-    fn place(
-        &self,
-        candidate: &Candidate<'_>,
-        (network, key): (&str, &str),
-        address: IpAddr,
-    ) -> Result<Option<Problem>, Problem> {
-        let name = candidate.name();
-        let found = self.networks()?.iter().find(|one| one.name == network || one.id == network);
-        let definition = candidate.model().top("networks", key);
-        let declared = pools(definition);
-        let pools = found.map_or(&declared, |found| &found.pools);
-        // Where compose names no subnet the engine chooses one, and gives no address out of it on demand.
-        let subnets = if definition["external"] == true { pools } else { &declared };
-        let subnets: Vec<Cidr> = subnets.iter().filter_map(|pool| pool.subnet).collect();
-        if pools.iter().any(|pool| pool.reserved.contains(&address)) {
-            return Ok(Some(taken(name, network, &address.to_string(), "the network itself has")));
+        if let Some(problem) = check_free(preflight, candidate, &network, &address)? {
+            return Ok(Some(problem));
         }
-        let outside = !subnets.iter().any(|subnet| subnet.contains(address));
-        Ok(outside.then(|| {
-            let subnets: Vec<String> = subnets.iter().map(ToString::to_string).collect();
-            let has = match subnets.is_empty() {
-                true => "names no `subnet:`".to_owned(),
-                false => format!("has {}", subnets.join(", ")),
-            };
-            Problem::engine(
-                Cause::AddressOutside,
-                format!("{name} needs the address {address} in the network {network}, which {has}"),
-                "give it an address of the network, or the network a `subnet:` that has it",
-            )
-        }))
     }
-
-    /// Who has an address and keeps it.
-    fn holder(
-        &self,
-        candidate: &Candidate<'_>,
-        network: &str,
-        address: &Address,
-    ) -> Result<Option<Problem>, Problem> {
-        let claim = Claim::Address(network.to_owned(), address.clone());
-        let mut holders = self.running()?.iter().filter(|other| claim.is_of(other));
-        let stays = holders.find(|other| !self.lets_go_of(candidate, other, &claim));
-        Ok(stays.map(|other| {
-            let who = format!("{} ({}) has", other.name, who(other.id.short(), &other.labels));
-            taken(candidate.name(), network, &address.to_string(), &who)
-        }))
-    }
-
-    /// Whether a container will have given an address up when this one is made: it is replaced by it, or
-    /// in this run by one that is to have another; or it is removed.
-    fn lets_go_of(&self, candidate: &Candidate<'_>, other: &Container, claim: &Claim) -> bool {
-        if candidate.owns(&other.labels) {
-            return candidate.action.step == Step::Recreate;
-        }
-        self.goes(&other.id) || self.gives_up(&other.labels, claim)
-    }
+    Ok(None)
 }
 
-fn taken(name: &str, network: &str, address: &str, who: &str) -> Problem {
+/// Returns true if a running container of the candidate has the address, which proves it valid.
+fn has_already(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    network: &str,
+    address: &Address,
+) -> Result<bool, Problem> {
+    let mut own = preflight.running()?.iter().filter(|other| candidate.owns(&other.labels));
+    Ok(own.any(|own| own.networks.iter().any(|e| e.is_called(network) && address.is_of(e))))
+}
+
+/// Reports an address that lies outside its network, or that the network reserves.
+fn check_range(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    network: &str,
+    key: &str,
+    address: IpAddr,
+) -> Result<Option<Problem>, Problem> {
+    let name = candidate.name();
+    let found = preflight.network(network)?;
+    let definition = candidate.model().top("networks", key);
+    let declared = pools(definition);
+    let pools = found.map_or(&declared, |found| &found.pools);
+    // Without a declared subnet the engine chooses one, and allows no fixed address in it.
+    let subnets = if definition["external"] == true { pools } else { &declared };
+    let subnets: Vec<Cidr> = subnets.iter().filter_map(|pool| pool.subnet).collect();
+    if pools.iter().any(|pool| pool.reserved.contains(&address)) {
+        return Ok(Some(taken(name, network, &address.to_string(), "the network itself")));
+    }
+    let outside = !subnets.iter().any(|subnet| subnet.contains(address));
+    Ok(outside.then(|| {
+        let subnets: Vec<String> = subnets.iter().map(ToString::to_string).collect();
+        let has = match subnets.is_empty() {
+            true => "names no `subnet:`".to_owned(),
+            false => format!("has {}", subnets.join(", ")),
+        };
+        Problem::engine(
+            Cause::AddressOutside,
+            format!("{name} needs the address {address} in the network {network}, which {has}"),
+            "give it an address of the network, or the network a `subnet:` that has it",
+        )
+    }))
+}
+
+/// Reports a container that has the address and keeps it.
+fn check_free(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    network: &str,
+    address: &Address,
+) -> Result<Option<Problem>, Problem> {
+    let claim = Claim::Address(network.to_owned(), address.clone());
+    let mut holders = preflight.running()?.iter().filter(|other| claim.is_of(other));
+    let stays = holders.find(|other| !will_free(preflight, candidate, other, &claim));
+    Ok(stays.map(|other| {
+        let holder = format!("{} ({})", other.name, describe_container(&other.id, &other.labels));
+        taken(candidate.name(), network, &address.to_string(), &holder)
+    }))
+}
+
+/// Returns true if `other` frees the address in time: it is removed, or replaced by the candidate
+/// or by a container with another address.
+fn will_free(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    other: &Container,
+    claim: &Claim,
+) -> bool {
+    if candidate.owns(&other.labels) {
+        return candidate.action.step == Step::Recreate;
+    }
+    preflight.is_leaving(&other.id) || preflight.gives_up(&other.labels, claim)
+}
+
+fn taken(name: &str, network: &str, address: &str, holder: &str) -> Problem {
     Problem::engine(
         Cause::AddressTaken,
-        format!("{name} needs the address {address} in the network {network}, which {who}"),
-        "stop what has it, or fix another address for one of them in the compose file",
+        format!("{name} needs the address {address} in the network {network}, which {holder} has"),
+        "stop what has it, or give one of them another address in the compose file",
     )
 }

@@ -1,7 +1,7 @@
-//! What only one container of a host can have at a time: who has it, and who wants it. Changes nothing.
+//! Resources that only one container can have at a time, as containers have them and as definitions
+//! ask for them. Changes nothing.
 
 use std::fmt;
-use std::net::IpAddr;
 
 use serde_json::Value;
 
@@ -13,22 +13,22 @@ use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
 use crate::sys::ports::Port;
 
-/// Something that only one container can have.
+/// A resource that only one container can have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Claim {
     /// A port of this host.
     Port(Port),
-    /// A name that was chosen for it.
+    /// An explicit container name.
     Name(String),
-    /// An address in a network, which has this name.
+    /// The name of a network, and an address in it.
     Address(String, Address),
-    /// What it writes. Several may write the same if that is meant; but nobody takes over what another one
-    /// that is to give it up still writes.
+    /// Written data. Containers may share data on purpose, but data that is handed over must not
+    /// get its new writer while the old one runs.
     Data(Data),
 }
 
 impl Claim {
-    /// Whether a container has it.
+    /// Returns true if the container has this resource.
     #[must_use]
     pub fn is_of(&self, container: &Container) -> bool {
         match self {
@@ -42,13 +42,13 @@ impl Claim {
         }
     }
 
-    /// Whether it is data, and one of these containers writes it.
+    /// Returns true if this is data that one of the containers writes.
     #[must_use]
     pub fn is_shared_by<'c>(&self, mut containers: impl Iterator<Item = &'c Container>) -> bool {
         self.is_data() && containers.any(|container| self.is_of(container))
     }
 
-    /// Whether others may have it at the same time.
+    /// Returns true for data, the only claim that containers can share.
     #[must_use]
     pub fn is_data(&self) -> bool {
         matches!(self, Claim::Data(_))
@@ -66,25 +66,27 @@ impl fmt::Display for Claim {
     }
 }
 
-/// All that a container has of this kind and another service might want: not a name that compose gave it,
-/// nor an address that the engine did, or one in a network of its own project.
+/// Lists the resources of a container that another service might want. Leaves out a name chosen by
+/// compose, addresses chosen by the engine, and addresses in the networks of its own project.
 #[must_use]
 pub fn held(container: &Container) -> Vec<Claim> {
     let Container { name, project, compose_service, networks, ports, .. } = container;
-    let chosen = !name.starts_with(&format!("{project}-{compose_service}-"));
-    let name = chosen.then(|| Claim::Name(name.clone()));
-    let shared = networks.iter().filter(|end| !end.name.starts_with(&format!("{project}_")));
-    let addresses = shared.flat_map(|end| {
-        let of = |address: &IpAddr| Claim::Address(end.name.clone(), Address::Ip(*address));
-        end.chosen.iter().map(of)
-    });
-    let ports = ports.iter().copied().map(Claim::Port);
-    let data = written_by(container).into_iter().map(Claim::Data);
-    name.into_iter().chain(ports).chain(addresses).chain(data).collect()
+    let mut claims = Vec::new();
+    if !name.starts_with(&format!("{project}-{compose_service}-")) {
+        claims.push(Claim::Name(name.clone()));
+    }
+    claims.extend(ports.iter().copied().map(Claim::Port));
+    for network in networks.iter().filter(|end| !end.name.starts_with(&format!("{project}_"))) {
+        for address in &network.chosen {
+            claims.push(Claim::Address(network.name.clone(), Address::Ip(*address)));
+        }
+    }
+    claims.extend(written_by(container).into_iter().map(Claim::Data));
+    claims
 }
 
-/// All that one that is `declared` so needs for itself. Of a range of ports that is longer than it has
-/// containers it needs some, whichever: these are left out.
+/// Lists the resources that a definition needs. Leaves out a port range with more ports than
+/// replicas, since no particular port of it is needed.
 #[must_use]
 pub fn needed(model: Model<'_>, declared: &Value) -> Vec<Claim> {
     let n_all = usize::try_from(model.replicas(declared)).unwrap_or(usize::MAX);
@@ -105,20 +107,21 @@ fn with_ports(
     name.into_iter().chain(ports).chain(addresses).chain(data).collect()
 }
 
-/// What a container has that one that is `declared` so may want, all ports of a range among it. Nothing
-/// changes hands of what its `own` containers write already, beside the other one.
+/// Lists the resources of `other` that a definition may want, including every port of a range.
+/// Leaves out data that the definition's `own` containers already share with `other`.
 #[must_use]
-pub fn claimed<'c>(
+pub fn claimed(
     other: &Container,
-    own: impl Iterator<Item = &'c Container> + Clone,
-    (model, declared): (Model<'_>, &Value),
+    own: &[&Container],
+    model: Model<'_>,
+    declared: &Value,
 ) -> Vec<Claim> {
-    let shares = |claim: &Claim| claim.is_shared_by(own.clone());
-    let all = with_ports(model, declared, wanted(declared).into_iter());
-    all.into_iter().filter(|claim| claim.is_of(other) && !shares(claim)).collect()
+    let mut claims = with_ports(model, declared, wanted(declared).into_iter());
+    claims.retain(|claim| claim.is_of(other) && !claim.is_shared_by(own.iter().copied()));
+    claims
 }
 
-/// Whether what is `declared` so goes on having that.
+/// Returns true if a definition still asks for the resource.
 #[must_use]
 pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
     match claim {
@@ -126,9 +129,9 @@ pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
         Claim::Name(name) => declared["container_name"].as_str().map(plain).as_ref() == Some(name),
         Claim::Address(network, address) => {
             let own = fixed(model, declared);
-            own.iter().any(|(one, _, own)| one == network && own == address)
+            own.iter().any(|(name, _, own)| name == network && own == address)
         }
-        // Of what it shares with a whole container, that one is asked.
+        // With `volumes_from`, the lending container decides about the data.
         Claim::Data(data) => {
             let borrows = declared["volumes_from"].as_array().is_some_and(|all| !all.is_empty());
             borrows || writes(model, declared).contains(data)
@@ -136,15 +139,15 @@ pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
     }
 }
 
-/// Whether what is `declared` so may be given that by the engine, without asking for it: an address of a
-/// network that it is in.
+/// Returns true if the engine may assign the resource unasked: an address in a network that the
+/// definition joins without a fixed address.
 #[must_use]
 pub fn may_get(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
     let Claim::Address(network, address) = claim else { return false };
     let own = fixed(model, declared);
-    let chooses = own.iter().any(|(one, _, own)| one == network && own.replaces(address));
+    let chooses = own.iter().any(|(name, _, own)| name == network && own.replaces(address));
     let networks = referred(&declared["networks"]);
-    networks.iter().any(|one| model.real_name("networks", one) == *network) && !chooses
+    networks.iter().any(|key| model.real_name("networks", key) == *network) && !chooses
 }
 
 #[cfg(test)]

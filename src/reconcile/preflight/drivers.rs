@@ -1,69 +1,66 @@
-//! What the engine must have to start a container at all: its runtime, and who hands out its devices. Where
-//! the engine does not tell, it is left to say so itself.
+//! Checks that the engine has the runtime and the device drivers of a new container. A check passes
+//! if the engine does not report what it has.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Candidate, Preflight};
+use super::lookup::Candidate;
 use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
 use crate::reconcile::model::variables::plain;
 use crate::sys;
 
-/// By which the engine knows at its start that it can hand out GPUs of this kind (moby
+/// The program that the engine looks for at startup to enable NVIDIA GPUs (moby
 /// `daemon/nvidia_linux.go`).
 const NVIDIA_HOOK: &str = "nvidia-container-runtime-hook";
 
-impl Preflight<'_> {
-    /// The first of these that the engine does not have.
-    pub(super) fn driver(&self, candidate: &Candidate<'_>) -> Option<Problem> {
-        let (name, declared) = (candidate.name(), candidate.declared);
-        let wants = |key: &str| !declared[key].is_null();
-        if !["runtime", "devices", "deploy", "gpus"].into_iter().any(wants) {
-            return None;
-        }
-        let info = self.host.info()?;
-        if let Some(runtime) = declared["runtime"].as_str().filter(|name| lacks(info, name)) {
-            let all: Vec<&str> = info.runtimes.iter().map(String::as_str).collect();
-            return Some(Problem::engine(
-                Cause::RuntimeMissing,
-                format!(
-                    "{name} needs the runtime {runtime}, which the engine does not have (it has {})",
-                    all.join(", ")
-                ),
-                "install it and enter it in the engine's `daemon.json`, or leave `runtime:` out",
-            ));
-        }
-        let lost = cdi_devices(declared).into_iter().find(|device| !has_device(info, device));
-        if let Some(device) = lost {
-            let why = match info.has_cdi {
-                true => "which the engine does not know",
-                false => "and the engine hands out no such devices",
-            };
-            return Some(Problem::engine(
-                Cause::DeviceMissing,
-                format!("{name} needs the device {device}, {why}"),
-                "see `docker info` for the devices there are (CDI), or take it out of the compose file",
-            ));
-        }
-        // Only of an engine of this host it can be seen what it found when it began.
-        // Newer ones may take CDI devices for it.
-        let is_here = info.name == sys::env::hostname() && !info.has_cdi;
-        let lacks =
-            is_here && wants_gpu(declared) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
-        lacks.then(|| {
-            Problem::engine(
-                Cause::DeviceMissing,
-                format!("{name} needs a GPU, and the engine has no driver for one"),
-                "install the NVIDIA Container Toolkit and restart the engine, or leave the device out",
-            )
-        })
+/// Reports the first runtime, CDI device or GPU driver that the engine lacks.
+pub(super) fn check(host: &Clients<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
+    let (name, declared) = (candidate.name(), candidate.declared);
+    if ["runtime", "devices", "deploy", "gpus"].into_iter().all(|key| declared[key].is_null()) {
+        return None;
     }
+    let info = host.info()?;
+    if let Some(runtime) = declared["runtime"].as_str().filter(|name| lacks(info, name)) {
+        let all: Vec<&str> = info.runtimes.iter().map(String::as_str).collect();
+        return Some(Problem::engine(
+            Cause::RuntimeMissing,
+            format!(
+                "{name} needs the runtime {runtime}, which the engine does not have (it has {})",
+                all.join(", ")
+            ),
+            "install it and enter it in the engine's `daemon.json`, or leave `runtime:` out",
+        ));
+    }
+    let missing = cdi_devices(declared).into_iter().find(|device| !has_device(info, device));
+    if let Some(device) = missing {
+        let why = match info.has_cdi {
+            true => "which the engine does not know",
+            false => "and the engine has no support for CDI devices",
+        };
+        return Some(Problem::engine(
+            Cause::DeviceMissing,
+            format!("{name} needs the device {device}, {why}"),
+            "see `docker info` for the devices there are (CDI), or take it out of the compose file",
+        ));
+    }
+    // The hook can only be looked up for a local engine. Newer engines may use CDI instead.
+    let is_here = info.name == sys::env::hostname() && !info.has_cdi;
+    let lacks =
+        is_here && wants_gpu(declared) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
+    lacks.then(|| {
+        Problem::engine(
+            Cause::DeviceMissing,
+            format!("{name} needs a GPU, and the engine has no driver for one"),
+            "install the NVIDIA Container Toolkit and restart the engine, or leave the device out",
+        )
+    })
 }
 
-/// Whether the engine cannot mean anything by the name of a runtime. Besides those it was told of, it takes
-/// names of containerd's, such as `io.containerd.runsc.v1`.
+/// Returns true if the engine cannot know a runtime. Besides the configured ones it accepts
+/// containerd's names, such as `io.containerd.runsc.v1`.
 fn lacks(info: &Info, runtime: &str) -> bool {
     let is_known = runtime.is_empty() || info.runtimes.contains(runtime);
     !is_known && !info.runtimes.is_empty() && runtime.matches('.').count() < 2
@@ -71,33 +68,35 @@ fn lacks(info: &Info, runtime: &str) -> bool {
 
 /// Devices of the container device interface, as in `nvidia.com/gpu=all`.
 fn cdi_devices(declared: &Value) -> BTreeSet<String> {
-    let source = |device: &Value| {
-        let source = device["source"].as_str().or(device.as_str())?;
+    let mut devices = BTreeSet::new();
+    for device in declared["devices"].as_array().into_iter().flatten() {
+        let source = device["source"].as_str().or(device.as_str()).unwrap_or_default();
         let name = plain(source.split(':').next().unwrap_or_default());
-        (!name.starts_with('/') && name.contains('=')).then_some(name)
-    };
-    let devices = declared["devices"].as_array().into_iter().flatten().filter_map(source);
-    let asked = reserved(declared).filter(|one| one["driver"] == "cdi");
-    let by_id = asked.flat_map(|one| one["device_ids"].as_array().into_iter().flatten());
-    devices.chain(by_id.filter_map(|id| id.as_str().map(plain))).collect()
+        if !name.starts_with('/') && name.contains('=') {
+            devices.insert(name);
+        }
+    }
+    for request in reserved(declared).filter(|request| request["driver"] == "cdi") {
+        let ids = request["device_ids"].as_array().into_iter().flatten();
+        devices.extend(ids.filter_map(Value::as_str).map(plain));
+    }
+    devices
 }
 
 fn has_device(info: &Info, device: &str) -> bool {
     info.has_cdi && info.cdi_devices.as_ref().is_none_or(|all| all.contains(device))
 }
 
-/// Whether it asks for a GPU of the kind for which the engine has one driver. Other drivers have other
-/// names.
+/// Returns true if a definition asks for a GPU of the engine's default driver, which is NVIDIA's.
 fn wants_gpu(declared: &Value) -> bool {
-    let is_gpu = |one: &Value| {
-        let named = one["driver"].as_str().unwrap_or_default();
-        let capabilities = one["capabilities"].as_array().into_iter().flatten();
-        matches!(named, "" | "nvidia") && capabilities.into_iter().any(|word| word == "gpu")
-    };
-    reserved(declared).any(is_gpu)
+    reserved(declared).any(|request| {
+        let driver = request["driver"].as_str().unwrap_or_default();
+        let mut capabilities = request["capabilities"].as_array().into_iter().flatten();
+        matches!(driver, "" | "nvidia") && capabilities.any(|capability| capability == "gpu")
+    })
 }
 
-/// What is reserved of devices.
+/// Lists the device requests of a definition.
 fn reserved(declared: &Value) -> impl Iterator<Item = &Value> {
     let reserved = &declared["deploy"]["resources"]["reservations"]["devices"];
     let all = [reserved, &declared["gpus"]].into_iter();

@@ -1,5 +1,6 @@
-//! Finds the compose services that mount the git directory or the state directory. A container that can write one
-//! of them is root on the host at the next run; one that can read them learns its secrets. Refuses nothing itself.
+//! Finds the compose services that mount the git directory or the state directory. A container that
+//! can write one of them is root on the host at the next run; one that can read them learns the
+//! host's secrets. Refuses nothing itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ pub struct Exposure {
     pub key: ServiceKey,
     /// The directory, as in `the git directory /srv/app/.git`.
     pub directory: String,
-    /// The most that any of its mounts allows there.
+    /// The widest access that any mount of the service gives.
     pub access: Access,
 }
 
@@ -60,7 +61,7 @@ pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
         .collect()
 }
 
-/// Lists the paths that a compose service mounts, with those that `volumes_from` takes from others of its stack.
+/// Lists the paths that a compose service mounts, directly or through `volumes_from` in its stack.
 fn own_and_borrowed(model: Model<'_>, name: &str) -> Vec<(String, Access)> {
     let (mut paths, mut seen) = (Vec::new(), BTreeSet::new());
     let mut open = vec![name];
@@ -78,13 +79,13 @@ fn own_and_borrowed(model: Model<'_>, name: &str) -> Vec<(String, Access)> {
 /// The place that the engine will mount for `source` once the commit is checked out.
 fn place_of(stack: &Stack, source: &str) -> PathBuf {
     let linked = stack.resolved.linked.get(source).map_or(source, String::as_str);
-    // The engine stands in the root when it reads a path that is not absolute.
+    // The engine resolves a relative path against the root directory.
     real(&Path::new("/").join(linked))
 }
 
 /// Tells the planner which compose services could write which directory.
 pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
-    for exposure in exposures.iter().filter(|one| one.access == Access::Write) {
+    for exposure in exposures.iter().filter(|exposure| exposure.access == Access::Write) {
         let ServiceKey { project, service: name } = &exposure.key;
         for stack in desired.stacks.iter_mut().filter(|stack| stack.project == *project) {
             if let Some(service) = stack.services.get_mut(name) {
@@ -94,7 +95,7 @@ pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
     }
 }
 
-/// Says why some of the `refused` compose services are so, if it is for an exposure that nobody accepted.
+/// Reports the first exposure of a `refused` compose service that no operator has accepted.
 #[must_use]
 pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) -> Option<Problem> {
     let mut open = desired.stacks.iter().flat_map(exposing);

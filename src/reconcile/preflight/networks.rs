@@ -1,208 +1,204 @@
-//! Networks and volumes that a container is to be in or to mount: those that somebody else makes have to be
-//! there, those that compose makes have to be possible.
+//! Checks the networks and volumes of a new container. External ones must exist, and compose must
+//! be able to create the others.
 
 use serde_json::Value;
 
-use super::{Candidate, Preflight};
-use crate::decide::plan::{Action, Step};
+use super::lookup::{Candidate, Preflight};
+use super::providers;
+use crate::decide::plan::Step;
 use crate::docker::engine::{AddressPool, NetworkInspected};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::referred;
 use crate::reconcile::model::variables::plain;
 use crate::sys::http::Cidr;
 
-/// Set by compose on the networks it makes: their name in the compose file. One that has another is no
-/// compose's of ours, and compose gives up (docker/compose `resolveOrCreateNetwork`).
+/// The label with a network's key in the compose file. Compose refuses an existing network with
+/// another value (docker/compose `resolveOrCreateNetwork`).
 const NAME: &str = "com.docker.compose.network";
-/// Beside it, of which project.
+/// The label with a network's project.
 const PROJECT: &str = "com.docker.compose.project";
 
-impl Preflight<'_> {
-    /// The first network that cannot be had.
-    pub(super) fn network(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
-        // A node of a swarm learns of a network of the swarm when it is first used there.
-        let may_come = || self.host.info().is_some_and(|info| info.in_a_swarm);
-        if let Some(name) = named_in_mode(candidate.declared)
-            && !self.networks()?.iter().any(|one| one.name == name || one.id == name)
-            && !may_come()
-        {
-            return Ok(self.absent(candidate, "network", &name));
-        }
-        for key in referred(&candidate.declared["networks"]) {
-            let definition = candidate.model().top("networks", &key);
-            let name = candidate.model().real_name("networks", &key);
-            let found = self.networks()?.iter().find(|one| one.name == name || one.id == name);
-            let problem = match (definition["external"] == true, found) {
-                (true, None) if may_come() => None,
-                (true, None) => self.absent(candidate, "network", &name),
-                (true, Some(_)) => None,
-                (false, Some(found)) if !is_own(found, &key) => Some(foreign(candidate, found)),
-                // As it is, or made anew for good: see `topology`.
-                (false, Some(_)) => None,
-                (false, None) => self.subnet(candidate, &name, definition)?,
-            };
-            if problem.is_some() {
-                return Ok(problem);
-            }
-        }
-        Ok(None)
+/// Reports the first network that is not available.
+pub(super) fn check(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    // A swarm node sees a network of the swarm only after its first use on that node.
+    let may_come = || preflight.host.info().is_some_and(|info| info.in_a_swarm);
+    if let Some(name) = named_in_mode(candidate.declared)
+        && preflight.network(&name)?.is_none()
+        && !may_come()
+    {
+        return Ok(absent(preflight, candidate, "network", &name));
     }
-
-    /// The first volume of somebody else that is not there.
-    pub(super) fn volume(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
-        for name in candidate.model().external("volumes", candidate.declared) {
-            if !self.host.engine()?.has_volume(&name)? {
-                return Ok(self.absent(candidate, "volume", &name));
-            }
-        }
-        Ok(None)
-    }
-
-    /// What is said of a network or volume that somebody else makes and that is not there. None if it will
-    /// be by then.
-    fn absent(&self, candidate: &Candidate<'_>, kind: &str, name: &str) -> Option<Problem> {
-        let needs = format!("{} needs the external {kind} {name}", candidate.name());
-        let (reason, back) = match kind {
-            "network" => (Cause::NetworkMissing, ""),
-            _ => (Cause::VolumeMissing, ", or bring back the one with the data"),
+    for key in referred(&candidate.declared["networks"]) {
+        let definition = candidate.model().top("networks", &key);
+        let name = candidate.model().real_name("networks", &key);
+        let found = preflight.network(&name)?;
+        let problem = match (definition["external"] == true, found) {
+            (true, None) if may_come() => None,
+            (true, None) => absent(preflight, candidate, "network", &name),
+            (true, Some(_)) => None,
+            (false, Some(found)) if !is_own(found, &key) => Some(foreign(candidate, found)),
+            // The network is kept, or recreated by `apply::networks`.
+            (false, Some(_)) => None,
+            (false, None) => check_subnet(preflight, candidate, &name, definition)?,
         };
-        // Made by hand it would be in the way of who makes it.
-        let Some(maker) = self.maker(kind, name) else {
-            let way = format!("`docker {kind} create {name}`{back}");
-            return Some(Problem::engine(reason, format!("{needs}, which does not exist"), way));
-        };
-        (!maker.comes).then(|| {
-            Problem::engine(
-                reason,
-                format!("{needs}, which {} makes and has not made yet", maker.words),
-                format!("see with `renew status` what keeps {} from it", maker.words),
-            )
-        })
-    }
-
-    /// That somebody has the subnet that a network is to be made with.
-    fn subnet(
-        &self,
-        candidate: &Candidate<'_>,
-        network: &str,
-        definition: &Value,
-    ) -> Result<Option<Problem>, Problem> {
-        let Some((subnet, holder)) = self.holder_of_subnet(definition)? else { return Ok(None) };
-        let message = format!(
-            "{} needs the network {network} with the subnet {subnet}, which {} has",
-            candidate.name(),
-            whose(holder)
-        );
-        let way = format!(
-            "declare another `subnet:`, or `docker network rm {}` if nobody needs it",
-            holder.name
-        );
-        Ok(Some(Problem::engine(Cause::SubnetTaken, message, way)))
-    }
-
-    /// The network that has and keeps a subnet of a definition. Routes of the host are no obstacle to the
-    /// engine where a subnet is named (moby `libnetwork/ipam`): it looks at them when it chooses one itself.
-    fn holder_of_subnet(
-        &self,
-        definition: &Value,
-    ) -> Result<Option<(Cidr, &NetworkInspected)>, Problem> {
-        // Other drivers have address spaces of their own.
-        let is_default = |value: &Value| value.is_null() || value == "default";
-        if !is_default(&definition["ipam"]["driver"]) || definition["driver"] == "overlay" {
-            return Ok(None);
+        if problem.is_some() {
+            return Ok(problem);
         }
-        for subnet in subnets(definition) {
-            let has = |one: &&NetworkInspected| {
-                let mut pools = one.pools.iter().filter_map(|pool| pool.subnet);
-                one.has_shared_pools && pools.any(|other| other.overlaps(&subnet))
-            };
-            let mut holders = self.networks()?.iter().filter(has);
-            if let Some(holder) = holders.find(|holder| !self.is_let_go(holder, &subnet)) {
-                return Ok(Some((subnet, holder)));
-            }
-        }
-        Ok(None)
     }
-
-    /// Who has the subnets of the networks that are to be made for a container, by the engine's names.
-    pub(super) fn holders_of_subnets(
-        &self,
-        candidate: &Candidate<'_>,
-    ) -> Result<Vec<String>, Problem> {
-        let mut holders = Vec::new();
-        for key in referred(&candidate.declared["networks"]) {
-            let definition = candidate.model().top("networks", &key);
-            let name = candidate.model().real_name("networks", &key);
-            if definition["external"] != true
-                && !self.networks()?.iter().any(|one| one.name == name)
-            {
-                let holder = self.holder_of_subnet(definition)?;
-                holders.extend(holder.map(|(_, holder)| holder.name.clone()));
-            }
-        }
-        Ok(holders)
-    }
-
-    /// Whether a network is made anew in this run, with other addresses, before anything is made; or goes with
-    /// its project, which has another name.
-    fn is_let_go(&self, network: &NetworkInspected, subnet: &Cidr) -> bool {
-        let (Some(project), Some(key)) = (network.labels.get(PROJECT), network.labels.get(NAME))
-        else {
-            return false;
-        };
-        let goes = |one: &Action| one.project == *project && one.step == Step::Remove;
-        if self.stacks.had_another_name(project) && self.actions.iter().any(goes) {
-            return true;
-        }
-        let acts = |one: &Action| one.project == *project && one.makes();
-        let mut stacks = self.stacks.list.iter().filter(|stack| stack.project() == project);
-        let declared = stacks.find_map(|stack| {
-            Some(stack.model().top("networks", key)).filter(|one| !one.is_null())
-        });
-        let keeps = |one: &Value| {
-            let subnets = subnets(one);
-            // The engine might choose the same once more.
-            subnets.is_empty() || subnets.iter().any(|other| other.overlaps(subnet))
-        };
-        self.actions.iter().any(acts) && declared.is_some_and(|declared| !keeps(declared))
-    }
-
-    /// All networks of the host.
-    pub(super) fn networks(&self) -> Result<&[NetworkInspected], Problem> {
-        if self.networks.get().is_none() {
-            let found = self.host.engine()?.networks()?;
-            let _ = self.networks.set(found);
-        }
-        Ok(self.networks.get().map(Vec::as_slice).unwrap_or_default())
-    }
+    Ok(None)
 }
 
-/// A network that is meant by `network_mode`, which has a few words of its own.
+/// Reports the first external volume that is missing.
+pub(super) fn check_volumes(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    for name in candidate.model().external("volumes", candidate.declared) {
+        if !preflight.host.engine()?.has_volume(&name)? {
+            return Ok(absent(preflight, candidate, "volume", &name));
+        }
+    }
+    Ok(None)
+}
+
+/// Reports a missing external network or volume, unless its provider creates it in time.
+fn absent(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    kind: &str,
+    name: &str,
+) -> Option<Problem> {
+    let needs = format!("{} needs the external {kind} {name}", candidate.name());
+    let (cause, restore) = match kind {
+        "network" => (Cause::NetworkMissing, ""),
+        _ => (Cause::VolumeMissing, ", or bring back the one with the data"),
+    };
+    // Advise creating it by hand only if that gets in no provider's way.
+    let Some(provider) = providers::find(preflight, kind, name) else {
+        let resolution = format!("`docker {kind} create {name}`{restore}");
+        return Some(Problem::engine(cause, format!("{needs}, which does not exist"), resolution));
+    };
+    let message = format!("{needs}, which {} makes and has not made yet", provider.name);
+    (!provider.is_in_time).then(|| Problem::engine(cause, message, provider.resolution()))
+}
+
+/// Reports another network that occupies the subnet of a new network.
+fn check_subnet(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    network: &str,
+    definition: &Value,
+) -> Result<Option<Problem>, Problem> {
+    let Some((subnet, holder)) = holder_of_subnet(preflight, definition)? else { return Ok(None) };
+    let message = format!(
+        "{} needs the network {network} with the subnet {subnet}, which {} has",
+        candidate.name(),
+        describe_network(holder)
+    );
+    let resolution = format!(
+        "declare another `subnet:`, or `docker network rm {}` if nobody needs it",
+        holder.name
+    );
+    Ok(Some(Problem::engine(Cause::SubnetTaken, message, resolution)))
+}
+
+/// Finds a network that occupies a subnet of `definition` and keeps it. The host's routes do not
+/// matter: the engine checks them only when it chooses a subnet itself (moby `libnetwork/ipam`).
+fn holder_of_subnet<'p>(
+    preflight: &'p Preflight<'_>,
+    definition: &Value,
+) -> Result<Option<(Cidr, &'p NetworkInspected)>, Problem> {
+    // Other drivers have address spaces of their own.
+    let ipam = &definition["ipam"]["driver"];
+    let is_default = ipam.is_null() || ipam == "default";
+    if !is_default || definition["driver"] == "overlay" {
+        return Ok(None);
+    }
+    for subnet in subnets(definition) {
+        for network in preflight.networks()?.iter().filter(|network| network.has_shared_pools) {
+            let mut occupied = network.pools.iter().filter_map(|pool| pool.subnet);
+            if occupied.any(|other| other.overlaps(&subnet))
+                && !will_free(preflight, network, &subnet)
+            {
+                return Ok(Some((subnet, network)));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Lists the names of the networks that occupy subnets of the candidate's new networks.
+pub(super) fn holders_of_subnets(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Vec<String>, Problem> {
+    let mut holders = Vec::new();
+    for key in referred(&candidate.declared["networks"]) {
+        let definition = candidate.model().top("networks", &key);
+        let name = candidate.model().real_name("networks", &key);
+        if definition["external"] != true
+            && !preflight.networks()?.iter().any(|network| network.name == name)
+        {
+            let holder = holder_of_subnet(preflight, definition)?;
+            holders.extend(holder.map(|(_, holder)| holder.name.clone()));
+        }
+    }
+    Ok(holders)
+}
+
+/// Returns true if this run frees the subnet before it creates containers: the network is
+/// recreated with other subnets, or removed with its renamed project.
+fn will_free(preflight: &Preflight<'_>, network: &NetworkInspected, subnet: &Cidr) -> bool {
+    let (Some(project), Some(key)) = (network.labels.get(PROJECT), network.labels.get(NAME)) else {
+        return false;
+    };
+    let mut actions = preflight.actions.iter().filter(|action| action.project == *project);
+    let removes = actions.clone().any(|action| action.step == Step::Remove);
+    if removes && preflight.stacks.had_another_name(project) {
+        return true;
+    }
+    for stack in preflight.stacks.list.iter().filter(|stack| stack.project() == project) {
+        let definition = stack.model().top("networks", key);
+        if !definition.is_null() {
+            let subnets = subnets(definition);
+            // Without a declared subnet, the engine might choose the same one again.
+            let keeps = subnets.is_empty() || subnets.iter().any(|other| other.overlaps(subnet));
+            return !keeps && actions.any(|action| action.makes());
+        }
+    }
+    false
+}
+
+/// Returns the network that `network_mode` names, unless its value is a keyword or a reference.
 fn named_in_mode(declared: &Value) -> Option<String> {
     let mode = declared["network_mode"].as_str().map(plain)?;
     let has_meaning = ["", "default", "bridge", "host", "none"].contains(&&*mode);
     (!has_meaning && !mode.contains(':')).then_some(mode)
 }
 
-/// The blocks of addresses that a definition names.
+/// Lists the address pools of a network definition.
 pub(super) fn pools(definition: &Value) -> Vec<AddressPool> {
     let is_bridge = definition["driver"].as_str().is_none_or(|driver| driver == "bridge");
-    let one = |block: &Value| {
+    let mut pools = Vec::new();
+    for block in definition["ipam"]["config"].as_array().into_iter().flatten() {
         let [subnet, range, gateway] = ["subnet", "ip_range", "gateway"]
             .map(|key| block[key].as_str().map(plain).unwrap_or_default());
         let set_aside = block["aux_addresses"].as_object().into_iter().flatten();
         let set_aside = set_aside.filter_map(|(_, address)| address.as_str());
-        AddressPool::declared((&subnet, &range, &gateway), set_aside, is_bridge)
-    };
-    definition["ipam"]["config"].as_array().into_iter().flatten().map(one).collect()
+        pools.push(AddressPool::declared((&subnet, &range, &gateway), set_aside, is_bridge));
+    }
+    pools
 }
 
-/// The subnets of them.
+/// Lists the subnets of a network definition.
 fn subnets(definition: &Value) -> Vec<Cidr> {
     pools(definition).iter().filter_map(|pool| pool.subnet).collect()
 }
 
-/// Whether compose made a network for this key of its file.
+/// Returns true if compose created the network for this key of a compose file.
 #[must_use]
 pub fn is_own(found: &NetworkInspected, key: &str) -> bool {
     found.labels.get(NAME).is_some_and(|name| name == key)
@@ -210,27 +206,27 @@ pub fn is_own(found: &NetworkInspected, key: &str) -> bool {
 
 fn foreign(candidate: &Candidate<'_>, found: &NetworkInspected) -> Problem {
     let (name, network) = (candidate.name(), &found.name);
-    let (who, way) = match (found.labels.get(PROJECT), found.labels.get(NAME)) {
-        // The same project calls it otherwise now.
+    let (origin, resolution) = match (found.labels.get(PROJECT), found.labels.get(NAME)) {
+        // The project has changed the key of the network.
         (Some(project), Some(key)) if *project == candidate.key.project => (
-            format!("there as {key} of the same project"),
+            format!("as {key} of the same project"),
             format!("call it {key} in the compose file, or give the new one another `name:`"),
         ),
         (project, _) => (
             project.map_or_else(
-                || "there and was made by something else than compose".to_owned(),
-                |other| format!("there and was made by project {other}"),
+                || "and was not made by compose".to_owned(),
+                |other| format!("and was made by project {other}"),
             ),
             format!(
                 "`docker network rm {network}` if nobody needs it, or declare it `external: true`"
             ),
         ),
     };
-    let message = format!("{name} needs the network {network}, which is {who}");
-    Problem::engine(Cause::NetworkForeign, message, way)
+    let message = format!("{name} needs the network {network}, which exists {origin}");
+    Problem::engine(Cause::NetworkForeign, message, resolution)
 }
 
-fn whose(network: &NetworkInspected) -> String {
+fn describe_network(network: &NetworkInspected) -> String {
     let project = network.labels.get(PROJECT).map(|project| format!(" of project {project}"));
     format!("the network {}{}", network.name, project.unwrap_or_default())
 }

@@ -1,5 +1,5 @@
-//! From what is planned to what is done: which actions are possible, which need not wait for a pull,
-//! and what a plan becomes once images were pulled. Pure.
+//! Selects the planned actions that are possible now and those that need not wait for a pull, and
+//! merges the plans from before and after the pull. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,30 +14,30 @@ use crate::reconcile::images::Failed;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
 
-/// What keeps actions from being carried out.
+/// Everything that can keep an action from being carried out.
 pub struct Obstacles<'a> {
-    /// Images that could not be had.
+    /// Images that are not available.
     pub failed: &'a Failed,
-    /// What is known to fail.
+    /// Compose services that failed the preflight.
     pub doomed: &'a Doomed,
-    /// What went bad before, and waits.
+    /// Compose services that failed earlier and wait for their back-off.
     pub delayed: &'a Doomed,
     /// Changes with a variable that nothing sets.
     pub unset: Option<&'a Unset>,
     /// Files that did not move.
     pub held: &'a Unmoved,
-    /// What the stacks declare.
+    /// The state that the stacks declare.
     pub desired: &'a Desired,
-    /// What is recorded.
+    /// The record of the service.
     pub record: &'a Record,
-    /// Who waits for whom, by project.
+    /// The dependencies between compose services, by project.
     pub depends_on: BTreeMap<String, Dependencies>,
-    /// Who is kept on what is in force: their files stay behind on purpose.
+    /// Compose services that fall back to the current release. Their files stay behind on purpose.
     pub restored: Option<&'a Waits>,
 }
 
 impl Obstacles<'_> {
-    /// Whether an action can be carried out.
+    /// Returns true if no obstacle stands in the way of the action itself.
     #[must_use]
     pub fn allow(&self, action: &Action) -> bool {
         let image = action.image.declared.as_deref().unwrap_or_default();
@@ -49,46 +49,69 @@ impl Obstacles<'_> {
             Step::Signal => !self.waits_for_files(action),
             Step::Recreate | Step::Start | Step::Remove => {
                 let doomed = self.doomed.contains_key(&action.key());
-                let unset = self.unset.is_some_and(|one| one.refused.contains(&action.key()));
+                let unset = self.unset.is_some_and(|unset| unset.refused.contains(&action.key()));
                 !lost && !doomed && !unset && !self.waits_for_files(action)
             }
         }
     }
 
-    /// Whether it brings back what is in force.
+    /// Returns true if the action restores the current release.
     #[must_use]
     pub fn is_restored(&self, action: &Action) -> bool {
         let wait = self.restored.and_then(|waits| waits.get(&action.key()));
         wait.is_some_and(Wait::restores)
     }
 
-    /// Whether the containers would be made with files of another commit than their definition.
-    /// One that is gone comes back with the files it had; nothing is made to mount what is not
-    /// there, since docker would make an empty folder of it.
+    /// Returns true if the containers would get files of another commit than their definition. A
+    /// container may be healed with the files that it had. It never mounts a missing path, because
+    /// docker would create an empty directory there.
     #[must_use]
     pub fn waits_for_files(&self, action: &Action) -> bool {
         if self.is_restored(action) {
             return false;
         }
         let declared = self.desired.service(&action.key());
-        let Some(declared) = declared.filter(|one| self.held.touches_any(&one.files)) else {
+        let Some(declared) = declared.filter(|declared| self.held.touches_any(&declared.files))
+        else {
             return false;
         };
         let past = self.record.service(&action.key());
-        let had = |path: &String| past.is_some_and(|past| past.files.contains_key(path));
         match action.step {
             Step::Recreate if action.follows() => true,
             Step::Start | Step::Recreate => {
-                !declared.files.keys().filter(|p| self.held.touches(p)).all(had)
+                let mut paths = declared.files.keys().filter(|path| self.held.touches(path));
+                !paths.all(|path| past.is_some_and(|past| past.files.contains_key(path)))
             }
             Step::Signal => true,
             Step::Remove | Step::Nothing => false,
         }
     }
+
+    /// Returns true if the action has to wait for a one-shot that cannot run, or would stop a
+    /// container while a dependency is down and `blocked`.
+    fn waits_for_dependency(
+        &self,
+        action: &Action,
+        blocked: &BTreeSet<ServiceKey>,
+        observed: &Observed,
+    ) -> bool {
+        // The new container would run without its dependency, and the change would be blamed.
+        let stops = action.follows() && !self.is_restored(action) && runs(observed, &action.key());
+        let of_project = self.depends_on.get(&action.project);
+        let dependencies = of_project.and_then(|all| all.get(&action.compose_service));
+        dependencies.into_iter().flatten().any(|(name, condition)| {
+            let dependency = ServiceKey::new(&action.project, name);
+            let must_complete = *condition == Condition::Completed;
+            let is_needed = must_complete || stops && !runs(observed, &dependency);
+            // A one-shot that failed has not completed, although it has no action now.
+            let wait = self.restored.and_then(|waits| waits.get(&dependency));
+            let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)));
+            is_needed && blocked.contains(&dependency) || must_complete && stops && has_failed
+        })
+    }
 }
 
-/// The actions that can be carried out, may be, and were not yet. Nothing stops for a one-shot that
-/// is to run first and cannot, nor while what it depends on is down and cannot be made.
+/// Selects the actions that are possible, permitted by `may`, and not yet `tried`.
 #[must_use]
 pub fn possible(
     planned: &[Action],
@@ -97,43 +120,17 @@ pub fn possible(
     observed: &Observed,
     may: impl Fn(&Action) -> bool,
 ) -> Vec<Action> {
-    let runs = |wanted: &ServiceKey| {
-        let mut all = observed.containers.iter();
-        all.any(|one| {
-            let mine = one.belongs_to(wanted);
-            mine && one.state == ContainerState::Running
-        })
-    };
-    // It would run without what it depends on, and be blamed for it.
-    let stops =
-        |action: &Action| action.follows() && !obstacles.is_restored(action) && runs(&action.key());
-    let done = |action: &Action| tried.iter().any(|tried| tried.key() == action.key());
+    let done = |action: &Action| find(tried, &action.key()).is_some();
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
     let blocked: BTreeSet<ServiceKey> =
         acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
-    let waits = |action: &Action| {
-        let all = obstacles.depends_on.get(&action.project);
-        let mut on = all.and_then(|all| all.get(&action.compose_service)).into_iter().flatten();
-        on.any(|(name, how)| {
-            let before = ServiceKey::new(&action.project, name);
-            let missed = *how == Condition::Completed || stops(action) && !runs(&before);
-            // A one-shot that failed has not been, though nothing is done about it now.
-            let wait = obstacles.restored.and_then(|waits| waits.get(&before));
-            let failed = *how == Condition::Completed
-                && stops(action)
-                && matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)));
-            missed && blocked.contains(&before) || failed
-        })
-    };
-    // What leaves may be what cannot be made, under its old name.
-    let stays = |action: &Action| {
-        action.reason == Reason::Orphan && blocked.iter().any(|key| key.project == action.project)
-    };
-    let can = |action: &Action| {
-        let able = obstacles.allow(action) && !(action.makes() && waits(action)) && !stays(action);
-        done(action) || able && may(action)
-    };
-    let mut todo = together(planned, obstacles.desired, observed, can);
+    let mut todo = together(planned, obstacles.desired, observed, |action: &Action| {
+        let waits = action.makes() && obstacles.waits_for_dependency(action, &blocked, observed);
+        // An orphan may be the blocked service under its old name.
+        let stays = action.reason == Reason::Orphan
+            && blocked.iter().any(|key| key.project == action.project);
+        done(action) || obstacles.allow(action) && !waits && !stays && may(action)
+    });
     todo.retain(|action| !done(action));
     for renamed in &obstacles.desired.renamed {
         as_a_whole(&mut todo, planned, renamed, done);
@@ -141,39 +138,37 @@ pub fn possible(
     todo
 }
 
-/// A project that goes by another name now moves as a whole or not at all: nothing of it leaves while something
-/// cannot take its place, and nothing is made beside what stays.
+/// Moves a renamed project as a whole or not at all. No old container is removed unless all new
+/// ones can be created, and no new one is created beside an old one that stays.
 fn as_a_whole(
     todo: &mut Vec<Action>,
     planned: &[Action],
     renamed: &Renamed,
     done: impl Fn(&Action) -> bool,
 ) {
-    let able = |action: &Action| done(action) || todo.iter().any(|one| one.key() == action.key());
-    let leaves = |action: &&Action| renamed.leaves(&action.key());
-    let mut old = planned.iter().filter(leaves).peekable();
-    // What was there is gone already: an earlier run was cut off.
+    let able = |action: &Action| done(action) || find(todo, &action.key()).is_some();
+    let mut old = planned.iter().filter(|action| renamed.leaves(&action.key())).peekable();
+    // An interrupted run has already removed the old project.
     if old.peek().is_none() {
         return;
     }
-    let waits = |action: &Action| action.reason.puts_off() || action.reason == Reason::Observed;
     let mut new = planned.iter().filter(|action| action.project == renamed.to);
     let goes = old.all(|action| action.step == Step::Remove && able(action));
     let comes = new.all(|action| match action.step {
-        Step::Nothing => !waits(action),
+        Step::Nothing => !action.reason.puts_off() && action.reason != Reason::Observed,
         _ => able(action),
     });
     if !goes || !comes {
         todo.retain(|action| {
-            let removed = leaves(&action) && action.step == Step::Remove;
+            let removed = renamed.leaves(&action.key()) && action.step == Step::Remove;
             let made = action.project == renamed.to && action.makes();
             !removed && !made
         });
     }
 }
 
-/// What is done before images are pulled, so that a slow pull keeps nothing down: every start that
-/// needs no pull and depends on nothing that is about to change.
+/// Selects the starts that need no pull and depend on nothing that is about to change. They are
+/// carried out first, so that a slow pull keeps nothing down.
 #[must_use]
 pub fn before_pull(
     planned: &[Action],
@@ -181,61 +176,67 @@ pub fn before_pull(
     held: &Unmoved,
     desired: &Desired,
 ) -> Vec<Action> {
-    let mounts_held = |action: &Action| {
-        desired
-            .stacks
-            .iter()
-            .filter_map(|stack| stack.service(&action.key()))
-            .any(|declared| held.touches_any(&declared.files))
-    };
-    // A project that goes by another name now moves as a whole.
-    let moves = |action: &Action| desired.renamed.iter().any(|one| one.to == action.project);
-    let ready = |action: &Action| {
-        let starts = action.step == Step::Start && !action.pull;
-        starts && (action.starts_again() || !mounts_held(action) && !moves(action))
-    };
-    let waiting: BTreeSet<ServiceKey> = planned
-        .iter()
-        .filter(|action| action.step != Step::Nothing && !ready(action))
-        .map(Action::key)
-        .collect();
-    let depends = |action: &&Action| {
-        let Some(dependencies) = depends_on.get(&action.project) else { return false };
-        let below = reachable(&action.compose_service, dependencies);
-        below.into_iter().any(|name| waiting.contains(&ServiceKey::new(&action.project, &name)))
-    };
-    let early = planned.iter().filter(|action| ready(action));
-    early.filter(|action| action.starts_again() || !depends(action)).cloned().collect()
+    let acting = planned.iter().filter(|action| action.step != Step::Nothing);
+    let (ready, waiting): (Vec<&Action>, Vec<&Action>) =
+        acting.partition(|action| can_start_early(action, held, desired));
+    let waiting: BTreeSet<ServiceKey> = waiting.into_iter().map(Action::key).collect();
+    let mut early = Vec::new();
+    for action in ready {
+        let waits = depends_on.get(&action.project).is_some_and(|all| {
+            let needed = reachable(&action.compose_service, all);
+            needed.iter().any(|name| waiting.contains(&ServiceKey::new(&action.project, name)))
+        });
+        if action.starts_again() || !waits {
+            early.push(action.clone());
+        }
+    }
+    early
 }
 
-/// The plan after the pulls: what was healed before them stays in it, what could not be pulled stays
-/// wanted, and what was pulled for is said to be.
+fn can_start_early(action: &Action, held: &Unmoved, desired: &Desired) -> bool {
+    if action.step != Step::Start || action.pull {
+        return false;
+    }
+    let mut declared = desired.stacks.iter().filter_map(|stack| stack.service(&action.key()));
+    let mounts_unmoved = declared.any(|declared| held.touches_any(&declared.files));
+    // A renamed project moves as a whole.
+    let is_renamed = desired.renamed.iter().any(|renamed| renamed.to == action.project);
+    action.starts_again() || !mounts_unmoved && !is_renamed
+}
+
+/// Merges the `fresh` plan from after the pulls with the earlier one. Keeps the actions that were
+/// `healed` before the pulls or whose pull `failed`, and marks those whose image was pulled.
 #[must_use]
 pub fn replanned(
     planned: &[Action],
-    fresh: Vec<Action>,
+    mut fresh: Vec<Action>,
     failed: &Failed,
     healed: &[Action],
 ) -> Vec<Action> {
-    let of =
-        |list: &[Action], wanted: &ServiceKey| list.iter().find(|a| a.belongs_to(wanted)).cloned();
-    let merge = |mut action: Action| {
+    for action in &mut fresh {
         let key = action.key();
-        if let Some(healed) = of(healed, &key) {
-            return healed;
+        if let Some(healed) = find(healed, &key) {
+            action.clone_from(healed);
+            continue;
         }
-        let Some(before) = of(planned, &key).filter(|before| before.pull) else { return action };
+        let Some(before) = find(planned, &key).filter(|before| before.pull) else { continue };
         if before.image.declared.as_ref().is_some_and(|image| failed.contains_key(image)) {
-            return before;
-        }
-        if action.step != Step::Nothing {
-            // It was fetched for this action: that is how the plan had put it.
+            action.clone_from(before);
+        } else if action.step != Step::Nothing {
+            // The image was pulled for this action, so report it as it was first planned.
             action.pull = true;
-            action.detail = before.detail;
+            action.detail.clone_from(&before.detail);
         }
-        action
-    };
-    fresh.into_iter().map(merge).collect()
+    }
+    fresh
+}
+
+fn find<'a>(actions: &'a [Action], key: &ServiceKey) -> Option<&'a Action> {
+    actions.iter().find(|action| action.belongs_to(key))
+}
+
+fn runs(observed: &Observed, key: &ServiceKey) -> bool {
+    observed.containers.iter().any(|c| c.belongs_to(key) && c.state == ContainerState::Running)
 }
 
 #[cfg(test)]

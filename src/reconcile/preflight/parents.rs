@@ -1,134 +1,127 @@
-//! Containers that one is to share something with and that a compose file calls by name: they have to be there,
-//! and to run where it joins what is theirs. Compose finds out when the old container is gone.
+//! Checks the containers that a definition refers to by name. They must exist, and must run if a
+//! namespace is shared. Compose notices that only after it has removed the old container.
 
 use serde_json::Value;
 
-use super::{Candidate, Doomed, Preflight};
-use crate::decide::plan::{Parent, ServiceKey, Shared, Step, is_name_of};
+use super::lookup::{Candidate, Doomed, Preflight};
+use super::providers;
+use crate::decide::plan::{Parent, Shared, Step, is_name_of};
 use crate::docker::engine::{ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::sharing;
 use crate::reconcile::model::variables::plain;
 
-/// What is wanted of another container.
+/// A reference to another container.
 #[derive(Debug, PartialEq, Eq)]
 struct Need {
-    /// Its name, or its id.
-    of: String,
-    /// What it is, as in "shares the network of".
-    words: &'static str,
-    /// Where the compose file says so.
+    /// The name or id of the container.
+    parent: String,
+    /// The relation for a message, as in "shares the network of".
+    relation: &'static str,
+    /// The field of the compose file that has the reference.
     field: &'static str,
-    /// Whether it has to run.
+    /// True if the container has to run.
     alive: bool,
 }
 
-/// What keeps a need from being met.
-enum Lack {
-    Container,
-    Life,
-    /// Its shared memory is its own.
-    Consent,
+/// The reason why a container cannot be used.
+enum Defect {
+    Missing,
+    Stopped,
+    /// The container does not share its IPC namespace.
+    PrivateIpc,
 }
 
-impl Preflight<'_> {
-    /// The first container that is needed and will not be there; `doomed` are those that are not made.
-    pub(super) fn parent(
-        &self,
-        candidate: &Candidate<'_>,
-        doomed: &Doomed,
-    ) -> Result<Option<Problem>, Problem> {
-        for need in needs(candidate.declared) {
-            if self.is_done(&need.of, doomed) {
-                continue;
-            }
-            let Some(lack) = self.lack(&need)? else { continue };
-            let Need { of, words, field, .. } = &need;
-            let needs = format!("{} {words} the container {of}", candidate.name());
-            let correct = format!("correct `{field}:` in the compose file");
-            let (why, way) = match lack {
-                Lack::Container => ("does not exist", format!("make and start {of}, or {correct}")),
-                Lack::Life => ("does not run", format!("`docker start {of}`, or {correct}")),
-                Lack::Consent => {
-                    ("keeps it to itself", format!("make {of} with `ipc: shareable`, or {correct}"))
-                }
-            };
-            let (why, way) = match self.maker("container", of) {
-                Some(maker) if maker.comes => continue,
-                Some(maker) => (
-                    format!("{why}, and {} makes it", maker.words),
-                    format!("see with `renew status` what keeps {} from it", maker.words),
-                ),
-                None => (why.to_owned(), way),
-            };
-            let message = format!("{needs}, which {why}");
-            return Ok(Some(Problem::engine(Cause::ContainerMissing, message, way)));
+/// Reports the first needed container that will not be usable. Blocked services provide none.
+pub(super) fn check(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    doomed: &Doomed,
+) -> Result<Option<Problem>, Problem> {
+    for need in needs(candidate.declared) {
+        let Need { parent, relation, field, .. } = &need;
+        if will_start(preflight, parent, doomed) {
+            continue;
         }
-        Ok(None)
-    }
-
-    /// The containers that are needed and cannot be had now, as `container NAME`.
-    pub(super) fn parents_lacking(
-        &self,
-        candidate: &Candidate<'_>,
-    ) -> Result<Vec<String>, Problem> {
-        let mut lacking = Vec::new();
-        for need in needs(candidate.declared) {
-            if !self.is_done(&need.of, &Doomed::new()) && self.lack(&need)?.is_some() {
-                lacking.push(format!("container {}", need.of));
+        let Some(defect) = defect(preflight, &need)? else { continue };
+        let needs = format!("{} {relation} the container {parent}", candidate.name());
+        let (why, fix) = match defect {
+            Defect::Missing => ("does not exist", format!("make and start {parent}")),
+            Defect::Stopped => ("does not run", format!("`docker start {parent}`")),
+            Defect::PrivateIpc => {
+                ("does not share it", format!("make {parent} with `ipc: shareable`"))
             }
-        }
-        Ok(lacking)
-    }
-
-    /// Whether this run makes or starts a container with this name.
-    fn is_done(&self, container: &str, doomed: &Doomed) -> bool {
-        let acts = |action: &&super::Action| {
-            matches!(action.step, Step::Start | Step::Recreate)
-                && !doomed.contains_key(&action.key())
         };
-        self.actions.iter().filter(acts).any(|action| self.is_of(container, &action.key()))
-    }
-
-    fn is_of(&self, container: &str, key: &ServiceKey) -> bool {
-        self.declared(key).is_some_and(|(_, declared)| {
-            let own = declared["container_name"].as_str().map(plain);
-            is_name_of(container, key, own.as_deref())
-        })
-    }
-
-    fn lack(&self, need: &Need) -> Result<Option<Lack>, Problem> {
-        let found = self.host.engine()?.inspect(&ContainerId(need.of.clone()))?;
-        let Some(found) = found.filter(|found| !self.goes(&found.id)) else {
-            return Ok(Some(Lack::Container));
+        let (why, resolution) = match providers::find(preflight, "container", parent) {
+            Some(provider) if provider.is_in_time => continue,
+            Some(provider) => {
+                (format!("{why}, and {} makes it", provider.name), provider.resolution())
+            }
+            None => (why.to_owned(), format!("{fix}, or correct `{field}:` in the compose file")),
         };
-        let lives = matches!(found.state, State::Running | State::Paused);
-        let shares = need.field != "ipc" || !matches!(&*found.ipc_mode, "private" | "none");
-        Ok(match (lives || !need.alive, shares) {
-            (false, _) => Some(Lack::Life),
-            (true, false) => Some(Lack::Consent),
-            (true, true) => None,
-        })
+        let message = format!("{needs}, which {why}");
+        return Ok(Some(Problem::engine(Cause::ContainerMissing, message, resolution)));
     }
+    Ok(None)
 }
 
-/// What a compose service needs of containers that it calls by name.
+/// Lists the needed containers that are not usable now, as `container NAME`.
+pub(super) fn unavailable(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Vec<String>, Problem> {
+    let mut lacking = Vec::new();
+    for need in needs(candidate.declared) {
+        if !will_start(preflight, &need.parent, &Doomed::new())
+            && defect(preflight, &need)?.is_some()
+        {
+            lacking.push(format!("container {}", need.parent));
+        }
+    }
+    Ok(lacking)
+}
+
+/// Returns true if this run creates or starts a container with this name.
+fn will_start(preflight: &Preflight<'_>, container: &str, doomed: &Doomed) -> bool {
+    preflight.actions.iter().filter_map(|action| preflight.candidate(action)).any(|other| {
+        let fixed_name = other.declared["container_name"].as_str().map(plain);
+        matches!(other.action.step, Step::Start | Step::Recreate)
+            && !doomed.contains_key(&other.key)
+            && is_name_of(container, &other.key, fixed_name.as_deref())
+    })
+}
+
+fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Problem> {
+    let found = preflight.host.engine()?.inspect(&ContainerId(need.parent.clone()))?;
+    let Some(found) = found.filter(|found| !preflight.is_leaving(&found.id)) else {
+        return Ok(Some(Defect::Missing));
+    };
+    let lives = matches!(found.state, State::Running | State::Paused);
+    let shares = need.field != "ipc" || !matches!(&*found.ipc_mode, "private" | "none");
+    Ok(match (lives || !need.alive, shares) {
+        (false, _) => Some(Defect::Stopped),
+        (true, false) => Some(Defect::PrivateIpc),
+        (true, true) => None,
+    })
+}
+
+/// Lists the references of a definition to containers by name.
 fn needs(declared: &Value) -> Vec<Need> {
     let tied = sharing::of(declared).into_iter().filter_map(|tie| match tie.parent {
-        Parent::Container(of) => Some(Need {
-            of: plain(&of),
-            words: tie.shared.phrase(),
+        Parent::Container(name) => Some(Need {
+            parent: plain(&name),
+            relation: tie.shared.phrase(),
             field: tie.shared.mode_key().unwrap_or("volumes_from"),
             alive: tie.shared != Shared::Volumes,
         }),
         Parent::Service(_) => None,
     });
-    // Elsewhere than in docker's own bridge a link is another name, and nobody looks who has it.
+    // Outside docker's default bridge a link is only an alias, and the engine does not check it.
     let links = declared["external_links"].as_array().into_iter().flatten();
     let links = links.filter(|_| declared["network_mode"] == "bridge").filter_map(Value::as_str);
     let linked = links.map(|link| Need {
-        of: plain(link.split(':').next().unwrap_or(link)),
-        words: "is linked to",
+        parent: plain(link.split(':').next().unwrap_or(link)),
+        relation: "is linked to",
         field: "external_links",
         alive: true,
     });
@@ -156,7 +149,7 @@ mod tests {
             ),
         ] {
             let words = needs(&declared).into_iter().map(|need| {
-                format!("{} {}{}", need.field, need.of, if need.alive { " alive" } else { "" })
+                format!("{} {}{}", need.field, need.parent, if need.alive { " alive" } else { "" })
             });
             assert_eq!(words.collect::<Vec<_>>().join(", "), expected, "{declared}");
         }

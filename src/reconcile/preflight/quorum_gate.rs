@@ -1,5 +1,5 @@
-//! The quorum gate of a run: asked once, immediately before the first running container would stop.
-//! What it refuses stays in the plan as refused; starting what is down never asks it.
+//! The quorum gate of a run, asked once, just before the first running container would stop. A
+//! refused action stays in the plan, marked as refused. Starting a stopped container needs no gate.
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::config::Service;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
-use crate::decide::plan::{Action, Join, Joined, Reason, Shared, Step};
+use crate::decide::plan::{Action, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{GateQuery, HealthUrl, HostIdentity, Prober, UrlHistory};
 use crate::problem::{Cause, Problem};
@@ -18,17 +18,17 @@ use crate::reconcile::stack::secrets;
 use crate::sys::dns::BoundedResolver;
 use crate::sys::http::{Client, SYSTEM_ROOTS, Via};
 
-/// Between two questions to the own address after a change.
+/// The pause between two probes of `local_url` after a change.
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// What the own address said after a change.
+/// The result of probing `local_url` after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OwnUrl {
-    /// It answers.
+    /// The URL answers.
     Answers,
-    /// There is none, or it never answered: nothing follows from its silence.
+    /// No URL is configured, or it did not answer before either, so its silence proves nothing.
     Unknown,
-    /// It answered before and does not any more, in words.
+    /// The URL has stopped answering. Contains the message.
     Silent(String),
 }
 
@@ -39,51 +39,49 @@ pub struct QuorumGate<'a> {
     answered: RefCell<Option<String>>,
     judgement: RefCell<Option<Judgement>>,
     own_url_silent: Cell<bool>,
-    said: Cell<Gate>,
+    decision: Cell<Gate>,
 }
 
 impl<'a> QuorumGate<'a> {
-    /// A gate that was not asked. `answered` is the own address that is known to have answered.
+    /// Creates a gate that has not been asked. `answered` is a `local_url` known to have answered.
     #[must_use]
     pub fn new(host: &'a Clients<'a>, service: &'a Service, answered: Option<String>) -> Self {
         let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
-        let (own_url_silent, said) = (Cell::new(false), Cell::new(Gate::Unasked));
-        QuorumGate { host, service, answered, judgement, own_url_silent, said }
+        let (own_url_silent, decision) = (Cell::new(false), Cell::new(Gate::Unasked));
+        QuorumGate { host, service, answered, judgement, own_url_silent, decision }
     }
 
-    /// What it said in the end.
+    /// Returns the gate's latest decision.
     #[must_use]
     pub fn said(&self) -> Gate {
-        self.said.get()
+        self.decision.get()
     }
 
-    /// The own address that is known to have answered, if it is still the one configured.
+    /// Returns the configured `local_url`, without secrets, if it is known to have answered.
     #[must_use]
     pub fn answered(&self) -> Option<String> {
-        let (url, raw) = (self.own_address(), self.service.health.local_url.as_ref());
-        let is_it = |known: &String| {
-            // A former version wrote it down as it is.
-            Some(known) == url.as_ref() || raw.is_some_and(|raw| raw.as_str() == known)
-        };
-        self.answered.borrow().as_ref().filter(|known| is_it(known)).and(url.clone())
+        let (url, raw) = (self.own_address()?, self.service.health.local_url.as_ref()?);
+        let known = self.answered.borrow().clone()?;
+        // An earlier version of renew stored the URL with its secrets.
+        (known == url || known == raw.as_str()).then_some(url)
     }
 
-    /// The own address as it may be written down: without what is secret in it alone, for it is compared later.
+    /// Returns `local_url` as it is stored. Only the service's own secrets are hidden, so that the
+    /// text can be compared in a later run.
     fn own_address(&self) -> Option<String> {
         let url = self.service.health.local_url.as_ref()?;
         Some(secrets::of_service(self.service).hide(url.as_str()))
     }
 
-    /// Turns what would stop a running container into a refusal, if the gate does not let it pass.
+    /// Refuses every action that would stop a running container, if the quorum is at risk.
     ///
     /// # Errors
-    /// When we are asked to stop, the engine does not answer, or TLS cannot be set up.
+    /// When renew is asked to stop, the engine does not answer, or TLS cannot be set up.
     pub fn cx(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
         if self.service.health.peers_required == 0 {
             return Ok(());
         }
-        let stops = |action: &Action| stops(action, sight);
-        if !actions.iter().any(stops) {
+        if !actions.iter().any(|action| stops(action, sight)) {
             return Ok(());
         }
         if self.judgement.borrow().is_none() {
@@ -94,18 +92,18 @@ impl<'a> QuorumGate<'a> {
         }
         let refused = match &*self.judgement.borrow() {
             Some(Judgement::Open) => {
-                self.said.set(Gate::Open);
+                self.decision.set(Gate::Open);
                 return Ok(());
             }
             Some(Judgement::Bypassed { .. }) => {
-                self.said.set(Gate::Bypassed);
+                self.decision.set(Gate::Bypassed);
                 return Ok(());
             }
             Some(refused @ Judgement::Refused { .. }) => refused.to_string(),
             None => return Ok(()),
         };
-        self.said.set(Gate::Refused);
-        for action in actions.iter_mut().filter(|action| stops(action)) {
+        self.decision.set(Gate::Refused);
+        for action in actions.iter_mut().filter(|action| stops(action, sight)) {
             let wanted = format!("wanted: {} ({})", action.step.name(), action.reason.name());
             action.detail = format!("quorum: {refused}; {wanted}");
             action.step = Step::Nothing;
@@ -115,7 +113,7 @@ impl<'a> QuorumGate<'a> {
         Ok(())
     }
 
-    /// Asks again the next time something would stop. A refusal stands: its pull was left out.
+    /// Makes the next check ask the peers again. A refusal stays, because its image was not pulled.
     pub fn forget_consent(&self) {
         let mut judgement = self.judgement.borrow_mut();
         if !matches!(*judgement, Some(Judgement::Refused { .. })) {
@@ -123,14 +121,14 @@ impl<'a> QuorumGate<'a> {
         }
     }
 
-    /// The containers that would be stopped, and whether each does its work.
+    /// Lists the containers that would be stopped, each with its health.
     fn stopping(&self, actions: &[Action], sight: &Observation) -> Result<Vec<Stopping>, Problem> {
-        let touched = |container: &&Container| {
-            actions.iter().any(|action| is_of(container, action) && touches(action, container))
-        };
         let engine = self.host.engine()?;
         let mut stopping = Vec::new();
-        for container in sight.containers.iter().filter(touched) {
+        for container in &sight.containers {
+            if !actions.iter().any(|action| touches(action, container)) {
+                continue;
+            }
             let health = match container.state {
                 State::Running => engine.inspect(&container.id)?.and_then(|seen| seen.health),
                 _ => None,
@@ -169,48 +167,48 @@ impl<'a> QuorumGate<'a> {
             })
         })?;
         if opinion.local == Some(LocalUrl::Answers) {
-            self.has_answered();
+            self.note_answer();
         }
         Ok(opinion.judgement)
     }
 
-    /// Asks the own address before a change, where the gate did not: what is silent already says nothing
-    /// about the change by staying so.
+    /// Probes `local_url` before a change, unless the gate did. If it is silent already, its
+    /// silence afterwards does not count against the change.
     ///
     /// # Errors
-    /// When we are asked to stop, or TLS cannot be set up.
+    /// When renew is asked to stop, or TLS cannot be set up.
     pub fn listen_before(&self) -> Result<(), Problem> {
         let health = &self.service.health;
         let Some(url) = health.local_url.as_ref().filter(|_| self.answered().is_some()) else {
             return Ok(());
         };
-        if self.said.get() == Gate::Unasked {
+        if self.decision.get() == Gate::Unasked {
             let target = HealthUrl::new(url.as_str());
-            let said = self.with_prober(|prober| {
+            let reply = self.with_prober(|prober| {
                 prober.local(&target, UrlHistory::Answered, health.timeout)
             })?;
-            self.own_url_silent.set(said != LocalUrl::Answers);
+            self.own_url_silent.set(reply != LocalUrl::Answers);
         }
         Ok(())
     }
 
-    /// Asks the own address after a change: until it answers if it did before, else once.
+    /// Probes `local_url` after a change: until it answers if it did before, else once.
     ///
     /// # Errors
-    /// When we are asked to stop, or TLS cannot be set up.
+    /// When renew is asked to stop, or TLS cannot be set up.
     pub fn own_url(&self, patience: Duration) -> Result<OwnUrl, Problem> {
         let health = &self.service.health;
         let Some(url) = &health.local_url else { return Ok(OwnUrl::Unknown) };
         let target = HealthUrl::new(url.as_str());
-        // What was silent before the change says nothing about it by staying so.
-        let silent = self.own_url_silent.get() || self.said.get() == Gate::Bypassed;
+        // A URL that was silent before the change proves nothing by staying silent.
+        let silent = self.own_url_silent.get() || self.decision.get() == Gate::Bypassed;
         let known = self.answered().is_some() && !silent;
         let end = self.host.clock.monotonic() + patience;
         self.with_prober(|prober| {
             loop {
-                let said = prober.local(&target, UrlHistory::NeverAnswered, health.timeout)?;
-                if said == LocalUrl::Answers {
-                    self.has_answered();
+                let reply = prober.local(&target, UrlHistory::NeverAnswered, health.timeout)?;
+                if reply == LocalUrl::Answers {
+                    self.note_answer();
                     return Ok(OwnUrl::Answers);
                 }
                 if !known {
@@ -228,7 +226,7 @@ impl<'a> QuorumGate<'a> {
         })
     }
 
-    fn has_answered(&self) {
+    fn note_answer(&self) {
         *self.answered.borrow_mut() = self.own_address();
     }
 
@@ -256,19 +254,17 @@ impl<'a> QuorumGate<'a> {
     }
 }
 
-/// Whether an action would stop a container that runs, and is not cut off already.
+/// Returns true if an action would stop a running container that still has its network.
 #[must_use]
 pub fn stops(action: &Action, sight: &Observation) -> bool {
-    let mut running = sight.containers.iter().filter(|c| is_of(c, action) && runs(c));
-    running.any(|c| touches(action, c) && !is_cut_off(c, sight))
+    sight.containers.iter().any(|c| runs(c) && touches(action, c) && !is_cut_off(c, sight))
 }
 
-fn is_of(container: &Container, action: &Action) -> bool {
-    container.belongs_to(&action.key())
-}
-
-/// Whether carrying an action out stops this container of its compose service.
+/// Returns true if carrying out the action stops the container.
 fn touches(action: &Action, container: &Container) -> bool {
+    if !container.belongs_to(&action.key()) {
+        return false;
+    }
     match action.step {
         Step::Recreate => true,
         Step::Remove => action.containers.contains(&container.id.0),
@@ -277,15 +273,17 @@ fn touches(action: &Action, container: &Container) -> bool {
     }
 }
 
-/// Whether it lost the network that it shares, or all of its own: it runs and reaches nobody.
+/// Returns true if a container lost the network namespace that it shares, or all its own networks.
 fn is_cut_off(container: &Container, sight: &Observation) -> bool {
-    let lost = |join: &Join| join.shared == Shared::Network && join.state != Joined::Holds;
-    let mut same = sight.observed.containers.iter().filter(|fact| fact.id == container.id.0);
-    let alone = || !container.networks.iter().any(|network| network.is_connected);
-    same.any(|fact| fact.joins.iter().any(lost) || !fact.lost_networks.is_empty() && alone())
+    let is_connected = container.networks.iter().any(|network| network.is_connected);
+    let mut facts = sight.observed.containers.iter().filter(|fact| fact.id == container.id.0);
+    facts.any(|fact| {
+        fact.joins.iter().any(|join| join.shared == Shared::Network && join.state != Joined::Holds)
+            || !fact.lost_networks.is_empty() && !is_connected
+    })
 }
 
-/// Whether stopping it takes something away that is there now.
+/// Returns true if the container is in a state that a stop would end.
 fn runs(container: &Container) -> bool {
     matches!(container.state, State::Running | State::Restarting | State::Paused)
 }

@@ -1,7 +1,7 @@
-//! What is known without asking anybody.
+//! Tests of the checks that need no engine.
 
+use super::images::runs;
 use super::paths::needs_the_source;
-use super::runs;
 use crate::docker::engine::Platform;
 
 #[test]

@@ -1,5 +1,5 @@
-//! What changes hands within a plan: a port, a name or data that one compose service gives up and another
-//! takes. Says who comes first, and who has to wait for whom. Changes nothing.
+//! Finds and orders the handovers within a plan: a port, a name, an address or data that one
+//! compose service gives up and another takes. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,25 +15,29 @@ use crate::reconcile::model::data::writes;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, declared};
 
-/// One compose service takes what another one gives up in the same plan.
+/// The resolution of a handover whose other half is blocked.
+const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run changes both";
+
+/// A handover of a resource between two compose services of the same plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Turn {
-    /// Who is to have it.
+    /// The service that needs the resource.
     pub taker: ServiceKey,
-    /// Who has it, and does not want it any more once it is replaced.
+    /// The service that has the resource, and no longer needs it once it is replaced.
     pub giver: ServiceKey,
-    /// What it is, in words.
+    /// The resource, described for a message.
     pub what: String,
-    /// Whether the taker has to be made first: the engine might give it to the giver again.
+    /// True if the taker is created first, because the engine might reassign the resource to the
+    /// giver.
     pub taker_first: bool,
-    /// Whether the taker is not made in this run, whatever else can be.
+    /// True if the plan puts the taker off until a later run.
     pub taker_waits: bool,
-    /// The way out, where the giver stays as it is in this run, whatever else can be.
+    /// The resolution to report, if the plan leaves the giver as it is.
     pub stays: Option<&'static str>,
 }
 
 impl Turn {
-    /// Who is made first, and who then.
+    /// Returns the two services in the order of their creation.
     fn in_order(&self) -> (&ServiceKey, &ServiceKey) {
         match self.taker_first {
             true => (&self.taker, &self.giver),
@@ -42,8 +46,8 @@ impl Turn {
     }
 }
 
-/// Everything that changes hands. What keeps a taker from being made now is no reason to give up what it is to
-/// have: of those only the `target` knows what they want.
+/// Lists the handovers of a plan. Includes takers that are put off, so that their givers wait too;
+/// only the `target` has their new definitions.
 #[must_use]
 pub fn turns(
     stacks: &[Stack],
@@ -59,80 +63,80 @@ pub fn turns(
             continue;
         }
         let wanted = declared(if taker_waits { target } else { stacks }, &taker);
-        let Some((its, wanted)) = wanted else { continue };
+        let Some((stack, wanted)) = wanted else { continue };
+        let own: Vec<&Container> = sight.of(&taker).collect();
         let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
         for giver in others.filter(|giver| *giver != taker) {
-            let Some((theirs, stays)) = declared(stacks, &giver) else { continue };
-            let given = sight.of(&giver).find_map(|container| {
-                let own = sight.of(&taker).collect::<Vec<_>>().into_iter();
-                let mut claims = claimed(container, own, (its.model(), wanted)).into_iter();
-                claims.find(|claim| !keeps(theirs.model(), stays, claim))
-            });
+            let Some((giver_stack, definition)) = declared(stacks, &giver) else { continue };
+            let given = sight
+                .of(&giver)
+                .flat_map(|container| claimed(container, &own, stack.model(), wanted))
+                .find(|claim| !keeps(giver_stack.model(), definition, claim));
             if let Some(claim) = given {
-                let taker_first = may_get(theirs.model(), stays, &claim);
+                let taker_first = may_get(giver_stack.model(), definition, &claim);
                 let (taker, what, stays) = (taker.clone(), claim.to_string(), None);
                 turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
             }
         }
-        if !taker_waits {
-            turns.extend(still_written(&taker, (its, wanted), target, sight, actions));
+        if !taker_waits && !target.is_empty() {
+            let data = new_data(&taker, (stack, wanted), sight);
+            turns.extend(still_written(&taker, &data, target, actions));
         }
     }
     turns
 }
 
-/// What a compose service is to write, did not write before, and another one still does, with that one. It may
-/// have no container now and yet have shared it before.
+/// Lists the data that `taker` will write for the first time while another service writes it, with
+/// that service. The record counts too: a taker without a container may have shared the data.
 pub fn new_data(
     taker: &ServiceKey,
-    (its, wanted): (&Stack, &Value),
+    (stack, wanted): (&Stack, &Value),
     sight: &Observation,
 ) -> Vec<(ServiceKey, Claim)> {
     let past = sight.record.service(taker);
     let wrote = past.map(|past| writes(Model::new(&past.definition), &past.definition["service"]));
     let wrote = wrote.unwrap_or_default();
     let own: Vec<&Container> = sight.of(taker).collect();
-    let runs = |one: &&Container| one.state != State::Exited && one.state != State::Created;
     let mut found = Vec::new();
-    for other in sight.containers.iter().filter(runs) {
-        let owner = other.key();
-        let claims = claimed(other, own.iter().copied(), (its.model(), wanted)).into_iter();
-        let news = claims.filter(|claim| match claim {
-            Claim::Data(data) => !wrote.contains(data),
-            _ => false,
-        });
-        found.extend(news.filter(|_| owner != *taker).map(|claim| (owner.clone(), claim)));
+    for other in &sight.containers {
+        if matches!(other.state, State::Exited | State::Created) || other.key() == *taker {
+            continue;
+        }
+        for claim in claimed(other, &own, stack.model(), wanted) {
+            if matches!(&claim, Claim::Data(data) if !wrote.contains(data)) {
+                found.push((other.key(), claim));
+            }
+        }
     }
     found
 }
 
-/// What one takes over that another one still writes: it is to give that up, and stays as it is in this run.
-/// A port would keep the taker from being made; two may well write the same data, and ruin it.
+/// Lists the handovers of `new_data` whose giver stays as it is in this run. The engine refuses a
+/// second user of a port, but it lets two containers write the same data and corrupt it.
 fn still_written(
     taker: &ServiceKey,
-    (its, wanted): (&Stack, &Value),
+    new_data: &[(ServiceKey, Claim)],
     target: &[Stack],
-    sight: &Observation,
     actions: &[Action],
 ) -> Vec<Turn> {
     let mut turns = Vec::new();
-    let stays = |action: &&Action| !matches!(action.step, Step::Recreate | Step::Remove);
-    for action in actions.iter().filter(stays) {
-        let way_out = match action.reason {
+    for action in actions.iter().filter(|a| !matches!(a.step, Step::Recreate | Step::Remove)) {
+        let resolution = match action.reason {
             Reason::Orphan => "remove the container that nobody declares, or set `remove_orphans`",
-            reason if reason.puts_off() => "mend what keeps the other one; the next run does both",
+            reason if reason.puts_off() => FIX_THE_OTHER,
             _ => {
                 "`docker rm -f` the container that has it: the next run makes it as it is declared"
             }
         };
         let giver = action.key();
         let theirs = declared(target, &giver);
-        let keeps = |claim: &Claim| theirs.is_some_and(|(s, one)| keeps(s.model(), one, claim));
-        let mut claims = new_data(taker, (its, wanted), sight).into_iter();
-        let still = claims.find(|(owner, claim)| *owner == giver && !keeps(claim));
-        let still = still.map(|(_, claim)| claim);
-        if let Some(claim) = still.filter(|_| giver != *taker && !target.is_empty()) {
-            let (taker, what, stays) = (taker.clone(), claim.to_string(), Some(way_out));
+        let given = new_data.iter().find(|(writer, claim)| {
+            *writer == giver
+                && !theirs
+                    .is_some_and(|(stack, definition)| keeps(stack.model(), definition, claim))
+        });
+        if let Some((_, claim)) = given {
+            let (taker, what, stays) = (taker.clone(), claim.to_string(), Some(resolution));
             let (taker_first, taker_waits) = (false, false);
             turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
         }
@@ -140,8 +144,8 @@ fn still_written(
     turns
 }
 
-/// Who has to wait, because the other half of a hand-over cannot happen now: nothing is given up before
-/// its taker can be made, and nothing is taken that is not given up.
+/// Blocks the other half of each handover that is `stuck`. A giver keeps the resource until its
+/// taker can be created, and a taker waits until the resource is given up.
 #[must_use]
 pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Doomed {
     let mut waits = Doomed::new();
@@ -149,30 +153,34 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Doomed {
         let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
         let next = turns.iter().find_map(|turn| {
             let Turn { taker, giver, what, stays, .. } = turn;
-            let way_out = stays.unwrap_or("mend what keeps the other one; the next run does both");
+            let resolution = stays.unwrap_or(FIX_THE_OTHER);
             match (is_stuck(taker), is_stuck(giver) || stays.is_some()) {
                 (true, false) => {
                     let until = format!("{} can be made, which takes it over", taker.service);
-                    Some((giver, format!("{} keeps {what} until {until}", giver.service), way_out))
+                    Some((
+                        giver,
+                        format!("{} keeps {what} until {until}", giver.service),
+                        resolution,
+                    ))
                 }
                 (false, true) => {
                     let first = format!("{} has and cannot give up yet", giver.service);
                     Some((
                         taker,
                         format!("{} waits for {what}, which {first}", taker.service),
-                        way_out,
+                        resolution,
                     ))
                 }
                 (true, true) | (false, false) => None,
             }
         });
-        let Some((key, message, way_out)) = next else { return waits };
-        waits.insert(key.clone(), Problem::engine(Cause::NotReached, message, way_out));
+        let Some((key, message, resolution)) = next else { return waits };
+        waits.insert(key.clone(), Problem::engine(Cause::NotReached, message, resolution));
     }
 }
 
-/// The dependencies of one project, with each taker after its giver (or before it). Where that would make a circle (a
-/// swap, or a giver that needs its taker) the dependencies have the last word.
+/// Adds the order of the handovers to the dependencies of one project. Skips a handover that would
+/// form a cycle, such as a swap or a giver that depends on its taker.
 #[must_use]
 pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Dependencies {
     let mut all = depends_on.clone();
@@ -186,8 +194,8 @@ pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Depe
     all
 }
 
-/// The names of one project in the order in which they can be made: each with all that do not take
-/// anything from one that comes later. Those of a circle come together.
+/// Splits the units of one project into rounds that follow the order of the handovers. The units
+/// of a cycle share the last round.
 #[must_use]
 pub fn rounds<'n>(
     units: Vec<Vec<&'n str>>,
@@ -203,19 +211,22 @@ pub fn rounds<'n>(
     let mut left = units;
     let mut rounds = Vec::new();
     while !left.is_empty() {
-        let is_free =
-            |unit: &Vec<&str>| left.iter().all(|other| other == unit || !comes_after(unit, other));
-        let (now, later): (Vec<_>, Vec<_>) = left.iter().cloned().partition(is_free);
-        (left, rounds) = match now.is_empty() {
-            true => (Vec::new(), [rounds, vec![later]].concat()),
-            false => (later, [rounds, vec![now]].concat()),
-        };
+        let (now, later): (Vec<_>, Vec<_>) = left
+            .iter()
+            .cloned()
+            .partition(|unit| left.iter().all(|other| other == unit || !comes_after(unit, other)));
+        if now.is_empty() {
+            rounds.push(later);
+            break;
+        }
+        rounds.push(now);
+        left = later;
     }
     rounds
 }
 
-/// Everybody whose change makes sense only with that of these: who depends on them, and who gives them
-/// something or takes it.
+/// Lists the other services whose change makes sense only with that of `keys`: their dependents
+/// and handover partners, transitively.
 #[must_use]
 pub fn bound_to(
     keys: &BTreeSet<ServiceKey>,
@@ -224,23 +235,22 @@ pub fn bound_to(
 ) -> BTreeSet<ServiceKey> {
     let mut bound = keys.clone();
     loop {
-        let dependents = depends_on.iter().flat_map(|(project, all)| {
-            let on_bound = |on: &BTreeMap<String, Condition>| {
-                on.keys().any(|name| bound.contains(&ServiceKey::new(project, name)))
-            };
-            let of_project = all.iter().filter(move |(_, on)| on_bound(on));
-            of_project.map(move |(name, _)| ServiceKey::new(project, name))
-        });
-        let partners = turns.iter().flat_map(|turn| {
-            let either = bound.contains(&turn.taker) || bound.contains(&turn.giver);
-            either.then(|| [turn.taker.clone(), turn.giver.clone()]).into_iter().flatten()
-        });
-        let more: BTreeSet<ServiceKey> =
-            dependents.chain(partners).filter(|k| !bound.contains(k)).collect();
-        if more.is_empty() {
+        let before = bound.len();
+        for (project, dependencies) in depends_on {
+            for (name, on) in dependencies {
+                if on.keys().any(|other| bound.contains(&ServiceKey::new(project, other))) {
+                    bound.insert(ServiceKey::new(project, name));
+                }
+            }
+        }
+        for turn in turns {
+            if bound.contains(&turn.taker) || bound.contains(&turn.giver) {
+                bound.extend([turn.taker.clone(), turn.giver.clone()]);
+            }
+        }
+        if bound.len() == before {
             return &bound - keys;
         }
-        bound.extend(more);
     }
 }
 

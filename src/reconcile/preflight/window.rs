@@ -11,9 +11,8 @@ use crate::reconcile::stack::Stacks;
 use crate::state::Record;
 use crate::sys::zone;
 
-/// When changes of a service may be made: in its windows, and at any time while nothing of it was
-/// ever here, since then there is nothing that a window protects. Where the local time is not known,
-/// no window is known to be open, and the problem is told.
+/// Allows changes inside a window, and at any time before the first deployment, when a window has
+/// nothing to protect. If the time zone is unknown, defers them and also returns that problem.
 ///
 /// # Errors
 /// When the engine does not answer.

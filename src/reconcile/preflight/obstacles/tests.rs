@@ -1,4 +1,4 @@
-//! What is possible, what comes early, and what a plan becomes.
+//! Tests of the possible actions, the starts before a pull, and the plan after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -167,7 +167,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     assert_eq!(after(&all, &doomed, &[recreate("job")]), "mail web db");
     assert_eq!(after(&[recreate("job"), again("web")], &doomed, &[]), "web");
     assert_eq!(after(&[action("job", Step::Nothing), recreate("web")], &doomed, &[]), "web");
-    // What nobody declares any more may be what cannot be made, under its old name.
+    // An orphan may be the blocked service under its old name.
     let remove = |reason| Action { reason, ..action("old", Step::Remove) };
     let rename = |reason| [action("job", Step::Start), remove(reason)];
     assert_eq!(after(&rename(Reason::Orphan), &doomed, &[]), "");
@@ -221,9 +221,9 @@ fn a_project_with_another_name_moves_as_a_whole() {
         ("-db -web +db +web", "-db -web +db", ""),
         ("-db -web +db +web", "-db +db +web", ""),
         ("-db -web +db =web", "-db -web +db", ""),
-        // An earlier run was cut off: what was there is gone.
+        // An interrupted run has already removed the old project.
         ("+db +web", "+db", "+db"),
-        // What is in force comes back.
+        // The current release is restored.
         ("+old:db", "+old:db", "+old:db"),
     ] {
         let actions = |text: &str| -> Vec<Action> {

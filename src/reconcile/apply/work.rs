@@ -1,0 +1,147 @@
+//! The inputs of an apply, and the work that it has to do in one stack. Changes nothing.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::config::Service;
+use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
+use crate::decide::waves::{Condition, Dependencies};
+use crate::docker::compose::Scope;
+use crate::git::Git;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::STOP_GRACE;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::turns::Turn;
+use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::state::StateDir;
+
+/// Carries out the plan of one service.
+pub struct Apply<'a> {
+    /// The engine, compose and the clock.
+    pub host: &'a Clients<'a>,
+    /// The service of the configuration.
+    pub service: &'a Service,
+    /// The stacks of the service.
+    pub stacks: &'a Stacks,
+    /// The state that the stacks declare.
+    pub desired: &'a Desired,
+    /// The containers and images before the change.
+    pub sight: &'a Observation,
+    /// The state directory, which keeps the applied model and the record of a running compose.
+    pub state: &'a StateDir,
+    /// The repository.
+    pub git: &'a Git<'a>,
+    /// The root of the working tree.
+    pub top: PathBuf,
+    /// The order of the stacks.
+    pub sequence: Sequence,
+    /// The condition of the working tree.
+    pub tree: Tree,
+    /// The handovers within the plan.
+    pub turns: &'a [Turn],
+}
+
+impl Apply<'_> {
+    /// Returns the time that a compose service of any stack may take to stop.
+    pub(super) fn stop_grace(&self, key: &ServiceKey) -> Duration {
+        let stacks = self.stacks.list.iter().filter(|stack| stack.project() == key.project);
+        stacks.map(|stack| stack.model().longest_stop(&[&key.service])).max().unwrap_or(STOP_GRACE)
+    }
+}
+
+/// The condition of the working tree, which decides if compose may read its files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tree {
+    /// The files may have content that is in no signed commit.
+    Barred,
+    /// Some files that the stacks use may be from another commit.
+    Mixed,
+    /// All files that the stacks use match the target.
+    Follows,
+}
+
+/// The part of an apply that concerns one stack.
+pub(super) struct StackWork<'a> {
+    pub apply: &'a Apply<'a>,
+    pub stack: &'a Stack,
+    /// The position of the stack in its service.
+    pub index: usize,
+    /// The files from which compose creates the services of [`Self::to_create`].
+    pub scope: Scope,
+    /// The compose services that the stack declares.
+    pub services: &'a BTreeMap<String, DesiredService>,
+    /// The actions of this stack, except removals, by compose service.
+    pub acting: BTreeMap<&'a str, &'a Action>,
+    /// The dependencies between the compose services.
+    pub depends_on: Dependencies,
+    /// The dependencies, plus the order that handovers require.
+    pub in_turn: Dependencies,
+    /// The shared namespaces and volumes of all stacks.
+    pub ties: &'a Ties,
+    /// The actions of all stacks.
+    pub actions: &'a [Action],
+}
+
+impl StackWork<'_> {
+    /// Returns the key of a compose service of this stack.
+    pub fn key(&self, name: &str) -> ServiceKey {
+        ServiceKey::new(self.stack.project(), name)
+    }
+
+    /// Lists the compose services of this stack that get new containers.
+    pub fn to_create(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        for action in self.actions.iter().filter(|action| action.makes()) {
+            let name = action.compose_service.as_str();
+            if action.project == self.stack.project() && self.services.contains_key(name) {
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    /// Returns true if `dependent` depends on `dependency` with this condition.
+    pub fn depends(&self, dependent: &str, dependency: &str, condition: Condition) -> bool {
+        self.depends_on.get(dependent).and_then(|on| on.get(dependency)) == Some(&condition)
+    }
+
+    /// Returns true if another compose service waits for `name` to complete.
+    pub fn is_awaited(&self, name: &str) -> bool {
+        self.depends_on.values().any(|on| on.get(name) == Some(&Condition::Completed))
+    }
+
+    /// Returns true if a running service that is about to be replaced needs `name` healthy.
+    pub fn is_needed_healthy(&self, name: &str) -> bool {
+        self.acting.iter().any(|(dependent, action)| {
+            action.follows()
+                && action.image.running.is_some()
+                && self.depends(dependent, name, Condition::Healthy)
+        })
+    }
+
+    /// Returns true if `name` has to be created in the same `up` as another compose service.
+    pub fn is_created_together(&self, name: &str) -> bool {
+        let with_parent = self.depends_on.get(name).into_iter().flat_map(BTreeMap::values);
+        let with_others = self.depends_on.values().filter_map(|on| on.get(name));
+        with_parent.chain(with_others).any(|condition| *condition == Condition::Together)
+    }
+
+    /// Returns true if `name` is tied to a service of another stack that failed, or whose planned
+    /// change has not happened.
+    pub fn waits_for_another_stack(&self, name: &str, verdicts: &Verdicts) -> bool {
+        for (_, parent) in self.ties.get(&self.key(name)).into_iter().flatten() {
+            let is_unready = match verdicts.get(parent) {
+                Some(verdict) => matches!(verdict, Verdict::Bad(_)),
+                None => self.actions.iter().any(|action| {
+                    action.belongs_to(parent) && matches!(action.step, Step::Recreate | Step::Start)
+                }),
+            };
+            if is_unready && !self.services.contains_key(&parent.service) {
+                return true;
+            }
+        }
+        false
+    }
+}

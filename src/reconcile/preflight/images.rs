@@ -1,0 +1,62 @@
+//! Checks that the image of a new container is present and can run on this host.
+
+use super::lookup::{Candidate, Preflight};
+use crate::docker::engine::Platform;
+use crate::docker::reference::Reference;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::images::pull::parse;
+use crate::reconcile::observe::Observation;
+use crate::sys;
+
+/// Reports an invalid image name, or a missing image that will not be pulled.
+pub(super) fn check_presence(sight: &Observation, candidate: &Candidate<'_>) -> Option<Problem> {
+    let image = candidate.action.image.declared.as_deref()?;
+    if let Err(problem) = parse(image) {
+        return Some(problem);
+    }
+    if sight.observed.images.get(image)?.local_id.is_some() || candidate.action.pull {
+        return None;
+    }
+    let policy = candidate.declared["pull_policy"].as_str();
+    let why = policy.map(|policy| format!(", and its pull_policy is {policy}"));
+    let (name, why) = (candidate.name(), why.unwrap_or_default());
+    Some(Problem::engine(
+        Cause::ImageNotFound,
+        format!("{name} needs the image {image}, which is not on this host{why}"),
+        format!("`docker pull {image}`, or build it"),
+    ))
+}
+
+/// Reports an image for another processor. Its container would exit at once, after the old one
+/// has been removed.
+pub(super) fn check_platform(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    let image = candidate.action.image.declared.as_deref().unwrap_or_default();
+    // An explicit platform is trusted.
+    if candidate.declared["platform"].is_string() {
+        return Ok(None);
+    }
+    let (Ok(reference), Some(info)) = (Reference::parse(image), preflight.host.info()) else {
+        return Ok(None);
+    };
+    let Some(local) = preflight.host.engine()?.image(&reference)? else { return Ok(None) };
+    let Some(made_for) = local.architecture.filter(|made| !runs(&info.platform, made)) else {
+        return Ok(None);
+    };
+    let Platform { os, architecture, .. } = &info.platform;
+    Ok(Some(Problem::engine(
+        Cause::ImagePlatform,
+        format!(
+            "{image} is made for the processor {made_for}, and this host is {os}/{architecture}"
+        ),
+        format!("push the image for {os}/{architecture} too, or set `platform:` if it is emulated"),
+    )))
+}
+
+/// Returns true if a platform runs programs for a processor: its own, the smaller one of its
+/// family, or one that it emulates (Linux `binfmt_misc`).
+pub(super) fn runs(platform: &Platform, made_for: &str) -> bool {
+    made_for.is_empty() || platform.runs(made_for) || sys::env::emulates(made_for)
+}
