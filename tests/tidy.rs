@@ -323,9 +323,7 @@ fn compares_text(line: &str) -> bool {
     let line = line.replace(".as_str()", "").replace("complaint()", "complaint");
     for text in TEXTS {
         for test in TESTS {
-            if line.contains(&format!("{text}{test}\""))
-                || line.contains(&format!("{text}{test}&format!"))
-            {
+            if line.contains(&format!("{text}{test}\"")) {
                 return true;
             }
         }

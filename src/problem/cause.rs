@@ -23,11 +23,11 @@ pub enum Owner {
 
 /// The weight of a cause against the target. It decides what is rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Evidence {
+pub enum Blame {
     /// A container ran and went bad, which speaks against everything that changed with it.
-    AgainstChange,
+    Change,
     /// The engine refuses to start a container, which speaks against this compose service only.
-    AgainstService,
+    Service,
     /// The failure may pass by itself. A compose service is rolled back only if it is down.
     None,
     /// Somebody else worked on the same containers. The next run continues the change.
@@ -71,7 +71,7 @@ macro_rules! causes {
                 }
             }
 
-            fn consequences(&self) -> (Owner, Evidence, Retry) {
+            fn consequences(&self) -> (Owner, Blame, Retry) {
                 match self {
                     $($(Cause::$name)|+ => $consequences,)+
                     Cause::Unknown(_) => UNKNOWN,
@@ -82,17 +82,17 @@ macro_rules! causes {
 }
 
 causes! {
-    (Owner::Stack, Evidence::AgainstChange, Retry::Later) {
+    (Owner::Stack, Blame::Change, Retry::Later) {
         Exited = "exited", Restarting = "restarting", Unhealthy = "unhealthy",
         LocalUrl = "local_url", CutOff = "cut_off",
     }
-    (Owner::Stack, Evidence::AgainstService, Retry::Later) {
+    (Owner::Stack, Blame::Service, Retry::Later) {
         CannotStart = "cannot_start",
     }
-    (Owner::Stack, Evidence::None, Retry::NextRun) {
+    (Owner::Stack, Blame::None, Retry::NextRun) {
         ImageReference = "image_reference",
     }
-    (Owner::Stack, Evidence::None, Retry::Later) {
+    (Owner::Stack, Blame::None, Retry::Later) {
         NotAllowed = "not_allowed", ComposeUntold = "compose_untold", NotAFile = "not_a_file",
         LeadsOutside = "leads_outside", ComposeFileMissing = "compose_file_missing",
         ComposeConfig = "compose_config", ComposeAnswer = "compose_answer",
@@ -106,11 +106,11 @@ causes! {
         RollbackFailed = "rollback_failed", RollbackImpossible = "rollback_impossible",
         NotReached = "not_reached", ExposesRepository = "exposes_repository",
     }
-    (Owner::Commit, Evidence::None, Retry::Later) {
+    (Owner::Commit, Blame::None, Retry::Later) {
         GitTreeMalformed = "git_tree_malformed", GitTreeTooLarge = "git_tree_too_large",
         StateInCommit = "state_in_commit",
     }
-    (Owner::Repository, Evidence::None, Retry::Later) {
+    (Owner::Repository, Blame::None, Retry::Later) {
         RepoMissing = "repo_missing", NotARepository = "not_a_repository",
         OtherBranch = "other_branch", NoSuchBranch = "no_such_branch", GitFetch = "git_fetch",
         GitAuth = "git_auth", GitTimeout = "git_timeout", GitLock = "git_lock",
@@ -124,32 +124,32 @@ causes! {
         UnsupportedLfs = "unsupported_lfs", UnsupportedFilter = "unsupported_filter",
         UntrackedInTheWay = "untracked_in_the_way", CommitGone = "commit_gone",
     }
-    (Owner::Registry, Evidence::None, Retry::OnAnswer) {
+    (Owner::Registry, Blame::None, Retry::OnAnswer) {
         PullNetwork = "pull_network", PullStalled = "pull_stalled", PullFailed = "pull_failed",
     }
-    (Owner::Registry, Evidence::None, Retry::Later) {
+    (Owner::Registry, Blame::None, Retry::Later) {
         ImageNotFound = "image_not_found", ImagePlatform = "image_platform",
         PullDenied = "pull_denied", PullRateLimited = "pull_rate_limited",
         ImageUnknown = "image_unknown",
     }
-    (Owner::Engine, Evidence::None, Retry::Later) {
+    (Owner::Engine, Blame::None, Retry::Later) {
         EngineNotRunning = "engine_not_running", EngineDenied = "engine_denied",
         EngineTooOld = "engine_too_old", EngineRefused = "engine_refused", Engine = "engine",
         EngineInterrupted = "engine_interrupted",
     }
-    (Owner::Host, Evidence::Disturbed, Retry::Later) {
+    (Owner::Host, Blame::Disturbed, Retry::Later) {
         NameTaken = "name_taken", Vanished = "vanished",
     }
-    (Owner::Host, Evidence::None, Retry::NextRun) {
+    (Owner::Host, Blame::None, Retry::NextRun) {
         DiskLow = "disk_low",
     }
-    (Owner::Host, Evidence::None, Retry::NextStart) {
+    (Owner::Host, Blame::None, Retry::NextStart) {
         PortTaken = "port_taken", AddressTaken = "address_taken",
         AddressOutside = "address_outside", NetworkMissing = "network_missing",
         ContainerMissing = "container_missing", RuntimeMissing = "runtime_missing",
         DeviceMissing = "device_missing", MountMissing = "mount_missing",
     }
-    (Owner::Host, Evidence::None, Retry::Later) {
+    (Owner::Host, Blame::None, Retry::Later) {
         GitMissing = "git_missing", GitTooOld = "git_too_old", AllowedSigners = "allowed_signers",
         SignatureTool = "signature_tool", EnvFileOpen = "env_file_open",
         DockerConfigOpen = "docker_config_open", EnvFileMissing = "env_file_missing",
@@ -162,7 +162,7 @@ causes! {
         Credentials = "credentials", DiskFull = "disk_full", HealthTls = "health_tls",
         NetworkInUse = "network_in_use",
     }
-    (Owner::Renew, Evidence::None, Retry::Later) {
+    (Owner::Renew, Blame::None, Retry::Later) {
         Config = "config", ServiceRemoved = "service_removed", NoRelease = "no_release",
         BackAlready = "back_already", StateDir = "state_dir", StateDirOpen = "state_dir_open",
         StateUnreadable = "state_unreadable", StateWrite = "state_write",
@@ -176,7 +176,7 @@ causes! {
 }
 
 /// The consequences of [`Cause::Unknown`].
-const UNKNOWN: (Owner, Evidence, Retry) = (Owner::Renew, Evidence::None, Retry::Later);
+const UNKNOWN: (Owner, Blame, Retry) = (Owner::Renew, Blame::None, Retry::Later);
 
 impl Cause {
     /// Reads a stored key.
@@ -194,7 +194,7 @@ impl Cause {
 
     /// Returns the weight of the cause against the target.
     #[must_use]
-    pub fn evidence(&self) -> Evidence {
+    pub fn blame(&self) -> Blame {
         self.consequences().1
     }
 
@@ -207,9 +207,9 @@ impl Cause {
     /// Returns true if the target is at fault, false if the failure may pass by itself.
     #[must_use]
     pub fn speaks_against_target(&self) -> bool {
-        match self.evidence() {
-            Evidence::AgainstChange | Evidence::AgainstService => true,
-            Evidence::None | Evidence::Disturbed => false,
+        match self.blame() {
+            Blame::Change | Blame::Service => true,
+            Blame::None | Blame::Disturbed => false,
         }
     }
 }
@@ -222,7 +222,7 @@ impl fmt::Display for Cause {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cause, Evidence, Owner, Retry};
+    use super::{Blame, Cause, Owner, Retry};
 
     fn keys(select: fn(&Cause) -> bool) -> String {
         let selected = Cause::ALL.iter().filter(|cause| select(cause));
@@ -236,8 +236,8 @@ mod tests {
                 keys(Cause::speaks_against_target),
                 "exited restarting unhealthy local_url cut_off cannot_start",
             ),
-            (keys(|c| c.evidence() == Evidence::AgainstService), "cannot_start"),
-            (keys(|c| c.evidence() == Evidence::Disturbed), "name_taken vanished"),
+            (keys(|c| c.blame() == Blame::Service), "cannot_start"),
+            (keys(|c| c.blame() == Blame::Disturbed), "name_taken vanished"),
             (keys(|c| c.retry() == Retry::NextRun), "image_reference disk_low"),
             (keys(|c| c.retry() == Retry::OnAnswer), "pull_network pull_stalled pull_failed"),
             (

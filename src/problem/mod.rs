@@ -7,7 +7,7 @@ pub mod foreign;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-pub use cause::{Cause, Evidence, Owner, Retry};
+pub use cause::{Blame, Cause, Owner, Retry};
 
 use crate::secrets::hide;
 use crate::steady::steady;

@@ -79,7 +79,7 @@ pub fn diagnose(message: &str) -> Option<(Cause, String)> {
     known.map(|(_, cause, resolution)| (cause.clone(), (*resolution).to_owned()))
 }
 
-/// The name in `network NAME not found`, `network NAME declared as external, but could not be found`
+/// Finds NAME in `network NAME not found`, `network NAME declared as external, but ...`
 /// and the like, with or without quotes.
 fn missing<'m>(message: &'m str, kind: &str) -> Option<&'m str> {
     message.match_indices(kind).find_map(|(at, _)| {

@@ -7,7 +7,7 @@ use super::{Deeds, Purpose, Run};
 use crate::config::value::choice::OnFailure;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, Lifetime, ServiceKey, Wait, is_change};
-use crate::problem::{Cause, Evidence, Problem, Trouble};
+use crate::problem::{Blame, Cause, Problem, Trouble};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::preflight::turns::bound_to;
@@ -59,7 +59,7 @@ impl Run<'_> {
                 Some(Verdict::Bad(problem)) => Some((key.clone(), problem.clone())),
                 _ => None,
             })
-            .filter(|(_, problem)| problem.cause.evidence() != Evidence::Disturbed)
+            .filter(|(_, problem)| problem.cause.blame() != Blame::Disturbed)
             .filter(|(key, _)| !self.is_in_force(key, deeds))
             .filter(|(key, problem)| problem.cause.speaks_against_target() || is_down(key, deeds))
             .collect();
@@ -73,9 +73,8 @@ impl Run<'_> {
         // refused is the trouble of those alone that need it.
         let is_moved =
             |key: &ServiceKey| self.stacks.renamed.iter().any(|one| one.to == key.project);
-        let went_bad =
-            bad.values().any(|problem| problem.cause.evidence() == Evidence::AgainstChange)
-                || bad.keys().any(is_moved);
+        let went_bad = bad.values().any(|problem| problem.cause.blame() == Blame::Change)
+            || bad.keys().any(is_moved);
         let refused: BTreeSet<ServiceKey> = bad.keys().cloned().collect();
         let bound = bound_to(&refused, &self.stacks.depends_on(), &deeds.turns);
         let with = changed.keys().filter(goes_back).filter(|key| went_bad || bound.contains(*key));
