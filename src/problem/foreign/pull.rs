@@ -42,7 +42,37 @@ pub fn has_no_credentials(output: &str) -> bool {
 
 /// Causes with their phrases, which have been stable for many versions of the engine.
 /// The first match counts: a denial also says that the repository may not exist.
-const FAILURES: &[(Cause, &[&str])] = &[];
+const FAILURES: &[(Cause, &[&str])] = &[
+    (Cause::DiskFull, &["no space left on device", "disk quota exceeded"]),
+    (Cause::ImagePlatform, &["no matching manifest for", "no match for platform"]),
+    (Cause::PullRateLimited, &["toomanyrequests", "too many requests", "rate limit"]),
+    (
+        Cause::PullDenied,
+        &["denied", "unauthorized", "no basic auth credentials", "authentication required"],
+    ),
+    (
+        Cause::PullNetwork,
+        &[
+            "no such host",
+            "connection refused",
+            "connection reset",
+            "i/o timeout",
+            "tls handshake",
+            "network is unreachable",
+            "no route to host",
+            "eof",
+            "deadline exceeded",
+            "client.timeout",
+            "server misbehaving",
+            "broken pipe",
+            "bad gateway",
+            "service unavailable",
+            "gateway timeout",
+            "proxyconnect",
+        ],
+    ),
+    (Cause::ImageNotFound, &["manifest unknown", "name unknown", "not found", "does not exist"]),
+];
 
 /// Returns the cause of a failed pull. `names` are the path segments and the tag of the image.
 #[must_use]
