@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use renew::config::{self, Diagnostic, FilesAction, Loaded, Mode, Outcome, Reason, last_good};
+use renew::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, Reason, last_good};
 
 const FILE: &str = "/srv/app/renew.json";
 
@@ -596,7 +596,8 @@ fn the_last_good_copy_stands_in_for_a_broken_file() {
     let text =
         r#"{"state_dir": "state", "services": [{"name": "web", "compose_files": ["c.yml"]}]}"#;
     fs::write(&path, text).expect("a file");
-    let Outcome::Good(loaded) = config::load_or_last_good(&config::ConfigFile::named(&path)) else {
+    let LoadResult::Good(loaded) = config::load_or_last_good(&config::ConfigFile::named(&path))
+    else {
         panic!("must load")
     };
     assert_eq!(fs::read_dir(dir.path()).expect("a list").count(), 1, "loading writes nothing");
@@ -607,13 +608,13 @@ fn the_last_good_copy_stands_in_for_a_broken_file() {
         let outcome = config::load_or_last_good(&config::ConfigFile::named(&path));
         let found_state = !broken.is_empty();
         match outcome {
-            Outcome::LastGood { loaded, errors } => {
+            LoadResult::LastGood { loaded, errors } => {
                 assert!(found_state && !errors.is_empty());
                 assert_eq!(loaded.config.services[0].name.as_str(), "web");
                 assert_eq!(loaded.config.state_dir, dir.path().join("state"));
             }
-            Outcome::Bad(errors) => assert!(!found_state && !errors.is_empty(), "{broken}"),
-            Outcome::Good(_) => panic!("{broken} loads"),
+            LoadResult::Bad(errors) => assert!(!found_state && !errors.is_empty(), "{broken}"),
+            LoadResult::Good(_) => panic!("{broken} loads"),
         }
     }
     // A copy of another file is nobody's.
@@ -621,7 +622,7 @@ fn the_last_good_copy_stands_in_for_a_broken_file() {
     fs::write(&other, "{\"state_dir\": \"state\"").expect("a file");
     assert!(matches!(
         config::load_or_last_good(&config::ConfigFile::named(&other)),
-        Outcome::Bad(_)
+        LoadResult::Bad(_)
     ));
 }
 

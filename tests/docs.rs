@@ -74,12 +74,12 @@ fn every_json_block_parses_and_whole_configurations_validate() {
 #[test]
 fn every_field_has_its_row() {
     let page = read("docs/configuration.md");
-    for field in FIELDS {
+    for field in FIELDS.iter() {
         let default = match field.preset {
             Preset::Required => "required".to_owned(),
             Preset::Nothing => "none".to_owned(),
             Preset::Is(text) => format!("`{text}`"),
-            Preset::Said(words) => words.to_owned(),
+            Preset::Described(words) => words.to_owned(),
         };
         let later = match field.status {
             Status::Acted => "",
@@ -100,7 +100,7 @@ fn the_example_is_valid_and_shows_every_field() {
         panic!("{errors:#?}");
     }
     let example: serde_json::Value = serde_json::from_str(&text).expect("JSON");
-    for field in FIELDS {
+    for field in FIELDS.iter() {
         let mut at = vec![&example];
         for part in field.path.split('.') {
             let (key, is_list) = part.strip_suffix("[]").map_or((part, false), |key| (key, true));
@@ -128,7 +128,7 @@ fn the_published_schema_is_the_one_the_program_prints() {
 #[test]
 fn the_schema_knows_every_field() {
     let schema: serde_json::Value = serde_json::from_str(&config::schema::text()).expect("JSON");
-    for field in FIELDS {
+    for field in FIELDS.iter() {
         let mut at = &schema;
         for part in field.path.split('.') {
             let (key, is_list) = part.strip_suffix("[]").map_or((part, false), |key| (key, true));

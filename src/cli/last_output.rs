@@ -1,10 +1,10 @@
 //! Formats the last output of failed containers and of their health checks.
 
 use super::untrusted_text::one_line;
-use crate::state::history::Evidence;
+use crate::state::history::ContainerEvidence;
 
 /// Quotes the output, with `indent` before each line.
-pub fn lines(all: &[Evidence], indent: &str) -> Vec<String> {
+pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut quote = |name: &str, quoted: &[String]| {
         lines.push(format!("{indent}{name}"));
@@ -26,16 +26,16 @@ pub fn lines(all: &[Evidence], indent: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::lines;
-    use crate::state::history::Evidence;
+    use crate::state::history::ContainerEvidence;
 
     #[test]
     fn what_was_said_is_quoted_and_silence_is_explained() {
-        let evidence = |output: &[&str], health: &[&str], silent: Option<&str>| Evidence {
+        let evidence = |output: &[&str], health: &[&str], silent: Option<&str>| ContainerEvidence {
             compose_service: "web".to_owned(),
             output: output.iter().map(|line| (*line).to_owned()).collect(),
             health: health.iter().map(|line| (*line).to_owned()).collect(),
             silent: silent.map(str::to_owned),
-            ..Evidence::default()
+            ..ContainerEvidence::default()
         };
         for (evidence, expected) in [
             (evidence(&["a", "b"], &[], None), vec![" web wrote last:", "   | a", "   | b"]),

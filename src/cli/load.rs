@@ -25,13 +25,13 @@ pub struct UsableConfig {
 /// Fails if neither loads.
 pub fn load(file: Option<&ConfigFile>) -> Result<UsableConfig, Vec<Problem>> {
     match config::load_or_last_good(require(file)?) {
-        config::Outcome::Good(loaded) => {
+        config::LoadResult::Good(loaded) => {
             Ok(UsableConfig { config: loaded.config, file_errors: Vec::new() })
         }
-        config::Outcome::LastGood { loaded, errors } => {
+        config::LoadResult::LastGood { loaded, errors } => {
             Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
         }
-        config::Outcome::Bad(errors) => Err(problems_of(&errors)),
+        config::LoadResult::Bad(errors) => Err(problems_of(&errors)),
     }
 }
 

@@ -10,7 +10,7 @@ use super::untrusted_text::{self, one_line};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
-use crate::state::history::{self, Evidence};
+use crate::state::history::{self, ContainerEvidence};
 
 /// Services with the same problem are named up to this number, and counted above it.
 const NAMES_MAX: usize = 4;
@@ -37,7 +37,7 @@ struct ServicePart<'r> {
     error: Option<history::StoredProblem>,
     actions: Vec<ActionPart<'r>>,
     #[serde(skip_serializing_if = "is_empty")]
-    evidence: &'r [Evidence],
+    evidence: &'r [ContainerEvidence],
 }
 
 #[derive(Serialize)]
@@ -76,7 +76,7 @@ pub fn json(out: &mut impl Write, report: &Report, exit_code: u8) -> io::Result<
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde hands out references to fields")]
-fn is_empty(evidence: &&[Evidence]) -> bool {
+fn is_empty(evidence: &&[ContainerEvidence]) -> bool {
     evidence.is_empty()
 }
 

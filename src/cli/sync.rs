@@ -144,7 +144,7 @@ fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassRepo
 /// a file that loads becomes the last good copy.
 pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, Vec<Problem>> {
     match config::load_or_last_good(file) {
-        config::Outcome::Good(loaded) => {
+        config::LoadResult::Good(loaded) => {
             if !args.dry_run {
                 keep_last_good(&loaded.config, &file.path, &loaded.text);
             }
@@ -152,7 +152,7 @@ pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, V
             warn(&loaded, args);
             Ok(UsableConfig { config: loaded.config, file_errors: Vec::new() })
         }
-        config::Outcome::LastGood { loaded, errors } => {
+        config::LoadResult::LastGood { loaded, errors } => {
             logging::format(loaded.config.log_format);
             if shows_warnings(args) {
                 let path = file.path.display();
@@ -160,7 +160,7 @@ pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, V
             }
             Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
         }
-        config::Outcome::Bad(errors) => Err(problems_of(&errors)),
+        config::LoadResult::Bad(errors) => Err(problems_of(&errors)),
     }
 }
 

@@ -14,7 +14,7 @@ use super::load::NO_CONFIG;
 use super::output::exit_after;
 use super::table::{Table, WIDTH, wrap};
 use super::untrusted_text::one_line;
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::{env, zone};
@@ -118,7 +118,7 @@ pub fn run(
     let mut report = report(file, now, &Local, &[env::hostname()]);
     if let Err(bad) = zone::check() {
         // Otherwise the report would silently show times in UTC.
-        report.errors.push(Diagnostic::of_file(path, Problem::from(bad.to_string())));
+        report.errors.push(Diagnostic::of_file(path, ValueError::from(bad.to_string())));
     }
     let written = match options.json {
         true => write_json(&report, out),
@@ -201,7 +201,7 @@ fn not_found(
     if !options.json {
         return writeln!(err, "renew: {message}\n  -> {hint}");
     }
-    let error = Diagnostic::of_file(Path::new("renew.json"), Problem::new(message, hint));
+    let error = Diagnostic::of_file(Path::new("renew.json"), ValueError::new(message, hint));
     let report =
         ValidationReport { services: Vec::new(), warnings: Vec::new(), errors: vec![error] };
     write_json(&report, out)

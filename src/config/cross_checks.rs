@@ -1,5 +1,4 @@
-//! What can only be seen when services are looked at together: names and stacks used twice.
-//! Services on different hosts never meet.
+//! Checks across services: names and stacks used twice. Services on different hosts never clash.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -7,10 +6,10 @@ use std::path::PathBuf;
 use super::diagnostic::Sink;
 use super::read::Found;
 use super::service::Service;
-use super::value::Problem;
+use super::value::ValueError;
 use super::value::glob::HostGlob;
 
-/// Judges services against each other; `origins` are their entries in the document.
+/// Checks the services against each other; `origins` are their entries in the document.
 pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
     let mut names: HashMap<&str, usize> = HashMap::new();
     let mut stacks: HashMap<_, Vec<usize>> = HashMap::new();
@@ -20,14 +19,15 @@ pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
             names.insert(name, first);
             let message = format!("the name {name:?} is already that of {}", origins[first].path);
             let hint = "the name is the key of a service in the state";
-            complain(origin, "name", Problem::new(message, hint), sink);
+            report(origin, "name", ValueError::new(message, hint), sink);
         }
         for files in &service.stacks {
             let project = service.compose_project_name.as_deref();
             let key = (files.as_slice(), project, service.profiles.as_slice());
             let before = stacks.entry(key).or_default();
-            let clash =
-                before.iter().find(|other| **other != index && meet(&services[**other], service));
+            let clash = before
+                .iter()
+                .find(|other| **other != index && may_share_host(&services[**other], service));
             if let Some(other) = clash {
                 let message = format!(
                     "{} is already a stack of service \"{}\"",
@@ -36,29 +36,32 @@ pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
                 );
                 let hint = "two services must not run one stack: give one of them another \
                             compose_project_name, other hosts, or drop it";
-                complain(origin, "compose_files", Problem::new(message, hint), sink);
+                report(origin, "compose_files", ValueError::new(message, hint), sink);
             }
             before.push(index);
         }
     }
 }
 
-fn complain(origin: &Found, key: &str, problem: Problem, sink: &mut Sink) {
+fn report(origin: &Found, key: &str, problem: ValueError, sink: &mut Sink) {
     let offset = origin.node.get(key).unwrap_or(origin.node).offset;
     sink.error(offset, format!("{}.{key}", origin.path), problem);
 }
 
-/// Whether two services may exist on the same host. Two patterns are taken to overlap.
-fn meet(one: &Service, other: &Service) -> bool {
-    let overlap = |a: &HostGlob, b: &HostGlob| match (a.is_literal(), b.is_literal()) {
+/// Returns true if two services may exist on the same host. Two patterns are assumed to overlap.
+fn may_share_host(first: &Service, other: &Service) -> bool {
+    first.hosts.is_empty()
+        || other.hosts.is_empty()
+        || first.hosts.iter().any(|a| other.hosts.iter().any(|b| overlap(a, b)))
+}
+
+fn overlap(a: &HostGlob, b: &HostGlob) -> bool {
+    match (a.is_literal(), b.is_literal()) {
         (true, true) => a == b,
         (true, false) => b.matches(a.as_str()),
         (false, true) => a.matches(b.as_str()),
         (false, false) => true,
-    };
-    one.hosts.is_empty()
-        || other.hosts.is_empty()
-        || one.hosts.iter().any(|a| other.hosts.iter().any(|b| overlap(a, b)))
+    }
 }
 
 fn shown(files: &[PathBuf]) -> String {

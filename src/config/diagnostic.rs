@@ -1,13 +1,13 @@
-//! What is wrong with a configuration and where: collected by offset, reported by line and column.
-//! It never holds a secret: values of credentials are not repeated in messages.
+//! Errors and warnings in a configuration: collected by offset, reported by line and column.
+//! Messages never repeat the value of a credential.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::config::Place;
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 
-/// Past this many, more errors help nobody; it bounds the work on a hostile file.
+/// Limit for errors, and for warnings. It bounds the work on a hostile file.
 const FINDINGS_MAX: usize = 1_000;
 
 /// One error or warning in a configuration file.
@@ -21,16 +21,16 @@ pub struct Diagnostic {
     pub column: usize,
     /// Key path such as `services[0].schedule`; empty for the file as a whole.
     pub path: String,
-    /// What is wrong.
+    /// Description of the fault.
     pub message: String,
-    /// What to do about it.
+    /// Advice on fixing it.
     pub hint: Option<String>,
-    /// Whether line and column mean anything; people are not shown a place that does not.
+    /// The scope. Line and column are shown to people only for [`Extent::Place`].
     #[serde(skip)]
     pub extent: Extent,
 }
 
-/// What a finding is about.
+/// The scope of a diagnostic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Extent {
     /// A place in the text.
@@ -42,7 +42,7 @@ pub enum Extent {
 impl Diagnostic {
     /// A finding about the file as a whole.
     #[must_use]
-    pub fn of_file(file: &Path, problem: Problem) -> Diagnostic {
+    pub fn of_file(file: &Path, problem: ValueError) -> Diagnostic {
         Diagnostic {
             file: file.to_path_buf(),
             line: 1,
@@ -54,9 +54,9 @@ impl Diagnostic {
         }
     }
 
-    /// A finding where the text speaks of something outside it.
+    /// A finding about the file or setting that the text refers to at `place`.
     #[must_use]
-    pub fn of_place(file: &Path, place: &Place, problem: Problem) -> Diagnostic {
+    pub fn of_place(file: &Path, place: &Place, problem: ValueError) -> Diagnostic {
         Diagnostic {
             line: place.line,
             column: place.column,
@@ -73,9 +73,10 @@ impl Diagnostic {
         if self.extent == Extent::Place {
             text.push_str(&format!(":{}:{}", self.line, self.column));
         }
-        // Some messages begin with the path: what is said to programs must say it all.
-        let said = !self.path.is_empty() && self.message.starts_with(&format!("\"{}\"", self.path));
-        if !self.path.is_empty() && !said {
+        // Some messages begin with the path, so that they are complete in JSON output.
+        let has_path =
+            !self.path.is_empty() && self.message.starts_with(&format!("\"{}\"", self.path));
+        if !self.path.is_empty() && !has_path {
             text.push_str(&format!(": {}", self.path));
         }
         format!("{text}: {}", self.message)
@@ -95,44 +96,54 @@ impl fmt::Display for Diagnostic {
 
 /// A finding that is not yet turned into line and column.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Finding {
+struct Finding {
     offset: usize,
     path: String,
-    problem: Problem,
+    problem: ValueError,
 }
 
-/// Collects all that is found in one pass.
+/// Collects the errors and warnings of one parse.
 #[derive(Debug, Default)]
 pub struct Sink {
-    /// What makes the configuration unusable.
+    /// Findings that make the configuration unusable.
     errors: Vec<Finding>,
-    /// What works but should be looked at.
+    /// Findings that leave it usable.
     warnings: Vec<Finding>,
 }
 
 impl Sink {
     /// Notes an error at a byte offset.
-    pub fn error(&mut self, offset: usize, path: impl Into<String>, problem: impl Into<Problem>) {
+    pub fn error(
+        &mut self,
+        offset: usize,
+        path: impl Into<String>,
+        problem: impl Into<ValueError>,
+    ) {
         if !self.is_full() {
             self.errors.push(Finding { offset, path: path.into(), problem: problem.into() });
         }
     }
 
     /// Notes a warning at a byte offset.
-    pub fn warning(&mut self, offset: usize, path: impl Into<String>, problem: impl Into<Problem>) {
+    pub fn warning(
+        &mut self,
+        offset: usize,
+        path: impl Into<String>,
+        problem: impl Into<ValueError>,
+    ) {
         if self.warnings.len() < FINDINGS_MAX {
             self.warnings.push(Finding { offset, path: path.into(), problem: problem.into() });
         }
     }
 
-    /// Whether further errors would only be dropped.
+    /// Returns true if further errors would be dropped.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.errors.len() >= FINDINGS_MAX
     }
 
-    /// Errors and warnings with their places, each in the order of the file and said once: a value
-    /// under `defaults` is read again for every service.
+    /// Returns errors and warnings in the order of the file. Duplicates are dropped: a value under
+    /// `defaults` is read again for every service.
     #[must_use]
     pub fn finish(self, file: &Path, source: &str) -> (Vec<Diagnostic>, Vec<Diagnostic>) {
         (place(self.errors, file, source), place(self.warnings, file, source))

@@ -1,13 +1,13 @@
-//! What validation finds by looking at the files that a configuration names. It reads, and only
-//! inside the repository; it asks neither git nor docker.
+//! Validation of the files that a configuration names. It only reads, and runs neither git nor
+//! docker.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::lookup::tree_top;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
-use crate::config::value::{Problem, name};
-use crate::config::{Config, Diagnostic, Loaded, Place, Service, Subject};
+use crate::config::value::{ValueError, name};
+use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
 use crate::sys::fs;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
@@ -19,61 +19,64 @@ const OVERRIDES: &[&str] = &[
 ];
 /// A compose file larger than this is not searched for its project name.
 const COMPOSE_BYTES_MAX: u64 = 1 << 20;
-/// No project has a longer name, with all variables put in.
+/// Limit for a project name with its variables expanded.
 const NAME_BYTES_MAX: usize = 1_000;
 
-/// What a look at the disk told.
+/// The result of checking the files of a configuration.
 #[derive(Debug, Clone, Default)]
 pub struct Checked {
-    /// Files that are not there or not where they seem to be.
+    /// Files that are missing or lead out of the repository.
     pub errors: Vec<Diagnostic>,
-    /// What works but should be looked at.
+    /// Findings that leave the configuration usable.
     pub warnings: Vec<Diagnostic>,
-    /// For each service the compose project of each of its stacks, as far as files tell.
+    /// For each service, the compose project of each stack, as far as the files show it.
     pub projects: Vec<Vec<String>>,
 }
 
-/// Looks at the files of a configuration; findings come in the order of its text. `file` is the
-/// configuration as the caller named it.
+/// Checks the files of a configuration, in the order of its text. `file` is the configuration as
+/// the caller named it.
 #[must_use]
 pub fn check(loaded: &Loaded, file: &Path) -> Checked {
-    let mut found = Found { file, errors: Vec::new(), warnings: Vec::new() };
+    let mut found = Findings { file, errors: Vec::new(), warnings: Vec::new() };
     let config = &loaded.config;
-    let project = |service: &Service| {
-        service.stacks.iter().map(|files| project_of(config, service, files)).collect()
-    };
-    let projects: Vec<Vec<String>> = config.services.iter().map(project).collect();
+    let mut projects: Vec<Vec<String>> = Vec::new();
+    for service in &config.services {
+        projects
+            .push(service.stacks.iter().map(|files| project_of(config, service, files)).collect());
+    }
     if config.repo.dir.is_dir() {
-        files(loaded, &mut found);
-        exposing(loaded, &mut found);
-        share(loaded, &projects, &mut found);
+        check_files(loaded, &mut found);
+        check_mounts(loaded, &mut found);
+        check_shared_projects(loaded, &projects, &mut found);
     } else {
         // Not an error: a reviewer checks the file on another machine than the one it is for.
         let message = format!("{} is not a directory on this machine", config.repo.dir.display());
         let hint = "the compose files were not looked at";
-        let warning = Diagnostic::of_file(file, Problem::new(message, hint));
+        let warning = Diagnostic::of_file(file, ValueError::new(message, hint));
         found.warnings.push(Diagnostic { path: "repo.dir".to_owned(), ..warning });
     }
-    for (field, risk) in risks::of(config) {
-        let warning = Diagnostic::of_file(file, Problem::new(&risk.message, &risk.resolution));
+    for (field, risk) in risks::list(config) {
+        let warning = Diagnostic::of_file(file, ValueError::new(&risk.message, &risk.resolution));
         found.warnings.push(Diagnostic { path: field.to_owned(), ..warning });
     }
     Checked { errors: found.errors, warnings: found.warnings, projects }
 }
 
-struct Found<'a> {
+struct Findings<'a> {
     file: &'a Path,
     errors: Vec<Diagnostic>,
     warnings: Vec<Diagnostic>,
 }
 
-/// Named files that are not there, and override files beside them that nobody named.
-fn files(loaded: &Loaded, found: &mut Found) {
+/// Reports listed files that are missing, and unlisted override files beside them.
+fn check_files(loaded: &Loaded, found: &mut Findings) {
     let dir = &loaded.config.repo.dir;
     let top = tree_top(dir);
     let mut named: HashSet<&Path> = HashSet::new();
     for place in &loaded.places {
-        let (Subject::ComposeFile(file) | Subject::Script(file)) = &place.subject else { continue };
+        let (PlaceKind::ComposeFile(file) | PlaceKind::Script(file)) = &place.subject else {
+            continue;
+        };
         named.insert(file);
         let path = dir.join(file);
         let problem = match path.canonicalize() {
@@ -89,30 +92,30 @@ fn files(loaded: &Loaded, found: &mut Found) {
         };
         let message = format!("{} {problem}", path.display());
         let hint = "paths are relative to repo.dir, and nothing may leave its git working tree";
-        found.errors.push(Diagnostic::of_place(found.file, place, Problem::new(message, hint)));
+        found.errors.push(Diagnostic::of_place(found.file, place, ValueError::new(message, hint)));
     }
     found.errors.dedup();
-    unlisted(loaded, &named, found);
+    check_unlisted(loaded, &named, found);
 }
 
-/// Files that compose takes by itself only when it is given none, and that nobody named.
-fn unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Found) {
+/// Warns about unlisted files that compose would use only if it were given no files.
+fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings) {
     let dir = &loaded.config.repo.dir;
     let mut seen: HashSet<PathBuf> = HashSet::new();
     for place in &loaded.places {
-        let Subject::ComposeFile(file) = &place.subject else { continue };
+        let PlaceKind::ComposeFile(file) = &place.subject else { continue };
         if !seen.insert(file.parent().unwrap_or(Path::new("")).to_path_buf()) {
             continue;
         }
         let env = file.with_file_name(".env");
         let files = value_of(&dir.join(&env), "COMPOSE_FILE=").unwrap_or_default();
-        let is_listed = |name: &str| named.contains(file.with_file_name(name).as_path());
-        let separated = files.split([':', ',']).map(|name| name.trim_start_matches("./"));
-        if !files.is_empty() && !separated.into_iter().all(is_listed) {
+        let names = files.split([':', ',']).map(|name| name.trim_start_matches("./"));
+        let mut paths = names.map(|name| file.with_file_name(name));
+        if !files.is_empty() && !paths.all(|path| named.contains(path.as_path())) {
             let message = format!("{} says COMPOSE_FILE={files}, which is not used", env.display());
             let hint = "list these files here to use them: compose reads that variable only when it \
                         is given no files";
-            let problem = Problem::new(message, hint);
+            let problem = ValueError::new(message, hint);
             found.warnings.push(Diagnostic::of_place(found.file, place, problem));
         }
         for name in OVERRIDES {
@@ -124,19 +127,19 @@ fn unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Found) {
                 found.warnings.push(Diagnostic::of_place(
                     found.file,
                     place,
-                    Problem::new(message, hint),
+                    ValueError::new(message, hint),
                 ));
             }
         }
     }
 }
 
-/// Mounts that reach the git directory or the state directory, as far as the listed compose files tell.
-fn exposing(loaded: &Loaded, found: &mut Found) {
+/// Warns about mounts in the listed compose files that reach the git or state directory.
+fn check_mounts(loaded: &Loaded, found: &mut Findings) {
     let config = &loaded.config;
-    let sensitive = Sensitive::of(config, [tree_top(&config.repo.dir).join(".git")]);
+    let sensitive = Sensitive::new(config, [tree_top(&config.repo.dir).join(".git")]);
     for place in &loaded.places {
-        let Subject::ComposeFile(file) = &place.subject else { continue };
+        let PlaceKind::ComposeFile(file) = &place.subject else { continue };
         let stack =
             config.services[place.service].stacks.iter().position(|files| files.contains(file));
         let Some(project) = stack.and_then(|stack| project_dir(config, (place.service, stack)))
@@ -159,14 +162,14 @@ fn exposing(loaded: &Loaded, found: &mut Found) {
             found.warnings.push(Diagnostic::of_place(
                 found.file,
                 place,
-                Problem::new(message, hint),
+                ValueError::new(message, hint),
             ));
         }
     }
 }
 
-/// Stacks in different directories that end up in one compose project without anybody saying so.
-fn share(loaded: &Loaded, projects: &[Vec<String>], found: &mut Found) {
+/// Warns about stacks in different directories that share a compose project by accident.
+fn check_shared_projects(loaded: &Loaded, projects: &[Vec<String>], found: &mut Findings) {
     let config = &loaded.config;
     let places = first_places(loaded);
     let mut users: HashMap<&str, (usize, usize)> = HashMap::new();
@@ -186,7 +189,7 @@ fn share(loaded: &Loaded, projects: &[Vec<String>], found: &mut Found) {
                 found.warnings.push(Diagnostic::of_place(
                     found.file,
                     place,
-                    Problem::new(message, hint),
+                    ValueError::new(message, hint),
                 ));
             }
         }
@@ -201,7 +204,7 @@ fn project_dir(config: &Config, (service, stack): (usize, usize)) -> Option<&Pat
 fn first_places(loaded: &Loaded) -> HashMap<(usize, usize), &Place> {
     let mut by_file: HashMap<(usize, &Path), &Place> = HashMap::new();
     for place in loaded.places.iter().rev() {
-        if let Subject::ComposeFile(file) = &place.subject {
+        if let PlaceKind::ComposeFile(file) = &place.subject {
             by_file.insert((place.service, file), place);
         }
     }
@@ -226,11 +229,12 @@ fn project_of(config: &Config, service: &Service, files: &[PathBuf]) -> String {
     let first = files.first().map(|file| root.join(file)).unwrap_or_default();
     let dir = first.parent().unwrap_or(root);
     let env = dir.join(".env");
-    let said = value_of(&env, "COMPOSE_PROJECT_NAME=");
-    let said = said.or_else(|| files.iter().rev().find_map(|f| value_of(&root.join(f), "name:")));
-    said.map(|said| expanded(&said, &text_of(&env).unwrap_or_default())).unwrap_or_else(|| {
-        name::normalised_project(&dir.file_name().unwrap_or_default().to_string_lossy())
-    })
+    let declared = value_of(&env, "COMPOSE_PROJECT_NAME=")
+        .or_else(|| files.iter().rev().find_map(|file| value_of(&root.join(file), "name:")));
+    match declared {
+        Some(name) => expanded(&name, &text_of(&env).unwrap_or_default()),
+        None => name::normalised_project(&dir.file_name().unwrap_or_default().to_string_lossy()),
+    }
 }
 
 fn text_of(path: &Path) -> Option<String> {
@@ -241,15 +245,15 @@ fn value_of(path: &Path, key: &str) -> Option<String> {
     value_in(&text_of(path)?, key).map(str::to_owned)
 }
 
-/// What follows `key` on a line that begins with it, without quotes and comment.
+/// Returns the rest of the line that begins with `key`, without quotes and comment.
 fn value_in<'t>(text: &'t str, key: &str) -> Option<&'t str> {
     let value = text.lines().find_map(|line| line.strip_prefix(key))?;
     let value = value.split(" #").next().unwrap_or(value).trim().trim_matches(['"', '\'']);
     (!value.is_empty()).then_some(value)
 }
 
-/// A value with what the text of an `.env` sets in the place of its variables, or their defaults. One that has
-/// neither stays as it is written, and so does the rest of what is too long for a name.
+/// Expands the variables in `value` from the text of an `.env` file, or from their defaults. A
+/// variable with neither is kept, and expansion stops at the length limit of a name.
 pub(super) fn expanded(value: &str, env: &str) -> String {
     let mut whole = String::new();
     let mut rest = value;
@@ -257,12 +261,9 @@ pub(super) fn expanded(value: &str, env: &str) -> String {
         && let Some((before, variable)) = rest.split_once('$')
     {
         whole.push_str(before);
-        let of_name = |text: &str| {
-            text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len())
-        };
         let braced = variable.strip_prefix('{').and_then(|inner| inner.split_once('}'));
-        let (inner, behind) = braced.unwrap_or_else(|| variable.split_at(of_name(variable)));
-        let (name, default) = inner.split_at(of_name(inner));
+        let (inner, behind) = braced.unwrap_or_else(|| variable.split_at(name_length(variable)));
+        let (name, default) = inner.split_at(name_length(inner));
         let default = default.strip_prefix(":-").or_else(|| default.strip_prefix('-'));
         match value_in(env, &format!("{name}=")).or(default) {
             Some(known) => whole.push_str(known),
@@ -271,4 +272,9 @@ pub(super) fn expanded(value: &str, env: &str) -> String {
         rest = behind;
     }
     whole + rest
+}
+
+/// Returns the length of the variable name at the start of `text`.
+fn name_length(text: &str) -> usize {
+    text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len())
 }

@@ -1,4 +1,4 @@
-//! What a field may hold: the kinds of values, their words for people and their JSON Schema.
+//! The types of configuration fields, with their names for people and their JSON Schema.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use super::json::{Node, Value};
 use super::value::choice::{SIGNALS, Thing, Whole};
 use super::value::{duration, size};
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Debug, Clone, Copy)]
-pub enum Kind {
+pub enum FieldType {
     /// Any text that is not empty.
     Text,
     /// `true` or `false`.
@@ -53,12 +53,12 @@ pub enum Kind {
     Window,
     /// `recreate`, `none`, `signal:NAME`.
     FilesAction,
-    /// Something that a stack asks of its host.
+    /// A privilege that a stack asks of its host.
     Ask,
     /// One of these words.
     Choice(&'static [&'static str]),
     /// A list of values of one kind.
-    List(&'static Kind),
+    List(&'static FieldType),
     /// Compose files, or lists of them.
     ComposeFiles,
     /// A list of objects, whose fields have their own rows.
@@ -74,47 +74,53 @@ pub enum Preset {
     Nothing,
     /// This value, as it would be written (without quotes if it is text).
     Is(&'static str),
-    /// What these words say; not one fixed value.
-    Said(&'static str),
+    /// A description of a default that is not one fixed value.
+    Described(&'static str),
 }
 
-impl Kind {
+impl FieldType {
     /// A duration of at least `min_s` seconds.
     #[must_use]
-    pub const fn duration(min_s: u64) -> Kind {
-        Kind::Duration(Duration::from_secs(min_s))
+    pub const fn duration(min_s: u64) -> FieldType {
+        FieldType::Duration(Duration::from_secs(min_s))
     }
 
-    /// What kind of JSON value is expected, for messages.
+    /// Names the expected JSON value, for messages.
     #[must_use]
     pub fn noun(&self) -> &'static str {
         match self {
-            Kind::Bool => "true or false",
-            Kind::Count(..) => "a whole number",
-            Kind::Duration(_) => "a duration like \"90s\"",
-            Kind::Size => "a size like \"1GiB\"",
-            Kind::List(_) | Kind::ComposeFiles => "a list",
-            Kind::Objects => "a list of objects",
+            FieldType::Bool => "true or false",
+            FieldType::Count(..) => "a whole number",
+            FieldType::Duration(_) => "a duration like \"90s\"",
+            FieldType::Size => "a size like \"1GiB\"",
+            FieldType::List(_) | FieldType::ComposeFiles => "a list",
+            FieldType::Objects => "a list of objects",
             _ => "text",
         }
     }
 
-    /// What it is, for the documentation.
+    /// Names the type, for the documentation.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
-            Kind::Text | Kind::Name | Kind::Project | Kind::Remote | Kind::Branch => "text",
-            Kind::Bool => "true or false",
-            Kind::Count(..) => "number",
-            Kind::Duration(_) => "duration",
-            Kind::Size => "size",
-            Kind::HostPath | Kind::RepoPath => "path",
-            Kind::GitUrl | Kind::Url | Kind::Address | Kind::EngineHost => "address",
-            Kind::Versions => "version range",
-            Kind::Schedule => "schedule",
-            Kind::Choice(_) | Kind::FilesAction => "choice",
-            Kind::Profile | Kind::HostGlob | Kind::Window | Kind::Ask => "text",
-            Kind::List(_) | Kind::ComposeFiles | Kind::Objects => "list",
+            FieldType::Text
+            | FieldType::Name
+            | FieldType::Project
+            | FieldType::Remote
+            | FieldType::Branch => "text",
+            FieldType::Bool => "true or false",
+            FieldType::Count(..) => "number",
+            FieldType::Duration(_) => "duration",
+            FieldType::Size => "size",
+            FieldType::HostPath | FieldType::RepoPath => "path",
+            FieldType::GitUrl | FieldType::Url | FieldType::Address | FieldType::EngineHost => {
+                "address"
+            }
+            FieldType::Versions => "version range",
+            FieldType::Schedule => "schedule",
+            FieldType::Choice(_) | FieldType::FilesAction => "choice",
+            FieldType::Profile | FieldType::HostGlob | FieldType::Window | FieldType::Ask => "text",
+            FieldType::List(_) | FieldType::ComposeFiles | FieldType::Objects => "list",
         }
     }
 
@@ -123,32 +129,36 @@ impl Kind {
     pub fn schema(&self) -> Json {
         let text = |pattern: &str| json!({"type": "string", "pattern": pattern});
         match self {
-            Kind::Bool => json!({"type": "boolean"}),
-            Kind::Count(min, max) => json!({"type": "integer", "minimum": min, "maximum": max}),
-            Kind::Duration(_) => text(r"^(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d))+)$"),
-            Kind::Size => {
+            FieldType::Bool => json!({"type": "boolean"}),
+            FieldType::Count(min, max) => {
+                json!({"type": "integer", "minimum": min, "maximum": max})
+            }
+            FieldType::Duration(_) => text(r"^(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d))+)$"),
+            FieldType::Size => {
                 let pattern = r"^(\d+\.?\d*|\.\d+) *(|B|kB|KB|MB|GB|TB|KiB|MiB|GiB|TiB)$";
                 json!({"type": ["string", "integer"], "pattern": pattern, "minimum": 0})
             }
-            Kind::Name => text(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"),
-            Kind::Project => text(r"^[a-z0-9][a-z0-9_-]*$"),
-            Kind::RepoPath => text(r"^[^/]"),
-            Kind::EngineHost => text(r"^unix:///"),
-            Kind::Url => text(r"^https?://[^\s]+$"),
-            Kind::HostGlob => text(r"^[A-Za-z0-9._*?-]+$"),
-            Kind::FilesAction => text(&format!("^(recreate|none|signal:({}))$", SIGNALS.join("|"))),
-            Kind::Ask => {
+            FieldType::Name => text(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"),
+            FieldType::Project => text(r"^[a-z0-9][a-z0-9_-]*$"),
+            FieldType::RepoPath => text(r"^[^/]"),
+            FieldType::EngineHost => text(r"^unix:///"),
+            FieldType::Url => text(r"^https?://[^\s]+$"),
+            FieldType::HostGlob => text(r"^[A-Za-z0-9._*?-]+$"),
+            FieldType::FilesAction => {
+                text(&format!("^(recreate|none|signal:({}))$", SIGNALS.join("|")))
+            }
+            FieldType::Ask => {
                 let (whole, things) = (Whole::WORDS.join("|"), Thing::WORDS.join("|"));
                 text(&format!("^({whole}|({things}):.+)$"))
             }
-            Kind::Choice(words) => json!({"enum": words}),
-            Kind::List(item) => json!({"type": "array", "items": item.schema()}),
-            Kind::ComposeFiles => {
-                let file = Kind::RepoPath.schema();
+            FieldType::Choice(words) => json!({"enum": words}),
+            FieldType::List(item) => json!({"type": "array", "items": item.schema()}),
+            FieldType::ComposeFiles => {
+                let file = FieldType::RepoPath.schema();
                 let inner = json!({"type": "array", "items": file, "minItems": 1});
                 json!({"type": "array", "minItems": 1, "items": {"anyOf": [file, inner]}})
             }
-            Kind::Objects => json!({"type": "array"}),
+            FieldType::Objects => json!({"type": "array"}),
             _ => json!({"type": "string", "minLength": 1}),
         }
     }
@@ -157,26 +167,30 @@ impl Kind {
     #[must_use]
     pub fn preset_json(&self, text: &str) -> Json {
         match self {
-            Kind::Bool | Kind::Count(..) | Kind::List(_) | Kind::ComposeFiles | Kind::Objects => {
-                serde_json::from_str(text).unwrap_or(Json::Null)
-            }
+            FieldType::Bool
+            | FieldType::Count(..)
+            | FieldType::List(_)
+            | FieldType::ComposeFiles
+            | FieldType::Objects => serde_json::from_str(text).unwrap_or(Json::Null),
             _ => Json::String(text.to_owned()),
         }
     }
 
-    /// Whether `node` says the same as the default `text`.
+    /// Returns true if `node` equals the default `text`.
     #[must_use]
     pub fn is_preset(&self, node: &Node, text: &str) -> bool {
         match (self, &node.value) {
-            (Kind::Bool, Value::Bool(said)) => said.to_string() == text,
-            (Kind::Count(..), Value::Number(said)) => *said == text,
-            (Kind::Duration(_), Value::Text(said)) => {
-                duration::parse(said) == duration::parse(text)
+            (FieldType::Bool, Value::Bool(written)) => written.to_string() == text,
+            (FieldType::Count(..), Value::Number(written)) => *written == text,
+            (FieldType::Duration(_), Value::Text(written)) => {
+                duration::parse(written) == duration::parse(text)
             }
-            (Kind::Size, Value::Text(said)) => size::parse(said) == size::parse(text),
-            (Kind::Size, Value::Number(said)) => size::parse(said) == size::parse(text),
-            (Kind::List(_) | Kind::Objects, Value::List(items)) => items.is_empty() && text == "[]",
-            (_, Value::Text(said)) => *said == text,
+            (FieldType::Size, Value::Text(written)) => size::parse(written) == size::parse(text),
+            (FieldType::Size, Value::Number(written)) => size::parse(written) == size::parse(text),
+            (FieldType::List(_) | FieldType::Objects, Value::List(items)) => {
+                items.is_empty() && text == "[]"
+            }
+            (_, Value::Text(written)) => *written == text,
             _ => false,
         }
     }

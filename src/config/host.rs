@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::config::read::{Found, Reader};
 use crate::config::value::choice::NotifyOn;
 use crate::config::value::url::HttpUrl;
-use crate::config::value::{Problem, git, path, plain};
+use crate::config::value::{ValueError, git, path, plain};
 
 /// The repository that is followed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,11 +27,11 @@ pub struct Repo {
     pub known_hosts_file: Option<PathBuf>,
     /// Access token for https.
     pub token_file: Option<PathBuf>,
-    /// Whose signature makes a commit deployable; anyone's if not said.
+    /// The keys whose signature makes a commit deployable. If unset, no signature is needed.
     pub allowed_signers: Option<PathBuf>,
-    /// Whether a rewritten branch is refused.
+    /// True if a rewritten branch is refused.
     pub fast_forward_only: bool,
-    /// Whether submodules are brought.
+    /// True if submodules are checked out.
     pub submodules: bool,
     /// Greatest delay of a fetch; each host has its own stable part of it.
     pub splay: Duration,
@@ -40,16 +40,16 @@ pub struct Repo {
 /// The engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Docker {
-    /// `unix://` address; that of the docker command if not said.
+    /// `unix://` address; by default that of the docker command.
     pub host: Option<String>,
-    /// Directory of docker's `config.json`; `DOCKER_CONFIG` or root's if not said.
+    /// Directory of docker's `config.json`; by default `DOCKER_CONFIG` or root's.
     pub config_dir: Option<PathBuf>,
 }
 
 /// The push-webhook listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {
-    /// Where it listens.
+    /// The address to listen on.
     pub address: SocketAddr,
     /// The shared secret.
     pub secret_file: PathBuf,
@@ -58,15 +58,15 @@ pub struct Listen {
 /// One receiver of notifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notify {
-    /// How it is reached.
+    /// The destination.
     pub target: NotifyTarget,
-    /// What it hears of.
+    /// The events that it receives.
     pub on: Vec<NotifyOn>,
     /// Text to send instead of the event.
     pub template: Option<String>,
 }
 
-/// How a receiver is reached.
+/// The destination of notifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotifyTarget {
     /// JSON POST.
@@ -80,18 +80,18 @@ pub enum NotifyTarget {
 pub struct Heartbeat {
     /// Asked with GET.
     pub url: HttpUrl,
-    /// How often.
+    /// Time between two requests.
     pub interval: Duration,
 }
 
-/// How much history is kept.
+/// Limits for stored history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
-    /// Nothing older.
+    /// Maximum age.
     pub age: Duration,
-    /// Not more files and records.
+    /// Maximum number of files and records.
     pub count: usize,
-    /// Not more bytes.
+    /// Maximum size.
     pub bytes: u64,
 }
 
@@ -122,7 +122,7 @@ pub fn read_state_dir(reader: &mut Reader, dir: &Path, repo_dir: &Path) -> PathB
         let state_dir = path::on_host(dir, text)?;
         if repo_dir.starts_with(&state_dir) || dir.starts_with(&state_dir) {
             let hint = "name a directory of its own, like /var/lib/renew";
-            return Err(Problem::new("holds the repository or this file", hint));
+            return Err(ValueError::new("holds the repository or this file", hint));
         }
         Ok(state_dir)
     });
@@ -135,7 +135,7 @@ pub fn read_docker(reader: &mut Reader, dir: &Path) -> Docker {
         plain(text)?;
         match text.strip_prefix("unix://") {
             Some(socket) if socket.starts_with('/') => Ok(text.to_owned()),
-            _ => Err(Problem::new(
+            _ => Err(ValueError::new(
                 format!("{text:?} is not a Unix socket"),
                 "write unix:// and an absolute path, like unix:///run/docker.sock",
             )),
@@ -150,7 +150,7 @@ pub fn read_socket(reader: &mut Reader, dir: &Path, state_dir: &Path) -> PathBuf
     let socket = reader.optional("control.socket", |text| {
         let socket = path::on_host(dir, text)?;
         match socket.as_os_str().len() > path::SOCKET_BYTES_MAX {
-            true => Err(Problem::new(
+            true => Err(ValueError::new(
                 format!(
                     "is longer than {} bytes, the most a socket may have",
                     path::SOCKET_BYTES_MAX
@@ -168,7 +168,7 @@ pub fn read_listen(reader: &mut Reader, dir: &Path) -> Option<Listen> {
     let address = reader.optional("listen.address", |text| {
         text.parse::<SocketAddr>().map_err(|_| {
             let message = format!("{text:?} is not an IP address with a port");
-            Problem::new(message, "write it like 127.0.0.1:9000 or [::1]:9000")
+            ValueError::new(message, "write it like 127.0.0.1:9000 or [::1]:9000")
         })
     });
     let secret_file = reader.optional("listen.secret_file", |text| path::on_host(dir, text));
@@ -176,7 +176,7 @@ pub fn read_listen(reader: &mut Reader, dir: &Path) -> Option<Listen> {
         (reader.find("listen.address"), reader.find("listen.secret_file"));
     match (has_address, has_secret) {
         (Some(found), None) => {
-            let problem = Problem::new("needs \"secret_file\"", "anyone could push without one");
+            let problem = ValueError::new("needs \"secret_file\"", "anyone could push without one");
             reader.sink.error(found.node.offset, found.path, problem);
         }
         (None, Some(found)) => {
@@ -213,14 +213,15 @@ fn read_receiver(entry: Found, outer: &mut Reader) -> Option<Notify> {
     let mut reader = Reader::of_entry(entry, None, "notify[].", outer.sink);
     let url = reader.optional("url", HttpUrl::parse_confidential);
     let command = reader.list("command", |text| plain(text).map(str::to_owned));
-    let every_event =
-        || NotifyOn::WORDS.iter().filter_map(|word| NotifyOn::parse(word).ok()).collect();
-    let on = reader.set("on", NotifyOn::parse).unwrap_or_else(every_event);
+    let on = reader.set("on", NotifyOn::parse).unwrap_or_else(|| {
+        NotifyOn::WORDS.iter().filter_map(|word| NotifyOn::parse(word).ok()).collect()
+    });
     let template = reader.optional("template", |text| Ok(text.to_owned()));
     let (offset, path) = (reader.offset(), reader.path().to_owned());
     let target = match (reader.find("url"), reader.find("command"), url, command) {
         (Some(_), Some(_), _, _) => {
-            let problem = Problem::new("has both \"url\" and \"command\"", "make it two entries");
+            let problem =
+                ValueError::new("has both \"url\" and \"command\"", "make it two entries");
             reader.sink.error(offset, path, problem);
             return None;
         }

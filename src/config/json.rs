@@ -8,7 +8,7 @@ use serde::Deserialize as _;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::value::Problem;
+use super::value::ValueError;
 
 /// Deeper than any configuration; every level is scanned once more, so depth costs time.
 const DEPTH_MAX: usize = 32;
@@ -18,7 +18,7 @@ const DEPTH_MAX: usize = 32;
 pub struct Node<'a> {
     /// Byte offset of the first character of the value.
     pub offset: usize,
-    /// What it is.
+    /// The value itself.
     pub value: Value<'a>,
 }
 
@@ -50,20 +50,20 @@ pub struct Member<'a> {
     pub node: Node<'a>,
 }
 
-/// Where the text stops being JSON, and why.
+/// The position at which the text stops being JSON, with the reason.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SyntaxError {
     /// Byte offset.
     pub offset: usize,
-    /// What is wrong there.
+    /// Description of the fault.
     pub message: String,
-    /// What to do about it.
+    /// Advice on fixing it.
     pub hint: Option<&'static str>,
 }
 
-impl From<SyntaxError> for Problem {
-    fn from(error: SyntaxError) -> Problem {
-        Problem { message: error.message, hint: error.hint.map(str::to_owned), within: None }
+impl From<SyntaxError> for ValueError {
+    fn from(error: SyntaxError) -> ValueError {
+        ValueError { message: error.message, hint: error.hint.map(str::to_owned), within: None }
     }
 }
 
@@ -101,7 +101,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// What this is, as a person would call it.
+    /// Names the type of the value, for messages.
     #[must_use]
     pub fn noun(&self) -> &'static str {
         match &self.value {
@@ -203,9 +203,9 @@ fn syntax_error(source: &str, start: usize, cause: &serde_json::Error) -> Syntax
         offset -= 1;
     }
     let full = cause.to_string();
-    let said = full.rsplit_once(" at line ").map_or(full.as_str(), |(said, _)| said);
+    let reason = full.rsplit_once(" at line ").map_or(full.as_str(), |(reason, _)| reason);
     let here = &source[offset..];
-    let (message, hint) = match said {
+    let (message, hint) = match reason {
         "key must be a string" if here.starts_with('}') => ("trailing comma", None),
         "expected value" | "key must be a string" if here.starts_with(['/', '#']) => {
             ("a comment is in it", Some("JSON has none; a key that starts with \"x-\" is yours"))
@@ -214,7 +214,7 @@ fn syntax_error(source: &str, start: usize, cause: &serde_json::Error) -> Syntax
         "EOF while parsing an object" => ("the file ends inside an object", None),
         "EOF while parsing a list" => ("the file ends inside a list", None),
         "EOF while parsing a string" => ("the file ends inside a text", None),
-        said => (said, None),
+        reason => (reason, None),
     };
     SyntaxError { offset, message: format!("not JSON: {message}"), hint }
 }

@@ -1,5 +1,5 @@
-//! The last configuration that loaded, kept in the state directory, so that a broken renew.json
-//! that lives in the repository can still be mended by a push. Reading it never writes.
+//! The last configuration that loaded, kept in the state directory, so that a push can still fix a
+//! broken renew.json in the repository. Reading it never writes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ const FILE: &str = "last-good-config.json";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastGood {
     version: u32,
-    /// Where the configuration was read from, absolute.
+    /// The absolute path that the configuration was read from.
     pub path: PathBuf,
     /// Its text.
     pub text: String,
@@ -30,7 +30,7 @@ pub struct LastGood {
 /// Stores a configuration that loaded from `path`. Writes only if it differs from what is stored.
 ///
 /// # Errors
-/// When the state directory cannot be made or written.
+/// Fails if the state directory cannot be created or written.
 pub fn store(state_dir: &Path, path: &Path, text: &str) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let copy = LastGood { version: VERSION, path: normal(&path), text: text.to_owned() };
@@ -53,16 +53,16 @@ pub fn load(state_dir: &Path) -> Option<LastGood> {
     (copy.version == VERSION).then_some(copy)
 }
 
-/// Where the state of a configuration that does not load may be, likeliest first: what the text
-/// still says about `state_dir` and `repo.dir`, then the default place beside the file.
+/// Guesses the state directory of a configuration that does not load, likeliest first: from
+/// `state_dir` and `repo.dir` in the broken text, then the default beside the file.
 #[must_use]
 pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
     let text = String::from_utf8_lossy(text);
     let dir = config_path.parent().unwrap_or(Path::new("/"));
-    let said = |key: &str| salvage(&text, key).and_then(|text| path::on_host(dir, &text).ok());
-    let of_repo = said("dir").map(|repo| repo.join(".renew"));
+    let path_at = |key: &str| salvage(&text, key).and_then(|text| path::on_host(dir, &text).ok());
+    let of_repo = path_at("dir").map(|repo| repo.join(".renew"));
     let mut dirs: Vec<PathBuf> =
-        [said("state_dir"), of_repo, Some(dir.join(".renew"))].into_iter().flatten().collect();
+        [path_at("state_dir"), of_repo, Some(dir.join(".renew"))].into_iter().flatten().collect();
     dirs.dedup();
     dirs
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 use crate::config::{Diagnostic, FILE_BYTES_MAX, Loaded, last_good, parse};
 use crate::sys::env;
 use crate::sys::path::normal;
@@ -13,10 +13,10 @@ use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name that is searched.
 const FILE_NAME: &str = "renew.json";
-/// Where the packages put it.
+/// The path that the packages use.
 const SYSTEM_FILE: &str = "/etc/renew/renew.json";
 
-/// Why a configuration could not be loaded.
+/// The failure to load a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadError {
     /// Everything that is wrong, at least one entry.
@@ -35,32 +35,33 @@ impl fmt::Display for LoadError {
 
 impl std::error::Error for LoadError {}
 
-/// What a run has to work with.
+/// The result of loading a configuration with the last good copy as a fallback.
 #[derive(Debug, Clone)]
-pub enum Outcome {
+pub enum LoadResult {
     /// The file loads.
     Good(Loaded),
     /// The file does not load; this is the copy that last did.
     LastGood {
         /// The copy.
         loaded: Loaded,
-        /// What is wrong with the file.
+        /// The errors in the file.
         errors: Vec<Diagnostic>,
     },
     /// The file does not load and there is no copy.
     Bad(Vec<Diagnostic>),
 }
 
-/// A configuration file, and whose it may be when root reads it.
+/// A configuration file, with the owners that root accepts for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigFile {
-    /// Where it is.
+    /// Its path.
     pub path: PathBuf,
     owners: Owners,
 }
 
 impl ConfigFile {
-    /// A file that somebody named. It may belong to the user who typed `sudo`: they vouch for it.
+    /// A file named on the command line. It may belong to the user who typed `sudo`, who vouches
+    /// for it.
     #[must_use]
     pub fn named(path: impl Into<PathBuf>) -> ConfigFile {
         ConfigFile {
@@ -69,8 +70,8 @@ impl ConfigFile {
         }
     }
 
-    /// Looks for renew.json from a directory upwards, then in `/etc/renew`. Nobody vouches for what is found, so
-    /// root reads it only if it is root's.
+    /// Searches for renew.json from a directory upwards, then in `/etc/renew`. Nobody vouches for
+    /// that file, so root reads it only if root owns it.
     #[must_use]
     pub fn find(start_dir: &Path) -> Option<ConfigFile> {
         let upwards = start_dir.ancestors().map(|dir| dir.join(FILE_NAME));
@@ -87,18 +88,18 @@ pub fn load(file: &ConfigFile) -> Result<Loaded, LoadError> {
     read(file).and_then(|text| parse(&text, &file.path)).map_err(|errors| LoadError { errors })
 }
 
-/// Loads a configuration file, or the copy that last loaded from this very path. Never writes:
-/// who runs with a good configuration stores it with [`last_good::store`].
+/// Loads a configuration file, or the copy that last loaded from the same path. Never writes: the
+/// caller stores a good configuration with [`last_good::store`].
 #[must_use]
-pub fn load_or_last_good(file: &ConfigFile) -> Outcome {
+pub fn load_or_last_good(file: &ConfigFile) -> LoadResult {
     let (path, text) = (&file.path, read(file));
     let errors = match text.as_deref().map_err(Clone::clone).and_then(|text| parse(text, path)) {
-        Ok(loaded) => return Outcome::Good(loaded),
+        Ok(loaded) => return LoadResult::Good(loaded),
         Err(errors) => errors,
     };
     match stored(path, &text.unwrap_or_default()) {
-        Some(loaded) => Outcome::LastGood { loaded, errors },
-        None => Outcome::Bad(errors),
+        Some(loaded) => LoadResult::LastGood { loaded, errors },
+        None => LoadResult::Bad(errors),
     }
 }
 
@@ -108,7 +109,7 @@ fn read(file: &ConfigFile) -> Result<Vec<u8>, Vec<Diagnostic>> {
         let problem = match error {
             ReadError::Distrusted(distrust) => {
                 let elsewhere = "copy it to /etc/renew, or run renew as the user who owns it";
-                Problem::new(distrust.why, distrust.fix.as_deref().unwrap_or(elsewhere))
+                ValueError::new(distrust.why, distrust.fix.as_deref().unwrap_or(elsewhere))
             }
             ReadError::Io(cause) => unreadable(&file.path, &cause),
         };
@@ -116,17 +117,18 @@ fn read(file: &ConfigFile) -> Result<Vec<u8>, Vec<Diagnostic>> {
     })
 }
 
-fn unreadable(path: &Path, cause: &io::Error) -> Problem {
+fn unreadable(path: &Path, cause: &io::Error) -> ValueError {
     match cause.kind() {
         io::ErrorKind::NotFound => {
-            Problem::new("does not exist", "name the configuration file with --config")
+            ValueError::new("does not exist", "name the configuration file with --config")
         }
-        io::ErrorKind::PermissionDenied => {
-            Problem::new("cannot be read: permission denied", "run renew as root or as its owner")
-        }
+        io::ErrorKind::PermissionDenied => ValueError::new(
+            "cannot be read: permission denied",
+            "run renew as root or as its owner",
+        ),
         _ if path.is_dir() => {
             let hint = format!("name the file in it, like {}", path.join(FILE_NAME).display());
-            Problem::new("is a directory", hint)
+            ValueError::new("is a directory", hint)
         }
         _ => format!("cannot be read: {cause}").into(),
     }

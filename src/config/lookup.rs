@@ -1,4 +1,4 @@
-//! Finding a service by its name, and what to say when there is none.
+//! Lookup of services by name and host, and of the root of the working tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -24,32 +24,32 @@ impl Config {
         self.services.iter().filter(move |service| service.runs_on(&host))
     }
 
-    /// Name and compose files of the services that are meant for this host, the files from the root of the
-    /// working tree.
+    /// Lists name and compose files of the services of this host, relative to the working tree.
     #[must_use]
     pub fn files_here(&self) -> BTreeMap<String, BTreeSet<String>> {
         let (top, dir) = (tree_top(&self.repo.dir), self.repo.dir.canonicalize());
         let dir = dir.unwrap_or_else(|_| self.repo.dir.clone());
         let base = dir.strip_prefix(&top).map(Path::to_path_buf).unwrap_or_default();
-        let of = |service: &Service| {
+        let mut services = BTreeMap::new();
+        for service in self.here() {
             let files = service.stacks.iter().flatten();
             let files = files.map(|file| base.join(file).to_string_lossy().into_owned());
-            (service.name.to_string(), files.collect())
-        };
-        self.here().map(of).collect()
+            services.insert(service.name.to_string(), files.collect());
+        }
+        services
     }
 
     /// The service of this name, if it is meant for this host.
     ///
     /// # Errors
-    /// When there is none, or it is not for this host.
+    /// Fails if there is no such service, or it is not for this host.
     pub fn service_here(&self, name: &str) -> Result<&Service, Problem> {
         self.here()
             .find(|service| service.name.as_str() == name)
             .ok_or_else(|| self.unknown(name).unwrap_or_else(|| not_for_this_host(name)))
     }
 
-    /// What to say of a name that no service has; nothing if one has it.
+    /// Returns the problem to report if no service has this name.
     #[must_use]
     pub fn unknown(&self, name: &str) -> Option<Problem> {
         if self.service(name).is_some() {
@@ -67,13 +67,13 @@ impl Config {
     }
 }
 
-/// Why nothing is done to a service that the configuration has.
+/// The problem of a service whose `hosts` exclude this host.
 fn not_for_this_host(name: &str) -> Problem {
     let message = format!("{name} is not for this host ({})", env::hostname());
     Problem::setup(Cause::Config, message, "see its `hosts` in renew.json")
 }
 
-/// Where the repository begins, links followed; `repo.dir` may be a directory inside it.
+/// Returns the real path of the working tree; `repo.dir` may be a directory inside it.
 #[must_use]
 pub fn tree_top(repo_dir: &Path) -> PathBuf {
     let dir = repo_dir.canonicalize().unwrap_or_else(|_| repo_dir.to_path_buf());

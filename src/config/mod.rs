@@ -1,9 +1,9 @@
 //! renew.json, from text with positions to validated types. [`parse`] is a pure function of the
 //! text and its path; only `load`, `last_good`, `lookup`, `disk` and `risks` read the disk.
 //!
-//! In reading order: [`fields`] is the one table of what exists; [`tree`] is JSON with positions;
-//! `shape` holds a document against the table; `read` gives typed access; `host`, `service`,
-//! `policy` and `stack` are what comes out; `cross` judges services against each other.
+//! In reading order: [`fields`] is the table of all fields; [`json`] parses with positions;
+//! `unknown_keys` checks a document against the table; `read` gives typed access; `host`,
+//! `service`, `policy` and `stack` build the result; `cross_checks` compares the services.
 
 use crate::sys::path::normal;
 use std::path::{Path, PathBuf};
@@ -12,15 +12,15 @@ use diagnostic::{Lines, Sink};
 use json::Node;
 use read::{Found, Reader};
 use stack::Mark;
-use value::{Problem, path};
+use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
 pub use host::{Docker, Heartbeat, Listen, Notify, NotifyTarget, Repo, Retention};
-pub use load::{ConfigFile, LoadError, Outcome, load, load_or_last_good};
+pub use load::{ConfigFile, LoadError, LoadResult, load, load_or_last_good};
 pub use lookup::tree_top;
 pub use peers::unreachable_peers;
-pub use place::{Place, Subject};
-pub use policy::{EffectivePolicy, PerService};
+pub use place::{Place, PlaceKind};
+pub use policy::EffectivePolicy;
 pub use service::{Health, Lease, Service, Timeouts, Verify};
 pub use value::choice::{
     FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure, Reason, RecreateOn,
@@ -68,15 +68,15 @@ pub struct Config {
     pub repo: Repo,
     /// Everything that must survive a restart.
     pub state_dir: PathBuf,
-    /// Whether every service is run once when the daemon starts.
+    /// True if every service is run once when the daemon starts.
     pub run_on_start: bool,
-    /// How log lines look.
+    /// The format of log lines.
     pub log_format: LogFormat,
     /// Services handled at the same time.
     pub workers: usize,
     /// The engine.
     pub docker: Docker,
-    /// Where the daemon listens.
+    /// The socket on which the daemon listens.
     pub control_socket: PathBuf,
     /// The webhook listener.
     pub listen: Option<Listen>,
@@ -84,7 +84,7 @@ pub struct Config {
     pub notify: Vec<Notify>,
     /// The dead man's switch.
     pub heartbeat: Option<Heartbeat>,
-    /// How much history is kept.
+    /// Limits for stored history.
     pub retention: Retention,
     /// No pull when less would be free under docker's root, in bytes.
     pub disk_floor_bytes: u64,
@@ -92,17 +92,16 @@ pub struct Config {
     pub services: Vec<Service>,
 }
 
-/// A configuration with what was noticed while reading it.
+/// A configuration with its source text and warnings.
 #[derive(Debug, Clone)]
 pub struct Loaded {
     /// The configuration.
     pub config: Config,
-    /// What it was made of.
+    /// The source text.
     pub text: String,
-    /// What works but should be looked at.
+    /// Findings that leave the configuration usable.
     pub warnings: Vec<Diagnostic>,
-    /// Where the text speaks of something outside it, in its order: for errors about files that
-    /// do not exist.
+    /// Positions of the values that later checks may report on, in the order of the text.
     pub places: Vec<Place>,
 }
 
@@ -118,7 +117,7 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
         let message = format!("is larger than {FILE_BYTES_MAX} bytes");
         return Err(vec![Diagnostic::of_file(path, message.into())]);
     }
-    let fail = |source: &str, offset: usize, path_in: &str, problem: Problem| {
+    let fail = |source: &str, offset: usize, path_in: &str, problem: ValueError| {
         let mut sink = Sink::default();
         sink.error(offset, path_in, problem);
         sink.finish(path, source).0
@@ -127,7 +126,7 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
         let good = text.get(..cause.valid_up_to()).unwrap_or_default();
         let source = std::str::from_utf8(good).unwrap_or_default();
         let message = "is not UTF-8 text from here on";
-        fail(source, source.len(), "", Problem::new(message, "save the file as UTF-8"))
+        fail(source, source.len(), "", ValueError::new(message, "save the file as UTF-8"))
     })?;
     let mut root =
         json::parse(source).map_err(|error| fail(source, error.offset, "", error.into()))?;
@@ -162,9 +161,9 @@ fn places(mut marks: Vec<Mark>, source: &str) -> Vec<Place> {
     placed.collect()
 }
 
-/// Whether the file is for another version of renew. Asked before anything else, because such a
-/// file may hold keys that this version cannot know.
-fn other_version<'a>(root: &'a Node<'a>) -> Option<(&'a Node<'a>, Problem)> {
+/// Returns an error if the file is for another version of renew. This is checked first, because
+/// such a file may hold keys that this version cannot know.
+fn other_version<'a>(root: &'a Node<'a>) -> Option<(&'a Node<'a>, ValueError)> {
     let node = root.get("requires")?;
     let range = semver::VersionReq::parse(node.text()?).ok()?;
     let own = semver::Version::parse(env!("CARGO_PKG_VERSION")).ok()?;
@@ -175,7 +174,7 @@ fn other_version<'a>(root: &'a Node<'a>) -> Option<(&'a Node<'a>, Problem)> {
     }
     let message = format!("this is renew {own}, the file is for {range}");
     let hint = "upgrade renew, or widen the range if the file does work with this version";
-    Some((node, Problem::new(message, hint)))
+    Some((node, ValueError::new(message, hint)))
 }
 
 fn read_document(
@@ -190,8 +189,8 @@ fn read_document(
     let services = read_services(root, &dir, sink, marks);
     let mut reader = Reader::of_document(root, sink);
     reader.optional("requires", |text| {
-        let bad = |cause| Problem::from(format!("{text:?} is not a range of versions: {cause}"));
-        semver::VersionReq::parse(text).map_err(bad)
+        semver::VersionReq::parse(text)
+            .map_err(|cause| format!("{text:?} is not a range of versions: {cause}").into())
     });
     let repo = host::read_repo(&mut reader, &dir);
     let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
@@ -214,11 +213,11 @@ fn read_document(
     })
 }
 
-/// So many values are read for what stands in `defaults`, once for each service: ten thousand services with
-/// some twenty each, and about a second.
+/// Limit for the values in `defaults` times the number of services, which each read them again: ten
+/// thousand services with some twenty values, about a second.
 const REPEATED_MAX: usize = 250_000;
 
-/// How many values there are in one, itself included.
+/// Counts the values in a node, itself included.
 fn count(node: &Node) -> usize {
     let below = node.members().iter().map(|member| &member.node).chain(node.items());
     1 + below.map(count).sum::<usize>()
@@ -245,7 +244,7 @@ fn read_services(
         None => document.missing("services"),
         Some(found) if found.node.items().is_empty() && found.node.noun() == "a list" => {
             let hint = "a service needs \"name\" and \"compose_files\"";
-            sink.error(found.node.offset, found.path, Problem::new("names no service", hint));
+            sink.error(found.node.offset, found.path, ValueError::new("names no service", hint));
         }
         Some(_) => {}
     }
@@ -254,7 +253,7 @@ fn read_services(
         let message =
             format!("has too much in it for {} services, which all repeat it", entries.len());
         let hint = "write long lists into the services that need them";
-        sink.error(node.offset, "defaults", Problem::new(message, hint));
+        sink.error(node.offset, "defaults", ValueError::new(message, hint));
         return None;
     }
     let mut services = Vec::with_capacity(entries.len());

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use super::value::privilege::Ask;
 
-/// A place in the text that speaks of something outside it.
+/// The position of a value that a later check may report on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     /// Index of the service.
     pub service: usize,
-    /// What it speaks of.
-    pub subject: Subject,
+    /// The meaning of the value.
+    pub subject: PlaceKind,
     /// Key path.
     pub path: String,
     /// Line, from 1.
@@ -19,19 +19,19 @@ pub struct Place {
     pub column: usize,
 }
 
-/// What is worth pointing at when something outside the text turns out wrong.
+/// The meaning of the value at a [`Place`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Subject {
+pub enum PlaceKind {
     /// A compose file, relative to `repo.dir`.
     ComposeFile(PathBuf),
     /// A script, relative to `repo.dir`.
     Script(PathBuf),
     /// The health settings of a service.
     Health,
-    /// When changes of a service may be made.
+    /// The windows of a service.
     Windows,
-    /// What a service may ask of the host.
+    /// The `contained` object of a service.
     Contained,
-    /// One thing that it may ask for.
+    /// One entry of `contained.allow`.
     Allowed(Ask),
 }

@@ -1,5 +1,5 @@
-//! How one compose service is treated: the settings of its service, with those of `per_service`
-//! laid over them.
+//! The settings that `per_service` may override for one compose service. Each needs an
+//! `overridable` row in the field table, and here a field and a line in [`read`].
 
 use std::collections::BTreeMap;
 
@@ -8,117 +8,86 @@ use crate::config::read::{Found, Reader};
 use crate::config::value::choice::{
     FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, RecreateOn,
 };
-use crate::config::value::name;
+use crate::config::value::{ValueError, name};
 
-/// What applies to one compose service.
+/// The settings that apply to one compose service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EffectivePolicy {
-    /// Change it, or only look.
+    /// The choice between applying and only reporting changes.
     pub mode: Mode,
-    /// Which drift leads to a recreate.
+    /// The kinds of drift that lead to a recreate.
     pub recreate_on: RecreateOn,
-    /// What a changed mounted file leads to.
+    /// The reaction to a changed mounted file.
     pub files_action: FilesAction,
-    /// Where the digest behind a tag is looked up.
+    /// The source for the digest behind a tag.
     pub image_check: ImageCheck,
-    /// What happens to a change that failed; nothing if nobody said.
+    /// The reaction to a failed change; `None` if it is not configured.
     pub on_failure: Option<OnFailure>,
-    /// What is started again.
+    /// The containers that are started again.
     pub heal: Heal,
 }
 
-/// What `per_service` says about one compose service; nothing where it says nothing.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PerService {
-    /// Change it, or only look.
-    pub mode: Option<Mode>,
-    /// Which drift leads to a recreate.
-    pub recreate_on: Option<RecreateOn>,
-    /// What a changed mounted file leads to.
-    pub files_action: Option<FilesAction>,
-    /// Where the digest behind a tag is looked up.
-    pub image_check: Option<ImageCheck>,
-    /// What happens to a change that failed.
-    pub on_failure: Option<OnFailure>,
-    /// What is started again.
-    pub heal: Option<Heal>,
-}
-
-impl EffectivePolicy {
-    /// This policy with what `over` says laid over it.
-    #[must_use]
-    pub fn overlaid(&self, over: &PerService) -> EffectivePolicy {
-        EffectivePolicy {
-            mode: over.mode.unwrap_or(self.mode),
-            recreate_on: over.recreate_on.unwrap_or(self.recreate_on),
-            files_action: over.files_action.clone().unwrap_or_else(|| self.files_action.clone()),
-            image_check: over.image_check.unwrap_or(self.image_check),
-            on_failure: over.on_failure.or(self.on_failure),
-            heal: over.heal.unwrap_or(self.heal),
-        }
-    }
-}
-
-/// Reads the settings that hold for the whole service.
-pub fn read(reader: &mut Reader) -> EffectivePolicy {
-    let preset = || [Reason::Image, Reason::Config, Reason::Files].into_iter().collect();
+/// Reads the settings of one object. Missing ones come from `base`, else from their defaults.
+pub fn read(reader: &mut Reader, base: Option<&EffectivePolicy>) -> EffectivePolicy {
     EffectivePolicy {
-        mode: reader.text("mode", Mode::parse),
-        recreate_on: recreate_on(reader).unwrap_or_else(preset),
-        files_action: reader.text("files_action", FilesAction::parse),
-        image_check: reader.text("image_check", ImageCheck::parse),
-        on_failure: reader.optional("on_failure", OnFailure::parse),
-        heal: reader.text("heal", Heal::parse),
+        mode: setting(reader, "mode", Mode::parse, base.map(|b| &b.mode)),
+        recreate_on: recreate_on(reader, base.map(|b| b.recreate_on)),
+        files_action: setting(
+            reader,
+            "files_action",
+            FilesAction::parse,
+            base.map(|b| &b.files_action),
+        ),
+        image_check: setting(
+            reader,
+            "image_check",
+            ImageCheck::parse,
+            base.map(|b| &b.image_check),
+        ),
+        on_failure: reader.optional("on_failure", OnFailure::parse).or_else(|| base?.on_failure),
+        heal: setting(reader, "heal", Heal::parse, base.map(|b| &b.heal)),
     }
 }
 
-/// Reads `per_service`, the service's own entries over those of `defaults`, key by key.
-pub fn read_per_service(reader: &mut Reader) -> BTreeMap<String, PerService> {
-    let mut all: BTreeMap<String, PerService> = BTreeMap::new();
-    for map in reader.find_both("per_service") {
-        let known =
-            map.node.members().iter().filter(|member| !unknown_keys::is_foreign(&member.key));
-        for member in known {
+/// Reads `per_service` over the policy of the `service`: first the entries of `defaults`, then the
+/// service's own.
+pub fn read_per_service(
+    reader: &mut Reader,
+    service: &EffectivePolicy,
+) -> BTreeMap<String, EffectivePolicy> {
+    let mut all = BTreeMap::new();
+    for map in reader.find_both("per_service").into_iter().rev() {
+        for member in map.node.members() {
+            if unknown_keys::is_foreign(&member.key) {
+                continue;
+            }
             let entry =
                 Found { node: &member.node, path: unknown_keys::join(&map.path, &member.key) };
-            let key = Found { node: &member.node, path: entry.path.clone() };
-            let named = reader.check(&key, name::compose_service(&member.key));
-            let said = read_entry(entry, reader);
-            if let Some(name) = named {
-                let into = all.entry(name).or_default();
-                *into = said.behind(std::mem::take(into));
+            let name = reader.check(&entry, name::compose_service(&member.key));
+            let mut inner = Reader::of_entry(entry, None, "services[].per_service.*.", reader.sink);
+            let policy = read(&mut inner, all.get(&*member.key).or(Some(service)));
+            if let Some(name) = name {
+                all.insert(name, policy);
             }
         }
     }
     all
 }
 
-fn read_entry(entry: Found, reader: &mut Reader) -> PerService {
-    let mut reader = Reader::of_entry(entry, None, "services[].per_service.*.", reader.sink);
-    PerService {
-        mode: reader.optional("mode", Mode::parse),
-        recreate_on: recreate_on(&mut reader),
-        files_action: reader.optional("files_action", FilesAction::parse),
-        image_check: reader.optional("image_check", ImageCheck::parse),
-        on_failure: reader.optional("on_failure", OnFailure::parse),
-        heal: reader.optional("heal", Heal::parse),
+fn setting<T: Clone + Default>(
+    reader: &mut Reader,
+    key: &str,
+    parse: fn(&str) -> Result<T, ValueError>,
+    inherited: Option<&T>,
+) -> T {
+    match inherited {
+        Some(value) => reader.optional(key, parse).unwrap_or_else(|| value.clone()),
+        None => reader.text(key, parse),
     }
 }
 
-fn recreate_on(reader: &mut Reader) -> Option<RecreateOn> {
-    reader.set("recreate_on", Reason::parse).map(|reasons| reasons.into_iter().collect())
-}
-
-impl PerService {
-    /// What `first` says, and this where it says nothing.
-    fn behind(self, first: PerService) -> PerService {
-        PerService {
-            mode: first.mode.or(self.mode),
-            recreate_on: first.recreate_on.or(self.recreate_on),
-            files_action: first.files_action.or(self.files_action),
-            image_check: first.image_check.or(self.image_check),
-            on_failure: first.on_failure.or(self.on_failure),
-            heal: first.heal.or(self.heal),
-        }
-    }
+fn recreate_on(reader: &mut Reader, inherited: Option<RecreateOn>) -> RecreateOn {
+    let preset = RecreateOn::from_iter([Reason::Image, Reason::Config, Reason::Files]);
+    let own = reader.set("recreate_on", Reason::parse).map(RecreateOn::from_iter);
+    own.or(inherited).unwrap_or(preset)
 }

@@ -1,16 +1,16 @@
-//! Typed access to the document: one call a field, by its path in the table. The table gives the
-//! kind, the bounds and the default; what is wrong goes to the sink and reading goes on.
+//! Typed access to the document, one call per field. The field table gives type, bounds and
+//! default. Errors go to the sink, and reading continues.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
 use std::time::Duration;
 
-use super::field_type::{Kind, Preset};
+use super::field_type::{FieldType, Preset};
 use super::json::{Node, Value};
 use super::unknown_keys::join;
 use crate::config::diagnostic::Sink;
 use crate::config::fields;
-use crate::config::value::{Problem, duration, size};
+use crate::config::value::{ValueError, duration, size};
 
 /// Reads the fields of one object of the document.
 #[derive(Debug)]
@@ -18,9 +18,9 @@ pub struct Reader<'a, 's> {
     own: Option<&'a Node<'a>>,
     shown: String,
     defaults: Option<&'a Node<'a>>,
-    /// What precedes the keys in the field table.
+    /// The prefix of the object's keys in the field table.
     prefix: &'static str,
-    /// Where problems go.
+    /// The collector of errors and warnings.
     pub sink: &'s mut Sink,
 }
 
@@ -55,7 +55,7 @@ impl<'a, 's> Reader<'a, 's> {
         &self.shown
     }
 
-    /// Where the object itself begins.
+    /// The byte offset of the object itself.
     #[must_use]
     pub fn offset(&self) -> usize {
         self.own.map_or(0, |node| node.offset)
@@ -80,14 +80,18 @@ impl<'a, 's> Reader<'a, 's> {
     pub fn optional<T>(
         &mut self,
         key: &str,
-        parse: impl Fn(&str) -> Result<T, Problem>,
+        parse: impl Fn(&str) -> Result<T, ValueError>,
     ) -> Option<T> {
         let found = self.find(key)?;
         self.parse(key, &found, parse)
     }
 
     /// A text with a default in the table.
-    pub fn text<T: Default>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Problem>) -> T {
+    pub fn text<T: Default>(
+        &mut self,
+        key: &str,
+        parse: impl Fn(&str) -> Result<T, ValueError>,
+    ) -> T {
         let preset = self.preset(key);
         self.optional(key, &parse).or_else(|| parse(preset).ok()).unwrap_or_default()
     }
@@ -95,7 +99,7 @@ impl<'a, 's> Reader<'a, 's> {
     /// A duration with its bounds and default in the table.
     pub fn duration(&mut self, key: &str) -> Duration {
         let least = match self.kind(key) {
-            Kind::Duration(least) => least,
+            FieldType::Duration(least) => least,
             _ => Duration::ZERO,
         };
         self.text(key, |text| {
@@ -119,7 +123,7 @@ impl<'a, 's> Reader<'a, 's> {
         bytes.or_else(|| size::parse(preset).ok()).unwrap_or_default()
     }
 
-    /// `true` or `false`, if it is said.
+    /// `true` or `false`, if the key is present.
     pub fn flag(&mut self, key: &str) -> Option<bool> {
         let found = self.find(key)?;
         match found.node.value {
@@ -134,17 +138,21 @@ impl<'a, 's> Reader<'a, 's> {
         self.flag(key).unwrap_or(preset)
     }
 
-    /// A whole number within the bounds of the table, if it is said.
+    /// A whole number within the bounds of the table, if the key is present.
     pub fn count(&mut self, key: &str) -> Option<u64> {
         let found = self.find(key)?;
         let Value::Number(number) = found.node.value else { return self.mismatch(key, &found) };
         let (min, max) = match self.kind(key) {
-            Kind::Count(min, max) => (min, max),
+            FieldType::Count(min, max) => (min, max),
             _ => (0, u64::MAX),
         };
         let within = number.parse().ok().filter(|count| (min..=max).contains(count));
-        let outside = || format!("{number} is not a whole number from {min} to {max}").into();
-        self.check(&found, within.ok_or_else(outside))
+        self.check(
+            &found,
+            within.ok_or_else(|| {
+                format!("{number} is not a whole number from {min} to {max}").into()
+            }),
+        )
     }
 
     /// A whole number with its default in the table.
@@ -153,11 +161,11 @@ impl<'a, 's> Reader<'a, 's> {
         self.count(key).unwrap_or(preset)
     }
 
-    /// A list of texts, if it is said. Items that do not parse are reported and left out.
+    /// A list of texts, if the key is present. Items that do not parse are reported and left out.
     pub fn list<T>(
         &mut self,
         key: &str,
-        parse: impl Fn(&str) -> Result<T, Problem>,
+        parse: impl Fn(&str) -> Result<T, ValueError>,
     ) -> Option<Vec<T>> {
         let found = self.find(key)?;
         let Value::List(items) = &found.node.value else { return self.mismatch(key, &found) };
@@ -173,11 +181,11 @@ impl<'a, 's> Reader<'a, 's> {
         Some(values)
     }
 
-    /// A list of texts in which none may stand twice.
+    /// A list of texts without duplicates.
     pub fn set<T>(
         &mut self,
         key: &str,
-        parse: impl Fn(&str) -> Result<T, Problem>,
+        parse: impl Fn(&str) -> Result<T, ValueError>,
     ) -> Option<Vec<T>> {
         let found = self.find(key)?;
         let mut seen = HashSet::new();
@@ -190,7 +198,7 @@ impl<'a, 's> Reader<'a, 's> {
         self.list(key, parse)
     }
 
-    /// The entries of a list of objects; entries that are no objects were reported by `shape`.
+    /// The entries of a list of objects. Other entries were reported by `unknown_keys`.
     pub fn objects(&mut self, key: &str) -> Vec<Found<'a>> {
         let Some(found) = self.find(key) else { return Vec::new() };
         let Value::List(items) = &found.node.value else {
@@ -198,8 +206,9 @@ impl<'a, 's> Reader<'a, 's> {
         };
         let entries = items.iter().enumerate();
         let objects = entries.filter(|(_, node)| matches!(node.value, Value::Object(_)));
-        let path = |index| format!("{}[{index}]", found.path);
-        objects.map(|(index, node)| Found { node, path: path(index) }).collect()
+        objects
+            .map(|(index, node)| Found { node, path: format!("{}[{index}]", found.path) })
+            .collect()
     }
 
     /// Reports a key that must be there and is not.
@@ -208,8 +217,8 @@ impl<'a, 's> Reader<'a, 's> {
         self.sink.error(offset, path, "is required");
     }
 
-    /// Reports what is wrong with a found value, at its place within the text if there is one.
-    pub fn check<T>(&mut self, found: &Found, result: Result<T, Problem>) -> Option<T> {
+    /// Returns the parsed value, or reports the error at its position in the text.
+    pub fn check<T>(&mut self, found: &Found, result: Result<T, ValueError>) -> Option<T> {
         match result {
             Ok(value) => Some(value),
             Err(problem) => {
@@ -217,7 +226,7 @@ impl<'a, 's> Reader<'a, 's> {
                     (Value::Text(Cow::Borrowed(_)), Some(within)) => within + 1,
                     _ => 0,
                 };
-                let problem = Problem { within: None, ..problem };
+                let problem = ValueError { within: None, ..problem };
                 self.sink.error(found.node.offset + inner, found.path.clone(), problem);
                 None
             }
@@ -228,7 +237,7 @@ impl<'a, 's> Reader<'a, 's> {
         &mut self,
         key: &str,
         found: &Found,
-        parse: impl Fn(&str) -> Result<T, Problem>,
+        parse: impl Fn(&str) -> Result<T, ValueError>,
     ) -> Option<T> {
         match found.node.text() {
             Some(text) => self.check(found, parse(text)),
@@ -242,9 +251,9 @@ impl<'a, 's> Reader<'a, 's> {
         self.check(found, Err(message.into()))
     }
 
-    fn kind(&self, key: &str) -> Kind {
+    fn kind(&self, key: &str) -> FieldType {
         let path = format!("{}{key}", self.prefix);
-        fields::find(&path).map_or(Kind::Text, |field| field.kind)
+        fields::find(&path).map_or(FieldType::Text, |field| field.kind)
     }
 
     /// The default of a field as the table writes it; empty if there is none.

@@ -1,4 +1,4 @@
-//! Setups that work, and let somebody else take over the host. They are warned about; nothing is refused here.
+//! Warnings about setups that work, but let somebody else take over the host. Refuses nothing.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -10,17 +10,17 @@ use crate::sys::fs::real;
 use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners};
 
-/// The way out of a mount that reaches a [`Sensitive`] directory.
+/// The resolution for a mount that reaches a [`Sensitive`] directory.
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
 
 /// Lists the risks of a configuration, each with the field that it is about.
 #[must_use]
-pub fn of(config: &Config) -> Vec<(&'static str, Problem)> {
+pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
     let mut risks = Vec::new();
     if config.repo.allowed_signers.is_none()
         && config.repo.url.as_deref().is_some_and(is_unprotected)
     {
-        let message = "the remote is reached without encryption: whoever is on the way decides what runs here";
+        let message = "the remote is reached without encryption: anyone on the network path can decide what runs here";
         let way_out = "use an https or ssh address, or set repo.allowed_signers";
         risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, way_out)));
     }
@@ -53,22 +53,22 @@ fn open_env_file(path: &Path) -> Option<Problem> {
 /// The directories whose content renew obeys: git's, and its own state.
 #[derive(Debug)]
 pub struct Sensitive {
-    /// What each is called, and its path without links.
+    /// Name and real path of each directory.
     directories: BTreeSet<(&'static str, PathBuf)>,
-    /// The control socket may lie in one of them, and is there to be used.
+    /// The control socket, which may be mounted even if it lies in one of them.
     socket: PathBuf,
 }
 
 impl Sensitive {
-    /// Those of a configuration whose repository has these git directories.
+    /// Collects the state directory of `config` and the given git directories.
     #[must_use]
-    pub fn of(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
+    pub fn new(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
         let mut directories = BTreeSet::from([("state", real(&config.state_dir))]);
         directories.extend(git_dirs.into_iter().map(|dir| ("git", real(&dir))));
         Sensitive { directories, socket: real(&config.control_socket) }
     }
 
-    /// Names those that a mount of `place`, a path without links, reaches in whole or in part.
+    /// Names the directories that a mount of the real path `place` reaches in whole or in part.
     #[must_use]
     pub fn reached_by(&self, place: &Path) -> Vec<String> {
         let place = normal(place);
@@ -82,8 +82,8 @@ impl Sensitive {
     }
 }
 
-/// Finds the paths that a compose file mounts, as far as its text tells without compose: `./a:/b`, `source: ./a`
-/// and `device: /a`. A relative one is relative to the project.
+/// Finds mounted paths in the text of a compose file, without compose: `./a:/b`, `source: ./a` and
+/// `device: /a`. Relative paths are relative to the project.
 pub(super) fn mounts_in(text: &str) -> BTreeSet<String> {
     let mut sources = BTreeSet::new();
     for line in text.replace("${PWD}", ".").replace("$PWD", ".").lines() {
@@ -94,7 +94,7 @@ pub(super) fn mounts_in(text: &str) -> BTreeSet<String> {
         {
             let source = match (before, word.split_once(":/")) {
                 ("source:" | "device:", _) => word,
-                // Behind another key stands a list of search paths, or the like.
+                // After any other key this is a list of search paths, or the like.
                 (key, _) if key.ends_with(':') && key != "volumes:" => "",
                 (_, Some((source, _))) => source,
                 (_, None) => "",

@@ -21,7 +21,7 @@ pub fn text() -> String {
     text + "\n"
 }
 
-fn of(shape: &Shape) -> Json {
+fn value_schema(shape: &Shape) -> Json {
     let mut schema = match &shape.items {
         Some(items) => {
             let mut entry = object(items);
@@ -56,10 +56,10 @@ fn of(shape: &Shape) -> Json {
 
 fn object(shape: &Shape) -> Json {
     let mut properties: Map<String, Json> =
-        shape.keys.iter().map(|(key, below)| ((*key).to_owned(), of(below))).collect();
+        shape.keys.iter().map(|(key, below)| ((*key).to_owned(), value_schema(below))).collect();
     properties.insert("$schema".to_owned(), json!(true));
     let rest = match &shape.any_key {
-        Some(any) => of(any),
+        Some(any) => value_schema(any),
         None => json!(false),
     };
     json!({

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::place::Subject;
+use super::place::PlaceKind;
 use super::value::choice::Mode;
 use super::value::privilege::Ask;
-use crate::config::policy::{self, EffectivePolicy, PerService};
+use crate::config::policy::{self, EffectivePolicy};
 use crate::config::read::Reader;
 use crate::config::stack::{self, Mark};
 use crate::config::value::choice::Whole;
@@ -15,7 +15,7 @@ use crate::config::value::glob::HostGlob;
 use crate::config::value::name::{self, ServiceName};
 use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
-use crate::config::value::{Problem, path, plain};
+use crate::config::value::{ValueError, path, plain};
 use crate::decide::schedule::Schedule;
 
 /// One service of this host.
@@ -25,41 +25,41 @@ pub struct Service {
     pub name: ServiceName,
     /// Its stacks in order; each is its compose files in order, relative to `repo.dir`.
     pub stacks: Vec<Vec<PathBuf>>,
-    /// On which hosts it exists; empty is everywhere. Ask [`Service::runs_on`].
+    /// The hosts on which it exists; all if empty. See [`Service::runs_on`].
     pub hosts: Vec<HostGlob>,
     /// Compose profiles to enable.
     pub profiles: Vec<String>,
-    /// When it is due.
+    /// The times at which it is run.
     pub schedule: Schedule,
     /// The schedule as it was written.
     pub schedule_text: String,
-    /// When changes may be made; empty is always.
+    /// The times at which changes are allowed; always if empty.
     pub windows: Vec<Window>,
-    /// What is done to its compose services, unless `per_service` says otherwise.
+    /// The policy of its compose services, except for those in `per_service`.
     pub policy: EffectivePolicy,
-    /// What is done otherwise to single compose services.
-    pub per_service: BTreeMap<String, PerService>,
+    /// The complete policy of each compose service that has overrides.
+    pub per_service: BTreeMap<String, EffectivePolicy>,
     /// Secret file for interpolation, absolute.
     pub env_file: Option<PathBuf>,
-    /// Compose project; compose's own choice if not said.
+    /// Compose project; by default compose's own choice.
     pub compose_project_name: Option<String>,
-    /// How long one answer about an image holds in the daemon.
+    /// Time for which the daemon reuses a registry's answer about an image.
     pub image_check_every: Duration,
-    /// Whether containers of compose services that left the stack are removed.
+    /// True if containers of compose services that left the stack are removed.
     pub remove_orphans: bool,
-    /// Who is asked before a running container stops.
+    /// The endpoints that are asked before a running container stops.
     pub health: Health,
     /// The lock shared with other hosts.
     pub lease: Option<Lease>,
-    /// When a change counts as good.
+    /// Time limits for verifying a change.
     pub verify: Verify,
     /// Run before anything stops; relative to `repo.dir`.
     pub pre_script: Option<PathBuf>,
     /// Run after a change; relative to `repo.dir`.
     pub clean_script: Option<PathBuf>,
-    /// What a commit may ask of the host, if not anything at all.
+    /// The privileges that a commit may ask of the host; `None` allows all.
     pub contained: Option<Vec<Ask>>,
-    /// Whether superseded images are removed.
+    /// True if superseded images are removed.
     pub prune_images: bool,
     /// Good releases kept.
     pub keep_releases: usize,
@@ -70,13 +70,13 @@ pub struct Service {
 /// Health endpoints of this host and its peers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Health {
-    /// This host's own.
+    /// The endpoint of this host.
     pub local_url: Option<HttpUrl>,
-    /// Those of all hosts; a host drops itself.
+    /// The endpoints of all hosts; a host skips its own.
     pub peer_urls: Vec<HttpUrl>,
     /// Fewer healthy peers refuse a restart.
     pub peers_required: usize,
-    /// Patience with one answer.
+    /// Timeout of one request.
     pub timeout: Duration,
 }
 
@@ -87,18 +87,18 @@ pub struct Lease {
     pub url: HttpUrl,
     /// Group within which slots are counted.
     pub group: String,
-    /// Holder; `<machine id>/<service>` if not said.
+    /// Holder; by default `<machine id>/<service>`.
     pub id: Option<String>,
 }
 
-/// When a change counts as good.
+/// Time limits for verifying a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Verify {
-    /// How long it may take to become good.
+    /// Time in which the containers must become healthy.
     pub timeout: Duration,
-    /// How long nothing may restart.
+    /// Time for which the run watches for restarts.
     pub soak: Duration,
-    /// For how long restarts still count against it.
+    /// Time for which restarts still count against the change.
     pub probation: Duration,
 }
 
@@ -116,45 +116,40 @@ pub struct Timeouts {
 }
 
 impl Service {
-    /// Whether the service exists on a host known by any of these names.
+    /// Returns true if the service exists on a host known by any of these names.
     #[must_use]
     pub fn runs_on(&self, hostnames: &[String]) -> bool {
-        let named = |glob: &HostGlob| hostnames.iter().any(|name| glob.matches(name));
-        self.hosts.is_empty() || self.hosts.iter().any(named)
+        self.hosts.is_empty()
+            || self.hosts.iter().any(|glob| hostnames.iter().any(|name| glob.matches(name)))
     }
 
-    /// The longest that a run of it may wait for anything.
+    /// Returns the longest of its timeouts.
     #[must_use]
     pub fn longest_wait(&self) -> Duration {
         let Timeouts { git, pull, up, script } = self.timeouts;
         [git, pull, up, script, self.verify.timeout].into_iter().max().unwrap_or_default()
     }
 
-    /// Whether scripts of the commit may run on the host.
+    /// Returns true if scripts of the commit may run on the host.
     #[must_use]
     pub fn may_run_scripts(&self) -> bool {
         self.contained.as_ref().is_none_or(|allow| allow.contains(&Ask::All(Whole::Scripts)))
     }
 
-    /// What applies to one of its compose services.
+    /// Returns the policy of one of its compose services.
     #[must_use]
     pub fn for_compose_service(&self, name: &str) -> EffectivePolicy {
-        match self.per_service.get(name) {
-            Some(over) => self.policy.overlaid(over),
-            None => self.policy.clone(),
-        }
+        self.per_service.get(name).unwrap_or(&self.policy).clone()
     }
 
-    /// Whether renew only looks on, whatever changes in a service.
+    /// Returns true if the service and all its compose services are in `observe` mode.
     #[must_use]
     pub fn is_observed(&self) -> bool {
-        let observes = |mode: Mode| mode == Mode::Observe;
-        observes(self.policy.mode)
-            && self.per_service.keys().all(|one| observes(self.for_compose_service(one).mode))
+        self.per_service.values().chain([&self.policy]).all(|policy| policy.mode == Mode::Observe)
     }
 }
 
-/// Reads one service. Nothing is returned if it has no usable name or schedule; why is in the sink.
+/// Reads one service. Without a usable name or schedule, reports the error and returns `None`.
 pub fn read(
     reader: &mut Reader,
     index: usize,
@@ -173,9 +168,9 @@ pub fn read(
     let pre_script = script(reader, "pre_script", index, marks);
     let clean_script = script(reader, "clean_script", index, marks);
     for (key, subject) in [
-        ("health", Subject::Health),
-        ("windows", Subject::Windows),
-        ("contained", Subject::Contained),
+        ("health", PlaceKind::Health),
+        ("windows", PlaceKind::Windows),
+        ("contained", PlaceKind::Contained),
     ] {
         if let Some(found) = reader.find(key) {
             let (path, offset) = (found.path, found.node.offset);
@@ -185,7 +180,7 @@ pub fn read(
     if let Some(found) = reader.find("contained.allow") {
         for (at, node) in found.node.items().iter().enumerate() {
             let Some(Ok(ask)) = node.text().map(Ask::parse) else { continue };
-            let (subject, path) = (Subject::Allowed(ask), format!("{}[{at}]", found.path));
+            let (subject, path) = (PlaceKind::Allowed(ask), format!("{}[{at}]", found.path));
             marks.push(Mark { service: index, subject, path, offset: node.offset });
         }
     }
@@ -202,8 +197,9 @@ pub fn read(
 pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Service> {
     let schedule = read_schedule(reader);
     let usable = schedule.is_some();
-    // Whatever is wrong with the schedule, what is wrong with the rest is told as well.
+    // Go on with the default after a bad schedule, so that other errors are reported too.
     let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
+    let policy = policy::read(reader, None);
     let service = Service {
         name: ServiceName::default(),
         stacks: Vec::new(),
@@ -212,8 +208,8 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         schedule_text: reader.text("schedule", |text| Ok(text.to_owned())),
         schedule,
         windows: reader.set("windows", window::parse).unwrap_or_default(),
-        policy: policy::read(reader),
-        per_service: policy::read_per_service(reader),
+        per_service: policy::read_per_service(reader, &policy),
+        policy,
         env_file: reader.optional("env_file", |text| path::on_host(config_dir, text)),
         compose_project_name: reader.optional("compose_project_name", name::compose_project),
         image_check_every: reader.duration("image_check_every"),
@@ -241,24 +237,25 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
 }
 
 fn read_schedule(reader: &mut Reader) -> Option<Schedule> {
-    let parsed = |text: &str| {
-        Schedule::parse(text).map_err(|error| Problem {
-            message: error.message,
-            hint: error.hint,
-            within: Some(error.offset),
-        })
-    };
     let Some(found) = reader.find("schedule") else {
-        return parsed(reader.preset("schedule")).ok();
+        return parse_schedule(reader.preset("schedule")).ok();
     };
-    let schedule = reader.optional("schedule", parsed)?;
+    let schedule = reader.optional("schedule", parse_schedule)?;
     for warning in schedule.warnings() {
         reader.sink.warning(found.node.offset, found.path.clone(), warning);
     }
     Some(schedule)
 }
 
-/// An empty list where `contained` is there and allows nothing.
+fn parse_schedule(text: &str) -> Result<Schedule, ValueError> {
+    Schedule::parse(text).map_err(|error| ValueError {
+        message: error.message,
+        hint: error.hint,
+        within: Some(error.offset),
+    })
+}
+
+/// Reads `contained.allow`. The list is empty if `contained` is present and allows nothing.
 fn read_contained(reader: &mut Reader) -> Option<Vec<Ask>> {
     reader.find("contained")?;
     Some(reader.set("contained.allow", Ask::parse).unwrap_or_default())
@@ -269,7 +266,7 @@ fn hosts(reader: &mut Reader) -> Vec<HostGlob> {
     if let (Some([]), Some(found)) = (hosts.as_deref(), reader.find("hosts"))
         && found.node.items().is_empty()
     {
-        let problem = Problem::new("names no host", "leave the key out for every host");
+        let problem = ValueError::new("names no host", "leave the key out for every host");
         reader.sink.error(found.node.offset, found.path, problem);
     }
     hosts.unwrap_or_default()
@@ -306,7 +303,7 @@ fn script(
 ) -> Option<PathBuf> {
     let file = reader.optional(key, path::in_repository)?;
     let found = reader.find(key)?;
-    let subject = Subject::Script(file.clone());
+    let subject = PlaceKind::Script(file.clone());
     marks.push(Mark { service, subject, path: found.path, offset: found.node.offset });
     Some(file)
 }

@@ -1,21 +1,21 @@
-//! Compose files and how they group into stacks. Paths are judged by their letters alone; whether
-//! the files exist is for `disk`.
+//! Compose files and their grouping into stacks. Paths are checked as text only; `disk` checks that
+//! the files exist.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::json::{Node, Value};
-use super::place::Subject;
+use super::place::PlaceKind;
 use crate::config::read::{Found, Reader};
-use crate::config::value::{Problem, path};
+use crate::config::value::{ValueError, path};
 
-/// Where the document speaks of something outside it.
+/// A [`Place`](super::Place) whose byte offset is not yet turned into line and column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mark {
     /// Index of the service.
     pub service: usize,
-    /// What it speaks of.
-    pub subject: Subject,
+    /// The meaning of the value.
+    pub subject: PlaceKind,
     /// Key path of the value.
     pub path: String,
     /// Byte offset of the value.
@@ -27,7 +27,7 @@ pub struct Mark {
 #[must_use]
 pub fn group(entries: Vec<Entry>) -> Vec<Vec<PathBuf>> {
     let mut stacks: Vec<Vec<PathBuf>> = Vec::new();
-    // Which stack the files of a directory are in.
+    // The index of the stack of each directory.
     let mut of_dir: HashMap<PathBuf, usize> = HashMap::new();
     for entry in entries {
         match entry {
@@ -63,11 +63,11 @@ pub fn read(reader: &mut Reader, service: usize, marks: &mut Vec<Mark>) -> Vec<V
     let hint = "write a list, like [\"compose.yml\"]";
     let Value::List(items) = &found.node.value else {
         let message = format!("expected a list, found {}", found.node.noun());
-        reader.sink.error(found.node.offset, found.path, Problem::new(message, hint));
+        reader.sink.error(found.node.offset, found.path, ValueError::new(message, hint));
         return Vec::new();
     };
     if items.is_empty() {
-        reader.sink.error(found.node.offset, found.path, Problem::new("is empty", hint));
+        reader.sink.error(found.node.offset, found.path, ValueError::new("is empty", hint));
         return Vec::new();
     }
     let mut entries = Vec::with_capacity(items.len());
@@ -113,11 +113,11 @@ fn read_file(
     };
     let file = reader.check(item, result)?;
     let (path, offset) = (item.path.clone(), item.node.offset);
-    marks.push(Mark { service, subject: Subject::ComposeFile(file.clone()), path, offset });
+    marks.push(Mark { service, subject: PlaceKind::ComposeFile(file.clone()), path, offset });
     Some(file)
 }
 
-/// A file twice in one stack, or a stack twice, is always a slip.
+/// Reports a file that is listed twice in one stack, and a stack that is listed twice.
 fn refuse_repeats(reader: &mut Reader, found: &Found, stacks: &[Vec<PathBuf>]) {
     let mut known = HashSet::new();
     for files in stacks {

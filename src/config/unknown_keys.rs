@@ -1,5 +1,5 @@
-//! The field table as a tree of keys, and the walk that holds a document against it: unknown keys,
-//! duplicate keys, objects where values belong, and fields that have no effect yet.
+//! The field table as a tree of keys, and the check of a document against it: unknown keys,
+//! duplicate keys, values where objects belong, and fields that have no effect yet.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -7,21 +7,21 @@ use std::sync::LazyLock;
 
 use super::diagnostic::Sink;
 use super::field_type::Preset;
-use super::fields::{FIELDS, Field, Status, find};
+use super::fields::{ConfigField, FIELDS, Status, find};
 use super::json::{Member, Node, Value};
-use super::value::Problem;
+use super::value::ValueError;
 use crate::nearest::nearest;
 
-/// What may stand at one place of the document.
+/// The allowed content at one position of the document.
 #[derive(Debug, Default, Clone)]
 pub struct Shape {
     /// The field, if a value stands here.
-    pub field: Option<&'static Field>,
+    pub field: Option<&'static ConfigField>,
     /// The known keys, if an object stands here.
     pub keys: BTreeMap<&'static str, Shape>,
-    /// What stands under any key, if every key is allowed.
+    /// The shape under any key, if every key is allowed.
     pub any_key: Option<Box<Shape>>,
-    /// What every item is, if a list of objects stands here.
+    /// The shape of each item, if this is a list of objects.
     pub items: Option<Box<Shape>>,
 }
 
@@ -33,7 +33,7 @@ pub const OWN_ONLY: &[&str] = &["name", "compose_files"];
 pub fn document() -> &'static Shape {
     static SHAPE: LazyLock<Shape> = LazyLock::new(|| {
         let mut root = Shape::default();
-        for field in FIELDS {
+        for field in FIELDS.iter() {
             root.insert(field);
         }
         let service = root.keys.get("services").and_then(|list| list.items.clone());
@@ -45,14 +45,14 @@ pub fn document() -> &'static Shape {
     &SHAPE
 }
 
-/// Whether a key is accepted everywhere and means nothing to renew.
+/// Returns true for a key that is accepted everywhere and ignored.
 #[must_use]
 pub fn is_foreign(key: &str) -> bool {
     key == "$schema" || key.starts_with("x-")
 }
 
 impl Shape {
-    fn insert(&mut self, field: &'static Field) {
+    fn insert(&mut self, field: &'static ConfigField) {
         let mut at = self;
         for part in field.path.split('.') {
             let (key, is_list) = match part.strip_suffix("[]") {
@@ -79,8 +79,8 @@ impl Shape {
     }
 }
 
-/// Holds a document against the table, and takes out of it what means nothing: whoever looks for a key looks
-/// through all that are there, and does so for every service.
+/// Checks a document against the table, and removes the keys that renew ignores: each key lookup is
+/// a linear search, repeated for every service.
 pub fn check(root: &mut Node, sink: &mut Sink) {
     walk(document(), root, "", sink);
 }
@@ -114,7 +114,7 @@ fn walk_members<'a>(shape: &Shape, members: &mut Vec<Member<'a>>, path: &str, si
         }
         let below = join(path, &member.key);
         if !seen.insert(member.key.clone()) {
-            let problem = Problem::new("is set twice", "keep one of the two");
+            let problem = ValueError::new("is set twice", "keep one of the two");
             sink.error(member.offset, below, problem);
             return false;
         }
@@ -130,7 +130,7 @@ fn walk_members<'a>(shape: &Shape, members: &mut Vec<Member<'a>>, path: &str, si
     });
 }
 
-/// A longer key is cut where it is shown: a path may be told a thousand times.
+/// Length at which a key is cut in messages, since a path may be repeated a thousand times.
 const KEY_CHARS_MAX: usize = 100;
 
 /// A key as it is shown.
@@ -153,29 +153,32 @@ pub fn join(path: &str, key: &str) -> String {
     if path.is_empty() { shown } else { format!("{path}.{shown}") }
 }
 
-fn unknown_key(shape: &Shape, path: &str, key: &str) -> Problem {
+fn unknown_key(shape: &Shape, path: &str, key: &str) -> ValueError {
     let message = format!("unknown key {:?}", shown(key));
     if path == "defaults" && OWN_ONLY.contains(&key) {
-        return Problem::new(message, format!("{key:?} belongs to each service, not to defaults"));
+        return ValueError::new(
+            message,
+            format!("{key:?} belongs to each service, not to defaults"),
+        );
     }
     if let Some(near) = nearest(key, shape.keys.keys().copied()) {
-        return Problem::new(message, format!("did you mean {near:?}?"));
+        return ValueError::new(message, format!("did you mean {near:?}?"));
     }
     let elsewhere = FIELDS.iter().find(|field| field.path.split(['.', '[']).any(|p| p == key));
     match elsewhere {
-        Some(field) => Problem::new(message, format!("there is a field {}", field.path)),
-        None => Problem::new(message, "keys of your own start with \"x-\""),
+        Some(field) => ValueError::new(message, format!("there is a field {}", field.path)),
+        None => ValueError::new(message, "keys of your own start with \"x-\""),
     }
 }
 
 /// Warns about a value that has no effect in this version.
-fn warn_if_idle(field: &'static Field, node: &Node, path: &str, sink: &mut Sink) {
+fn warn_if_idle(field: &'static ConfigField, node: &Node, path: &str, sink: &mut Sink) {
     if field.status == Status::Acted {
         return;
     }
     let preset = field.preset;
     let is_preset = matches!(preset, Preset::Is(text) if field.kind.is_preset(node, text));
-    // An idle list is said once, not again for the fields of its entries.
+    // A list without effect gets one warning, not another for each field of its entries.
     let in_idle_list = field.path.rsplit_once("[].").and_then(|(list, _)| find(list));
     if !is_preset && in_idle_list.is_none_or(|list| list.status == Status::Acted) {
         sink.warning(node.offset, path, format!("\"{path}\" is not acted on in this version"));

@@ -1,11 +1,11 @@
-//! Whether a service is ever due while one of its windows is open. Reads no clock: now is handed in.
+//! The warning about a schedule that never fires inside a window. Reads no clock.
 
 use std::path::Path;
 
 use chrono::{DateTime, TimeZone, Utc};
 
-use crate::config::value::Problem;
-use crate::config::{Diagnostic, Loaded, Subject};
+use crate::config::value::ValueError;
+use crate::config::{Diagnostic, Loaded, PlaceKind};
 use crate::decide::window::is_reached;
 
 /// Warns about every service whose schedule never fires while one of its windows is open.
@@ -17,7 +17,7 @@ pub fn missed_windows<Z: TimeZone>(
     zone: &Z,
 ) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
-    for place in loaded.places.iter().filter(|place| place.subject == Subject::Windows) {
+    for place in loaded.places.iter().filter(|place| place.subject == PlaceKind::Windows) {
         let Some(service) = loaded.config.services.get(place.service) else { continue };
         if is_reached(&service.windows, &service.schedule, now, zone) {
             continue;
@@ -25,7 +25,7 @@ pub fn missed_windows<Z: TimeZone>(
         let message = format!("its schedule ({}) never fires in a window", service.schedule_text);
         let hint = "changes wait for a run inside a window: without one they wait for ever; widen \
                     the window or let the schedule fire in it";
-        warnings.push(Diagnostic::of_place(file, place, Problem::new(message, hint)));
+        warnings.push(Diagnostic::of_place(file, place, ValueError::new(message, hint)));
     }
     warnings
 }

@@ -7,7 +7,7 @@ use crate::decide::plan::{Action, ImagePair, ServiceKey};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
-use crate::state::history::Evidence;
+use crate::state::history::ContainerEvidence;
 
 /// Log target of the lines that announce a step, as `service: step name (reason)`. The log on a
 /// terminal leaves the reason out, because the final table shows it.
@@ -72,7 +72,7 @@ pub struct Story {
     /// Files that compose read and git does not have.
     pub beside: Vec<String>,
     /// What was last heard of containers that went bad.
-    pub heard: Vec<Evidence>,
+    pub heard: Vec<ContainerEvidence>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
     /// Compose services of which more containers are declared than before.

@@ -3,7 +3,7 @@
 
 mod evidence;
 
-pub use evidence::{Evidence, LINES_MAX, bound, last_lines};
+pub use evidence::{ContainerEvidence, LINES_MAX, bound, last_lines};
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -177,7 +177,7 @@ pub struct HistoryEntry {
     pub actions: Vec<PastAction>,
     /// The targets that this run quarantined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub quarantined: Vec<QuarantinedTarget>,
+    pub quarantined: Vec<PastQuarantine>,
     /// Causes of the change other than the commit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<String>,
@@ -186,12 +186,12 @@ pub struct HistoryEntry {
     pub beside_git: bool,
     /// The last output of the containers that failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub evidence: Vec<Evidence>,
+    pub evidence: Vec<ContainerEvidence>,
 }
 
 /// A target that failed in a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuarantinedTarget {
+pub struct PastQuarantine {
     /// The compose project.
     pub project: String,
     /// The compose service.

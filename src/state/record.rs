@@ -123,7 +123,7 @@ impl Record {
     pub fn parse(text: &[u8], path: &Path) -> Result<Record, Problem> {
         let broken = |cause: String| {
             log::warn!(
-                "{} is broken ({cause}): what runs is adopted anew, nothing is restarted",
+                "{} is broken ({cause}): the running containers are adopted again, nothing is restarted",
                 path.display()
             );
             Record::default()

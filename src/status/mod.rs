@@ -62,7 +62,7 @@ impl HostStatus {
         status.live = live;
         status
             .warnings
-            .extend(risks::of(config).into_iter().map(|(_, risk)| Attention::from(risk)));
+            .extend(risks::list(config).into_iter().map(|(_, risk)| Attention::from(risk)));
         let state = StateDir::at(&config.state_dir);
         if let Err(problem) = state.check() {
             status.problems.push(problem);

@@ -107,7 +107,7 @@ pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
     }
     if let Some(pause) = &status.paused {
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-        let resolution = format!("`renew resume {name}` gives it back");
+        let resolution = format!("`renew resume {name}` ends the pause");
         let part =
             Attention::new(Some(name), "paused", format!("paused without an end{why}"), resolution);
         let forever = pause.until.is_none();
@@ -120,7 +120,7 @@ pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
     let unlike = status.record.unlike().map(|(compose_service, how)| {
         let message = format!("{compose_service} was made {how}: not as git declares");
         let resolution = format!(
-            "put into git what is to stay; `renew accept {name}` has it made as git declares"
+            "put into git what is to stay; `renew accept {name}` recreates it as git declares"
         );
         Attention::new(Some(name), "made_otherwise", message, resolution)
     });

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::cli::clients::clients;
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 use crate::config::value::privilege::Ask;
-use crate::config::{Config, Diagnostic, Loaded, Place, Service, Subject, tree_top};
+use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_top};
 use crate::reconcile::{asked_for, covers};
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
@@ -52,7 +52,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
             Err(problem) => {
                 let message =
                     format!("it is not known what the stacks ask for: {}", problem.message);
-                warn(Problem::new(message, problem.resolution.clone()));
+                warn(ValueError::new(message, problem.resolution.clone()));
                 // The needs are unknown, so no entry is reported as needless.
                 needed.push(service.contained.iter().flatten().cloned().collect());
                 continue;
@@ -61,7 +61,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
         asked.by_service[index] =
             contained(service).then(|| needed[index].iter().map(Ask::to_string).collect());
         if contained(service) && lies_in_the_tree(config) {
-            warn(Problem::new(
+            warn(ValueError::new(
                 "renew.json lies in the repository: whoever can push may change this as well",
                 "keep it outside, such as in /etc/renew/renew.json",
             ));
@@ -78,7 +78,7 @@ fn contained(service: &Service) -> bool {
 /// The position of a service's `contained` key in the file.
 fn place_of(loaded: &Loaded, service: usize) -> Option<&Place> {
     let mut places = loaded.places.iter();
-    places.find(|place| place.service == service && place.subject == Subject::Contained)
+    places.find(|place| place.service == service && place.subject == PlaceKind::Contained)
 }
 
 fn lies_in_the_tree(config: &Config) -> bool {
@@ -86,7 +86,7 @@ fn lies_in_the_tree(config: &Config) -> bool {
 }
 
 /// A warning if a compose service asks for privileges that are not allowed.
-fn refused(service: &Service, name: &str, asks: &BTreeSet<Ask>) -> Option<Problem> {
+fn refused(service: &Service, name: &str, asks: &BTreeSet<Ask>) -> Option<ValueError> {
     let allow = service.contained.as_deref().unwrap_or_default();
     let mut refused = Vec::new();
     for ask in asks {
@@ -96,14 +96,14 @@ fn refused(service: &Service, name: &str, asks: &BTreeSet<Ask>) -> Option<Proble
     }
     let message = format!("{name} will be refused: it asks for {}", refused.join(", "));
     let hint = "add that to \"allow\" if it is meant, or take it out of the compose file";
-    (!refused.is_empty()).then(|| Problem::new(message, hint))
+    (!refused.is_empty()).then(|| ValueError::new(message, hint))
 }
 
 /// Warnings for entries that no stack needs. An entry in `defaults` is shared by all services.
 fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagnostic> {
     let mut entries = Vec::new();
     for place in &loaded.places {
-        if let Subject::Allowed(allowed) = &place.subject {
+        if let PlaceKind::Allowed(allowed) = &place.subject {
             entries.push((place, needed[place.service].iter().any(|ask| covers(allowed, ask))));
         }
     }
@@ -111,7 +111,7 @@ fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagn
     for (place, _) in &entries {
         if !entries.iter().any(|(other, is_needed)| *is_needed && other.path == place.path) {
             let hint = "take it out: what is not needed can only be abused";
-            let problem = Problem::new("no stack asks for this", hint);
+            let problem = ValueError::new("no stack asks for this", hint);
             warnings.push(Diagnostic::of_place(file, place, problem));
         }
     }

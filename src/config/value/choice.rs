@@ -1,7 +1,7 @@
 //! Closed choices: each is one enum that owns its words, so that the parser, the schema and the
 //! documentation cannot disagree.
 
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 pub use crate::decide::plan::{FilesAction, Heal};
 use crate::nearest::nearest;
 
@@ -26,7 +26,7 @@ macro_rules! choices {
             ///
             /// # Errors
             /// Any other word, with the known ones.
-            pub fn parse(word: &str) -> Result<$name, Problem> {
+            pub fn parse(word: &str) -> Result<$name, ValueError> {
                 match word {
                     $($word => Ok($name::$variant),)+
                     _ => Err(unknown(word, $name::WORDS)),
@@ -37,7 +37,7 @@ macro_rules! choices {
 }
 
 choices! {
-    /// How log lines look.
+    /// The format of log lines.
     LogFormat {
         /// For people and the journal.
         #[default]
@@ -48,7 +48,7 @@ choices! {
 }
 
 choices! {
-    /// Whether a service is changed or only looked at.
+    /// The choice between applying and only reporting changes.
     Mode {
         /// Converge.
         #[default]
@@ -59,7 +59,7 @@ choices! {
 }
 
 choices! {
-    /// Where the digest behind a tag is looked up.
+    /// The source for the digest behind a tag.
     ImageCheck {
         /// In the registry.
         #[default]
@@ -70,9 +70,9 @@ choices! {
 }
 
 choices! {
-    /// What happens to a change that failed.
+    /// The reaction to a failed change.
     OnFailure {
-        /// The previous good release is put back.
+        /// Go back to the previous release.
         #[default]
         Rollback = "rollback",
         /// It stays: roll forward only.
@@ -96,14 +96,14 @@ choices! {
 }
 
 choices! {
-    /// What a notification can be about.
+    /// An event that can be notified.
     NotifyOn {
         /// A change was applied.
         #[default]
         Changed = "changed",
         /// A run failed.
         Failed = "failed",
-        /// A change was undone.
+        /// A change was rolled back.
         RolledBack = "rolled_back",
         /// The gate or the lease said no.
         Refused = "refused",
@@ -123,7 +123,7 @@ choices! {
 }
 
 choices! {
-    /// What a stack may ask of its host as a whole.
+    /// A host privilege that takes no name.
     Whole {
         /// All that root has.
         #[default]
@@ -150,7 +150,7 @@ choices! {
 }
 
 choices! {
-    /// Of what kind a single thing is that a stack may ask of its host.
+    /// The kind of a host privilege that names one resource.
     Thing {
         /// A file or folder, with all below it.
         #[default]
@@ -184,12 +184,12 @@ choices! {
     }
 }
 
-/// Which kinds of drift lead to a recreate.
+/// The kinds of drift that lead to a recreate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RecreateOn(u8);
 
 impl RecreateOn {
-    /// Whether this drift leads to a recreate.
+    /// Returns true if this kind of drift leads to a recreate.
     #[must_use]
     pub fn contains(self, reason: Reason) -> bool {
         self.0 & (1 << reason as u8) != 0
@@ -217,7 +217,7 @@ impl Heal {
     ///
     /// # Errors
     /// Fails for any other word.
-    pub fn parse(word: &str) -> Result<Heal, Problem> {
+    pub fn parse(word: &str) -> Result<Heal, ValueError> {
         let mut all = [Heal::All, Heal::Crashed, Heal::Nothing].into_iter();
         all.find(|heal| heal.word() == word).ok_or_else(|| unknown(word, Heal::WORDS))
     }
@@ -228,7 +228,7 @@ impl FilesAction {
     ///
     /// # Errors
     /// Any other word, or a signal that is not in [`SIGNALS`].
-    pub fn parse(word: &str) -> Result<FilesAction, Problem> {
+    pub fn parse(word: &str) -> Result<FilesAction, ValueError> {
         match (word, word.strip_prefix("signal:")) {
             ("recreate", _) => Ok(FilesAction::Recreate),
             ("none", _) => Ok(FilesAction::Nothing),
@@ -241,7 +241,7 @@ impl FilesAction {
     }
 }
 
-fn unknown(word: &str, known: &[&str]) -> Problem {
+fn unknown(word: &str, known: &[&str]) -> ValueError {
     let bare = word.to_ascii_lowercase();
     let upper = word.trim_start_matches("SIG").to_ascii_uppercase();
     let meant = known.iter().copied().find(|k| *k == bare || *k == upper);
@@ -249,7 +249,7 @@ fn unknown(word: &str, known: &[&str]) -> Problem {
         Some(near) => format!("did you mean {near:?}? Known: {}", known.join(", ")),
         None => format!("known: {}", known.join(", ")),
     };
-    Problem::new(format!("{word:?} is not a choice here"), hint)
+    ValueError::new(format!("{word:?} is not a choice here"), hint)
 }
 
 #[cfg(test)]

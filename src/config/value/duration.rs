@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 use crate::decide::duration::parse_ns;
 
 /// Longer than any sensible setting, and far from every overflow downstream.
@@ -13,25 +13,21 @@ const NS_MAX: u128 = DAYS_MAX * 24 * 3_600 * 1_000_000_000;
 ///
 /// # Errors
 /// Text that is not a duration, is negative, or is longer than a hundred years.
-pub fn parse(text: &str) -> Result<Duration, Problem> {
+pub fn parse(text: &str) -> Result<Duration, ValueError> {
     if text == "0" {
         return Ok(Duration::ZERO);
     }
     if text.starts_with('-') {
         return Err("a duration cannot be negative".into());
     }
-    let bad = || {
+    let Ok(total_ns) = parse_ns(text) else {
         let hint = "write a number and a unit (d, h, m, s, ms), like \"90s\" or \"1h30m\"";
-        Problem::new(format!("{text:?} is not a duration"), hint)
+        return Err(ValueError::new(format!("{text:?} is not a duration"), hint));
     };
-    let too_long = || Problem::from(format!("{text:?} is longer than {DAYS_MAX} days"));
-    let total_ns = parse_ns(text).map_err(|_| bad())?;
-    if total_ns > NS_MAX {
-        return Err(too_long());
+    match u64::try_from(total_ns) {
+        Ok(ns) if total_ns <= NS_MAX => Ok(Duration::from_nanos(ns)),
+        Ok(_) | Err(_) => Err(format!("{text:?} is longer than {DAYS_MAX} days").into()),
     }
-    let seconds = u64::try_from(total_ns / 1_000_000_000).map_err(|_| too_long())?;
-    let nanoseconds = u32::try_from(total_ns % 1_000_000_000).map_err(|_| too_long())?;
-    Ok(Duration::new(seconds, nanoseconds))
 }
 
 /// The shortest exact text for a duration in whole units of `d`, `h`, `m`, `s`, `ms`.

@@ -1,7 +1,7 @@
-//! What is handed to git: addresses, remote names and branch names. A value that git could take
-//! for an option, a helper program or another ref never passes.
+//! Values that are passed to git: addresses, remote names and branch names. A value that git could
+//! take for an option, a helper program or another ref is refused.
 
-use crate::config::value::{Problem, plain};
+use crate::config::value::{ValueError, plain};
 
 /// The transports that renew lets git use.
 const SCHEMES: &[&str] = &["https", "http", "ssh", "git", "file"];
@@ -11,32 +11,32 @@ const SCHEMES: &[&str] = &["https", "http", "ssh", "git", "file"];
 ///
 /// # Errors
 /// An option, a transport helper (`ext::…`), an unknown scheme, or a relative path.
-pub fn repository_url(text: &str) -> Result<String, Problem> {
+pub fn repository_url(text: &str) -> Result<String, ValueError> {
     let forms = "write https://host/path, ssh://user@host/path, user@host:path or /absolute/path";
     plain(text)?;
     if text.starts_with('-') {
-        return Err(Problem::new("begins with \"-\": git would take it for an option", forms));
+        return Err(ValueError::new("begins with \"-\": git would take it for an option", forms));
     }
     if text.chars().any(char::is_whitespace) {
-        return Err(Problem::new("holds a blank", forms));
+        return Err(ValueError::new("holds a blank", forms));
     }
     if let Some((scheme, rest)) = text.split_once("://") {
         let host = rest.split('/').next().unwrap_or_default();
         let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
         return if !SCHEMES.contains(&scheme) {
             let known = format!("known schemes: {}", SCHEMES.join(", "));
-            Err(Problem::new("uses a scheme that is not known", known))
+            Err(ValueError::new("uses a scheme that is not known", known))
         } else if rest.is_empty() || host.is_empty() && scheme != "file" {
-            Err(Problem::new("names no host", forms))
+            Err(ValueError::new("names no host", forms))
         } else if host.starts_with('-') {
-            Err(Problem::new("has a host that begins with \"-\"", forms))
+            Err(ValueError::new("has a host that begins with \"-\"", forms))
         } else {
             Ok(text.to_owned())
         };
     }
     if text.contains("::") {
         let message = "names a transport helper, which could run any program";
-        return Err(Problem::new(message, forms));
+        return Err(ValueError::new(message, forms));
     }
     let scp_like = text.split_once(':').is_some_and(|(host, path)| {
         let bare = host.rsplit_once('@').map_or(host, |(_, bare)| bare);
@@ -45,23 +45,23 @@ pub fn repository_url(text: &str) -> Result<String, Problem> {
     if scp_like || text.starts_with('/') {
         return Ok(text.to_owned());
     }
-    Err(Problem::new("is not the address of a repository", forms))
+    Err(ValueError::new("is not the address of a repository", forms))
 }
 
 /// Checks the name of a branch, short form.
 ///
 /// # Errors
-/// What `git check-ref-format --branch` refuses, and full refs.
-pub fn branch(text: &str) -> Result<String, Problem> {
+/// Full refs, and names that `git check-ref-format --branch` refuses.
+pub fn branch(text: &str) -> Result<String, ValueError> {
     if text.starts_with("refs/") {
         let short = text.trim_start_matches("refs/heads/");
-        return Err(Problem::new(
+        return Err(ValueError::new(
             format!("{text:?} is a full ref"),
             format!("write the short name, like {short:?}"),
         ));
     }
     if text == "HEAD" {
-        return Err(Problem::new("\"HEAD\" is not a branch", "name the branch to follow"));
+        return Err(ValueError::new("\"HEAD\" is not a branch", "name the branch to follow"));
     }
     ref_name(text, "branch")
 }
@@ -69,13 +69,13 @@ pub fn branch(text: &str) -> Result<String, Problem> {
 /// Checks the name of a remote.
 ///
 /// # Errors
-/// What cannot stand in `refs/remotes/<name>/`.
-pub fn remote(text: &str) -> Result<String, Problem> {
+/// Names that are invalid in `refs/remotes/<name>/`.
+pub fn remote(text: &str) -> Result<String, ValueError> {
     ref_name(text, "remote")
 }
 
 /// The rules of git-check-ref-format(1), in short.
-fn ref_name(text: &str, what: &str) -> Result<String, Problem> {
+fn ref_name(text: &str, what: &str) -> Result<String, ValueError> {
     let bad = |why: &str| Err(format!("{text:?} cannot be the name of a {what}: {why}").into());
     let parts_ok = text.split('/').all(|part| {
         let starts = !part.is_empty() && !part.starts_with('.');

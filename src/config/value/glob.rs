@@ -1,7 +1,7 @@
 //! Host name patterns: `*` stands for any characters, `?` for one. Letter case does not matter, as
 //! in host names.
 
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 
 /// A checked pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,16 +12,16 @@ impl HostGlob {
     ///
     /// # Errors
     /// Any character that is neither one of host names nor `*` nor `?`.
-    pub fn parse(text: &str) -> Result<HostGlob, Problem> {
-        let allowed = |b: u8| b.is_ascii_alphanumeric() || b".-_*?".contains(&b);
-        if text.is_empty() || !text.bytes().all(allowed) {
+    pub fn parse(text: &str) -> Result<HostGlob, ValueError> {
+        let is_valid = text.bytes().all(|b| b.is_ascii_alphanumeric() || b".-_*?".contains(&b));
+        if text.is_empty() || !is_valid {
             let hint = "letters, digits, \".\", \"-\", \"_\", and \"*\" or \"?\" as wildcards";
-            return Err(Problem::new(format!("{text:?} is not a host name pattern"), hint));
+            return Err(ValueError::new(format!("{text:?} is not a host name pattern"), hint));
         }
         Ok(HostGlob(text.to_ascii_lowercase()))
     }
 
-    /// Whether the pattern is the name of one host.
+    /// Returns true if the pattern has no wildcard.
     #[must_use]
     pub fn is_literal(&self) -> bool {
         !self.0.contains(['*', '?'])
@@ -33,13 +33,13 @@ impl HostGlob {
         &self.0
     }
 
-    /// Whether a host of this name is meant. Linear in practice, quadratic at worst.
+    /// Returns true if the pattern matches `host`. Linear in practice, quadratic at worst.
     #[must_use]
     pub fn matches(&self, host: &str) -> bool {
         let (pattern, host) = (self.0.as_bytes(), host.to_ascii_lowercase());
         let host = host.as_bytes();
         let (mut p, mut h) = (0, 0);
-        // Where to go on when the last star has to take one character more.
+        // The positions to resume at if the last star has to match one more character.
         let mut retry: Option<(usize, usize)> = None;
         while h < host.len() {
             match pattern.get(p) {

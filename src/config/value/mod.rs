@@ -12,43 +12,43 @@ pub mod size;
 pub mod url;
 pub mod window;
 
-/// What is wrong with a value, and what to do about it.
+/// The error in a configuration value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Problem {
-    /// What is wrong.
+pub struct ValueError {
+    /// Description of the fault.
     pub message: String,
-    /// What to do about it.
+    /// Advice on fixing it.
     pub hint: Option<String>,
-    /// Where in the text, in bytes, if it is not the text as a whole.
+    /// Byte offset of the fault in the value; `None` for the value as a whole.
     pub within: Option<usize>,
 }
 
-impl Problem {
-    /// A problem with a way out.
-    pub fn new(message: impl Into<String>, hint: impl Into<String>) -> Problem {
-        Problem { message: message.into(), hint: Some(hint.into()), within: None }
+impl ValueError {
+    /// An error with a hint.
+    pub fn new(message: impl Into<String>, hint: impl Into<String>) -> ValueError {
+        ValueError { message: message.into(), hint: Some(hint.into()), within: None }
     }
 }
 
-impl From<&str> for Problem {
-    fn from(message: &str) -> Problem {
-        Problem { message: message.to_owned(), hint: None, within: None }
+impl From<&str> for ValueError {
+    fn from(message: &str) -> ValueError {
+        ValueError { message: message.to_owned(), hint: None, within: None }
     }
 }
 
-impl From<String> for Problem {
-    fn from(message: String) -> Problem {
-        Problem { message, hint: None, within: None }
+impl From<String> for ValueError {
+    fn from(message: String) -> ValueError {
+        ValueError { message, hint: None, within: None }
     }
 }
 
-/// Fails on what no text of a configuration may hold: nothing at all, and control characters.
+/// Applies the checks that every text of a configuration must pass.
 ///
 /// # Errors
 /// Empty text, or a control character in it.
-pub fn plain(text: &str) -> Result<&str, Problem> {
+pub fn plain(text: &str) -> Result<&str, ValueError> {
     if text.is_empty() {
-        Err(Problem::new("is empty", "leave the key out if it is not needed"))
+        Err(ValueError::new("is empty", "leave the key out if it is not needed"))
     } else if text.chars().any(char::is_control) {
         Err("holds a control character".into())
     } else {

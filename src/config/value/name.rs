@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 
 /// Long enough for any name, short enough for a file name in the state directory.
 const CHARS_MAX: usize = 128;
@@ -17,7 +17,7 @@ impl ServiceName {
     ///
     /// # Errors
     /// Any other text.
-    pub fn parse(text: &str) -> Result<ServiceName, Problem> {
+    pub fn parse(text: &str) -> Result<ServiceName, ValueError> {
         checked(text, "a name").map(|name| ServiceName(name.to_owned()))
     }
 
@@ -38,7 +38,7 @@ impl fmt::Display for ServiceName {
 ///
 /// # Errors
 /// Any text that compose itself would not take (`^[a-zA-Z0-9._-]+$` in its schema).
-pub fn compose_service(text: &str) -> Result<String, Problem> {
+pub fn compose_service(text: &str) -> Result<String, ValueError> {
     match text.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
         true if !text.is_empty() => Ok(text.to_owned()),
         _ => Err(format!("{text:?} cannot be the name of a compose service").into()),
@@ -49,7 +49,7 @@ pub fn compose_service(text: &str) -> Result<String, Problem> {
 ///
 /// # Errors
 /// Any other text.
-pub fn profile(text: &str) -> Result<String, Problem> {
+pub fn profile(text: &str) -> Result<String, ValueError> {
     if text == "*" { Ok(text.to_owned()) } else { checked(text, "a profile").map(str::to_owned) }
 }
 
@@ -57,7 +57,7 @@ pub fn profile(text: &str) -> Result<String, Problem> {
 ///
 /// # Errors
 /// Anything but lower case letters, digits, `-` and `_`, starting with a letter or digit.
-pub fn compose_project(text: &str) -> Result<String, Problem> {
+pub fn compose_project(text: &str) -> Result<String, ValueError> {
     let normal = normalised_project(text);
     if !text.is_empty() && normal == text {
         return Ok(normal);
@@ -65,12 +65,12 @@ pub fn compose_project(text: &str) -> Result<String, Problem> {
     let message = format!("{text:?} is not a compose project name");
     let rule = "lower case letters, digits, \"-\" and \"_\", starting with a letter or digit";
     Err(match normal.is_empty() {
-        true => Problem::new(message, rule),
-        false => Problem::new(message, format!("{rule}, like {normal:?}")),
+        true => ValueError::new(message, rule),
+        false => ValueError::new(message, format!("{rule}, like {normal:?}")),
     })
 }
 
-/// What compose makes of a directory name when nobody names the project.
+/// Derives a project name from a directory name, as compose does.
 #[must_use]
 pub fn normalised_project(directory: &str) -> String {
     let kept = directory.to_ascii_lowercase();
@@ -79,7 +79,7 @@ pub fn normalised_project(directory: &str) -> String {
     kept.trim_start_matches(['-', '_']).to_owned()
 }
 
-fn checked<'a>(text: &'a str, what: &str) -> Result<&'a str, Problem> {
+fn checked<'a>(text: &'a str, what: &str) -> Result<&'a str, ValueError> {
     let rule = "letters, digits, \".\", \"_\" and \"-\", starting with a letter or digit";
     let allowed = text.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
     let starts_well = text.bytes().next().is_some_and(|b| b.is_ascii_alphanumeric());
@@ -88,7 +88,7 @@ fn checked<'a>(text: &'a str, what: &str) -> Result<&'a str, Problem> {
     } else if allowed && starts_well {
         Ok(text)
     } else {
-        Err(Problem::new(format!("{text:?} is not {what}"), rule))
+        Err(ValueError::new(format!("{text:?} is not {what}"), rule))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::value::{Problem, plain};
+use crate::config::value::{ValueError, plain};
 use crate::sys::path::normal;
 
 /// Longest address of a Unix socket: `sun_path` of unix(7) less its final NUL.
@@ -13,10 +13,10 @@ pub const SOCKET_BYTES_MAX: usize = 107;
 ///
 /// # Errors
 /// Empty text, control characters, and `~`, which only shells expand.
-pub fn on_host(base: &Path, text: &str) -> Result<PathBuf, Problem> {
+pub fn on_host(base: &Path, text: &str) -> Result<PathBuf, ValueError> {
     plain(text)?;
     if text == "~" || text.starts_with("~/") {
-        return Err(Problem::new("\"~\" is not expanded", "write the path in full"));
+        return Err(ValueError::new("\"~\" is not expanded", "write the path in full"));
     }
     Ok(normal(&base.join(text)))
 }
@@ -25,17 +25,17 @@ pub fn on_host(base: &Path, text: &str) -> Result<PathBuf, Problem> {
 ///
 /// # Errors
 /// An absolute path, one that climbs out, or the directory itself.
-pub fn in_repository(text: &str) -> Result<PathBuf, Problem> {
+pub fn in_repository(text: &str) -> Result<PathBuf, ValueError> {
     plain(text)?;
     let path = Path::new(text);
     if path.is_absolute() {
         let hint = "write the path relative to repo.dir; only files of the repository are deployed";
-        return Err(Problem::new(format!("{text:?} is an absolute path"), hint));
+        return Err(ValueError::new(format!("{text:?} is an absolute path"), hint));
     }
     let clean = normal(path);
     if clean.starts_with("..") {
         let hint = "write a path below repo.dir, or set repo.dir to a directory further up";
-        return Err(Problem::new(format!("{text:?} leaves the repository"), hint));
+        return Err(ValueError::new(format!("{text:?} leaves the repository"), hint));
     }
     if clean.starts_with(".git") || clean.starts_with(".renew") {
         return Err(format!("{text:?} is not a file of the repository").into());

@@ -1,11 +1,11 @@
-//! What a stack asks of its host beyond its own tree, networks and volumes: the entries of `contained.allow`.
-//! Text in, value out; whether a stack may have it is decided elsewhere.
+//! The entries of `contained.allow`: privileges beyond a stack's own tree, networks and volumes.
+//! Only parses them; granting is decided elsewhere.
 
 use std::fmt;
 use std::path::Path;
 
 use super::choice::{Thing, Whole};
-use super::{Problem, plain};
+use super::{ValueError, plain};
 use crate::nearest::nearest;
 use crate::sys::path::normal;
 
@@ -55,12 +55,12 @@ const CAPABILITIES: &[&str] = &[
     "WAKE_ALARM",
 ];
 
-/// Something that a stack asks of its host.
+/// A privilege that a stack asks of its host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ask {
-    /// All of this.
+    /// A privilege without a name.
     All(Whole),
-    /// One thing of a kind, by its name.
+    /// Access to one named resource.
     One(Thing, String),
 }
 
@@ -85,8 +85,8 @@ impl Ask {
     /// Parses `privileged`, `cap:NET_ADMIN`, `path:/srv/media` and the like.
     ///
     /// # Errors
-    /// Words that mean nothing, with the nearest that does; a path that is not absolute.
-    pub fn parse(text: &str) -> Result<Ask, Problem> {
+    /// An unknown word, with the nearest known one; a path that is not absolute.
+    pub fn parse(text: &str) -> Result<Ask, ValueError> {
         plain(text)?;
         if let Ok(whole) = Whole::parse(text) {
             return Ok(Ask::All(whole));
@@ -108,7 +108,10 @@ impl Ask {
             }
             Thing::Path | Thing::Device if !name.starts_with('/') => {
                 let message = format!("{name:?} is not an absolute path");
-                Err(Problem::new(message, format!("write it like \"{}:/srv/media\"", thing.word())))
+                Err(ValueError::new(
+                    message,
+                    format!("write it like \"{}:/srv/media\"", thing.word()),
+                ))
             }
             Thing::Path | Thing::Device => {
                 let clean = normal(Path::new(name));
@@ -119,20 +122,20 @@ impl Ask {
     }
 }
 
-fn no_capability(said: &str, name: &str) -> Problem {
+fn no_capability(written: &str, name: &str) -> ValueError {
     let near = nearest(name, CAPABILITIES.iter().copied());
     let hint = near.map(|near| format!("did you mean \"cap:{near}\"?"));
     let hint = hint.unwrap_or_else(|| "capabilities(7) lists them".to_owned());
-    Problem::new(format!("{said:?} is not a capability"), hint)
+    ValueError::new(format!("{written:?} is not a capability"), hint)
 }
 
-/// What is said of an entry that means nothing.
-fn unknown(text: &str) -> Problem {
+/// Builds the error for an unknown entry, with a suggestion.
+fn unknown(text: &str) -> ValueError {
     let (kind, name) = text.split_once(':').unwrap_or((text, ""));
     let (bare, upper) = (kind.to_ascii_lowercase(), kind.to_ascii_uppercase());
     let near = |words: &[&'static str]| nearest(&bare, words.iter().copied());
     let meant = match near(Whole::WORDS) {
-        // What has a name behind it is more likely one thing than all.
+        // An entry with a name after the colon more likely means one resource.
         Some(word) if name.is_empty() => Some(word.to_owned()),
         _ if text.starts_with('/') => Some(format!("path:{text}")),
         _ if CAPABILITIES.contains(&upper.trim_start_matches("CAP_")) => {
@@ -149,7 +152,7 @@ fn unknown(text: &str) -> Problem {
         Some(kind) => format!("a name belongs behind {kind:?}; {known}"),
         None => known,
     };
-    Problem::new(format!("{text:?} is nothing that a stack could ask for"), hint)
+    ValueError::new(format!("{text:?} is nothing that a stack could ask for"), hint)
 }
 
 #[cfg(test)]
@@ -192,8 +195,8 @@ mod tests {
             ("frobnicate", "known: privileged, "),
             ("", "leave the key out"),
         ] {
-            let said = Ask::parse(text).unwrap_err().hint.unwrap_or_default();
-            assert!(said.contains(hint), "{text}: {said}");
+            let written = Ask::parse(text).unwrap_err().hint.unwrap_or_default();
+            assert!(written.contains(hint), "{text}: {written}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Sizes in bytes: `1GiB` (binary), `500MB` (decimal), or a plain number of bytes.
 
-use crate::config::value::Problem;
+use crate::config::value::ValueError;
 use crate::decide::duration::scaled;
 
 const UNITS: &[(&str, u128)] = &[
@@ -21,10 +21,10 @@ const UNITS: &[(&str, u128)] = &[
 ///
 /// # Errors
 /// Text that is not a size, or does not fit 64 bits.
-pub fn parse(text: &str) -> Result<u64, Problem> {
+pub fn parse(text: &str) -> Result<u64, ValueError> {
     let bad = || {
         let hint = "write a number and a unit (KiB, MiB, GiB, kB, MB, GB), like \"64MiB\"";
-        Problem::new(format!("{text:?} is not a size"), hint)
+        ValueError::new(format!("{text:?} is not a size"), hint)
     };
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);

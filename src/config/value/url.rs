@@ -4,7 +4,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
-use crate::config::value::{Problem, plain};
+use crate::config::value::{ValueError, plain};
 
 /// A checked `http://` or `https://` address.
 #[derive(Clone, PartialEq, Eq)]
@@ -18,20 +18,19 @@ impl HttpUrl {
     ///
     /// # Errors
     /// Another scheme, no host, a bad port, blanks or control characters.
-    pub fn parse(text: &str) -> Result<HttpUrl, Problem> {
+    pub fn parse(text: &str) -> Result<HttpUrl, ValueError> {
         let forms = "write http://host:port/path or https://host/path";
         plain(text)?;
         if text.chars().any(char::is_whitespace) {
-            return Err(Problem::new("holds a blank", forms));
+            return Err(ValueError::new("holds a blank", forms));
         }
         let rest = match text.split_once("://") {
             Some(("http" | "https", rest)) => rest,
-            _ => return Err(Problem::new("is not an http or https address", forms)),
+            _ => return Err(ValueError::new("is not an http or https address", forms)),
         };
         let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
         let authority = &rest[..end];
         let place = authority.rsplit_once('@').map_or(authority, |(_, place)| place);
-        let is_of_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
         let (host, port, is_host) = match place.strip_prefix('[').and_then(|v6| v6.split_once(']'))
         {
             Some((host, after)) => {
@@ -41,17 +40,17 @@ impl HttpUrl {
             None => {
                 let (host, port) =
                     place.split_once(':').map_or((place, None), |(h, p)| (h, Some(p)));
-                (host, port, host.chars().all(is_of_name))
+                (host, port, host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)))
             }
         };
         if host.is_empty() {
-            return Err(Problem::new("names no host", forms));
+            return Err(ValueError::new("names no host", forms));
         }
         if !is_host {
-            return Err(Problem::new("has a host with characters that no host name has", forms));
+            return Err(ValueError::new("has a host with characters that no host name has", forms));
         }
         if port.is_some_and(|port| port.parse::<u16>().is_err()) {
-            return Err(Problem::new("has a port that is not a number below 65536", forms));
+            return Err(ValueError::new("has a port that is not a number below 65536", forms));
         }
         Ok(HttpUrl { text: text.to_owned(), host: host.to_ascii_lowercase() })
     }
@@ -60,10 +59,10 @@ impl HttpUrl {
     ///
     /// # Errors
     /// As [`HttpUrl::parse`], and plain http to another host.
-    pub fn parse_confidential(text: &str) -> Result<HttpUrl, Problem> {
+    pub fn parse_confidential(text: &str) -> Result<HttpUrl, ValueError> {
         let url = HttpUrl::parse(text)?;
         if url.text.starts_with("http://") && !url.is_loopback() {
-            return Err(Problem::new("plain http leaves this host", "use https://"));
+            return Err(ValueError::new("plain http leaves this host", "use https://"));
         }
         Ok(url)
     }
@@ -80,7 +79,7 @@ impl HttpUrl {
         &self.host
     }
 
-    /// Whether the host is this host by its very name: `localhost`, 127.0.0.0/8 or `::1`.
+    /// Returns true if the host is `localhost`, in 127.0.0.0/8, or `::1`.
     #[must_use]
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())

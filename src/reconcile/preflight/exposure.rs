@@ -41,7 +41,7 @@ impl Exposure {
 /// Lists the exposures of some stacks, wherever the links of the commit and of this host lead.
 #[must_use]
 pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
-    let sensitive = Sensitive::of(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()]);
+    let sensitive = Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()]);
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
     for stack in stacks {
         let model = stack.model();

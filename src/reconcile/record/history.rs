@@ -15,7 +15,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport, Story};
 use crate::secrets::hide;
 use crate::state::history::{
-    HistoryEntry, ImageChange, PastAction, PendingService, QuarantinedTarget, RunEnding, RunStatus,
+    HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunEnding, RunStatus,
     StoredProblem, UncheckedImage,
 };
 use crate::state::{History, Record, ServiceLock, StateDir, pass_problems};
@@ -91,12 +91,12 @@ fn waits(action: &Action) -> Option<PendingService> {
 }
 
 /// What failed in a run that `began` then, and is remembered.
-fn failed(record: &Record, began: DateTime<Utc>) -> Vec<QuarantinedTarget> {
+fn failed(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantine> {
     let mut failed = Vec::new();
     for (project, services) in &record.quarantine {
         for (name, list) in services {
             let of_run = list.iter().filter(|one| one.since >= began);
-            failed.extend(of_run.map(|one| QuarantinedTarget {
+            failed.extend(of_run.map(|one| PastQuarantine {
                 project: project.clone(),
                 compose_service: name.clone(),
                 reason: one.reason.clone(),

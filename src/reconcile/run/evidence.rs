@@ -11,7 +11,7 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::looping;
 use crate::reconcile::verify::Verdict;
 use crate::secrets::{self, Secrets};
-use crate::state::history::{Evidence, LINES_MAX, bound, last_lines};
+use crate::state::history::{ContainerEvidence, LINES_MAX, bound, last_lines};
 
 /// So many containers of one run are asked; what fails together fails for one reason.
 const CONTAINERS_MAX: usize = 5;
@@ -59,8 +59,8 @@ impl Run<'_> {
         &self,
         wanted: &[ServiceKey],
         sight: &Observation,
-        known: &[Evidence],
-    ) -> Vec<Evidence> {
+        known: &[ContainerEvidence],
+    ) -> Vec<ContainerEvidence> {
         let is_known = |key: &ServiceKey| {
             known
                 .iter()
@@ -120,7 +120,7 @@ fn end_of(text: &str) -> &str {
 
 /// What was heard, with the secrets hidden before anything is cut: also those that the container was given, for it
 /// may be older than what is declared, and know a password that has been changed since.
-fn evidence(container: &Container, words: &LogTail) -> Evidence {
+fn evidence(container: &Container, words: &LogTail) -> ContainerEvidence {
     let mut given = Secrets::default();
     let variables = words.given.0.iter().filter_map(|one| one.split_once('='));
     variables.for_each(|(name, value)| given.add_variable(name, value));
@@ -134,7 +134,7 @@ fn evidence(container: &Container, words: &LogTail) -> Evidence {
         Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
         None => output.is_empty().then(|| "it wrote nothing".to_owned()),
     };
-    Evidence {
+    ContainerEvidence {
         project: container.project.clone(),
         compose_service: container.compose_service.clone(),
         container: secrets::hide(&container.name),

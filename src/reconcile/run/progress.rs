@@ -10,7 +10,7 @@ use crate::reconcile::preflight::Doomed;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::verify::Verdicts;
-use crate::state::history::Evidence;
+use crate::state::history::ContainerEvidence;
 
 /// What a run did so far.
 pub struct Deeds {
@@ -37,7 +37,7 @@ pub struct Deeds {
     /// What became of it.
     pub verdicts: Verdicts,
     /// What was last heard of what went bad.
-    pub heard: Vec<Evidence>,
+    pub heard: Vec<ContainerEvidence>,
 }
 
 impl Deeds {

@@ -11,7 +11,7 @@ const BYTES_MAX: usize = 12 << 10;
 
 /// The last output of a failed container. All fields are safe to print.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Evidence {
+pub struct ContainerEvidence {
     /// The compose project.
     pub project: String,
     /// The compose service.
@@ -29,7 +29,7 @@ pub struct Evidence {
     pub silent: Option<String>,
 }
 
-impl Evidence {
+impl ContainerEvidence {
     fn bytes(&self) -> usize {
         self.output.iter().chain(&self.health).map(|line| line.len() + 1).sum()
     }
@@ -53,8 +53,8 @@ fn cut(line: &str) -> String {
 }
 
 /// Drops the oldest lines until the total fits the limit. Each container keeps its last line.
-pub fn bound(all: &mut [Evidence]) {
-    while all.iter().map(Evidence::bytes).sum::<usize>() > BYTES_MAX {
+pub fn bound(all: &mut [ContainerEvidence]) {
+    while all.iter().map(ContainerEvidence::bytes).sum::<usize>() > BYTES_MAX {
         let Some(most) = all.iter_mut().max_by_key(|evidence| evidence.bytes()) else { return };
         let longer = match most.output.len() >= most.health.len() {
             true => &mut most.output,
@@ -69,7 +69,7 @@ pub fn bound(all: &mut [Evidence]) {
 
 #[cfg(test)]
 mod tests {
-    use super::{BYTES_MAX, Evidence, LINE_BYTES_MAX, LINES_MAX, bound, last_lines};
+    use super::{BYTES_MAX, ContainerEvidence, LINE_BYTES_MAX, LINES_MAX, bound, last_lines};
 
     #[test]
     fn the_last_lines_are_kept_within_bounds() {
@@ -80,10 +80,13 @@ mod tests {
         assert!(long[0].len() <= LINE_BYTES_MAX + '…'.len_utf8() && long[0].ends_with("ü…"));
 
         let wide = vec!["x".repeat(LINE_BYTES_MAX); LINES_MAX];
-        let one = |output: &[String]| Evidence { output: output.to_vec(), ..Evidence::default() };
+        let one = |output: &[String]| ContainerEvidence {
+            output: output.to_vec(),
+            ..ContainerEvidence::default()
+        };
         let mut all = vec![one(&wide), one(&wide), one(&["short".to_owned()])];
         bound(&mut all);
-        assert!(all.iter().map(Evidence::bytes).sum::<usize>() <= BYTES_MAX);
+        assert!(all.iter().map(ContainerEvidence::bytes).sum::<usize>() <= BYTES_MAX);
         assert!(all[0].output.len() > 5 && all[1].output.len() > 5, "both keep their end");
         assert_eq!(all[2].output, ["short"]);
         let mut many = vec![one(&wide[..1]); 100];
