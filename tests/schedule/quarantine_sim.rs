@@ -30,7 +30,7 @@ struct Host {
     git: BTreeMap<String, String>,
     /// Definition, whether it runs, and which container it is.
     runs: BTreeMap<String, (String, bool, u64)>,
-    /// The release in force: definition and container.
+    /// The current release: definition and container.
     record: BTreeMap<String, (String, u64)>,
     failed: AllFailed,
     made: u64,
@@ -99,7 +99,7 @@ impl Host {
     fn waits(&self) -> Waits {
         let declared = self.desired(|name| self.git.get(name).cloned());
         let of = waits(&self.failed, &declared, None, DateTime::<Utc>::UNIX_EPOCH);
-        Waits { all: None, of }
+        Waits { all: None, by_service: of }
     }
 
     fn plan(&self) -> (Vec<Action>, Waits) {

@@ -18,7 +18,7 @@ const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const SCHEDULES: [&str; 6] =
     ["* * * * *", "*/3 * * * *", "@every 90s", "@hourly", "30 2 * * *", "0 0 29 2 *"];
 
-/// What must be so, kept without a look into the scheduler.
+/// The expected state, tracked independently of the scheduler.
 struct Life {
     random: Random,
     scheduler: Scheduler<chrono_tz::Tz>,
@@ -29,7 +29,7 @@ struct Life {
     /// Since which step they wait.
     waiting: BTreeMap<String, usize>,
     running: BTreeSet<String>,
-    /// Who is to run once more after the run that goes on.
+    /// The services that run once more after their active run.
     again: BTreeSet<String>,
     stopping: bool,
     stopped: bool,

@@ -1,4 +1,4 @@
-//! Which targets wait, as a table: what changed since the failure, and whether that lifts it.
+//! Table tests of the changes that lift a quarantine.
 
 use std::collections::BTreeMap;
 

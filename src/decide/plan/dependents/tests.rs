@@ -103,7 +103,7 @@ fn read(text: &str) -> World {
     }
 }
 
-/// What is done, in words; what is settled is left out.
+/// Describes the actions, except the settled ones.
 fn words(actions: &[Action]) -> String {
     let word = |a: &Action| {
         let ids = if a.containers.is_empty() { "" } else { "+" };
@@ -217,7 +217,7 @@ fn a_parent_that_runs_waits_for_a_dependent_that_may_not_follow() {
     );
 }
 
-/// What is left of a plan without what cannot be.
+/// Describes the actions that remain without the impossible ones.
 fn without(text: &str, lost: &[&str]) -> String {
     let world = read(text);
     let lost: BTreeSet<&str> = lost.iter().copied().collect();

@@ -28,7 +28,7 @@ fn declares(world: &mut World, source: MountSource) {
     world.service().mounts.declared.insert("/data".into(), source);
 }
 
-/// What becomes of a changed definition when `/data` is this and would be that.
+/// Plans a changed definition, given the old and the new source of `/data`.
 fn from_to(from: MountSource, to: Option<MountSource>) -> String {
     decide(|w| {
         w.service().definition = "e".into();

@@ -1,4 +1,4 @@
-//! What an image reference means, and whether that is what runs.
+//! Tests of image drift.
 
 use super::ContainerState::{Exited, Running};
 use super::{Registry, World, container, decide};

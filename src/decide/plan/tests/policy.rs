@@ -227,7 +227,7 @@ fn shown(actions: &[Action]) -> String {
     actions.iter().map(words).collect::<Vec<_>>().join("; ")
 }
 
-/// The plan while changes wait until noon: what is in force is as the memory has it.
+/// The plan while changes wait until noon, with the current release taken from the memory.
 fn outside(change: impl FnOnce(&mut World)) -> Vec<Action> {
     let mut world = world();
     change(&mut world);
