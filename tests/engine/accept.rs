@@ -6,7 +6,6 @@ use serde_json::json;
 
 use crate::guard::{keeps, write};
 use crate::support::Sandbox;
-use crate::support::wait_for;
 
 /// A stack on its default network, with data.
 const STACK: &str = "\
@@ -169,15 +168,9 @@ fn a_sync_killed_between_two_networks_is_taken_up_again() {
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("compose.yaml", &with_label(&deaf, "red"))], "A red network");
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.forget_started();
-    let sync = sandbox.start_renew(["sync"]);
-    wait_for("the network to go", 300, || {
-        let name = format!("name={}", sandbox.id);
-        let names = sandbox.docker(["network", "ls", "-q", "--filter", &name]);
-        names.is_empty().then_some(())
-    });
-    let groups: Vec<i32> = sandbox.started().iter().map(|one| one.pid).collect();
-    sync.kill_with(&groups);
+    sandbox.kill_before_up(["sync"]);
+    let left = sandbox.networks_and_volumes();
+    assert!(left.iter().all(|(kind, _)| *kind != "network"), "the old one is gone: {left:?}");
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);

@@ -103,7 +103,8 @@ fn what_a_container_has_in_the_network_of_the_host_is_free_for_its_successor() {
     sandbox.commit(&[("compose.yaml", &published)], "Published");
     sandbox.plan_then_sync(0);
     // It serves, and is bad all the same.
-    let sick = "    healthcheck: {test: [CMD, \"false\"], interval: 1s, timeout: 5s, retries: 2}\n";
+    let sick =
+        "    healthcheck: {test: [CMD, \"false\"], interval: 1s, timeout: 20s, retries: 2}\n";
     sandbox.commit(&[("compose.yaml", &format!("{on_host}{sick}"))], "Sick on the host");
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(sandbox.the("web")["HostConfig"]["NetworkMode"], sandbox.fill("SANDBOX_default"));

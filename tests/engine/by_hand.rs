@@ -79,7 +79,7 @@ services:
     tty: true
     stop_signal: SIGTERM
     logging: {driver: json-file, options: {max-size: 1m}}
-    healthcheck: {test: [CMD, 'true'], interval: 1s, timeout: 5s, retries: 5, start_period: 1s}
+    healthcheck: {test: [CMD, 'true'], interval: 1s, timeout: 20s, retries: 5, start_period: 1s}
   files:
     <<: *common
     volumes:

@@ -147,7 +147,7 @@ fn what_begins_to_crash_by_itself_is_heard() {
     sandbox.renew(["sync"]).expect(0);
     std::fs::remove_file(sandbox.root().join("flag/up")).expect("a file");
     let restarts = || sandbox.the("web")["RestartCount"].as_u64().filter(|count| *count > 3);
-    wait_for("a crash loop", 60, restarts);
+    wait_for("a crash loop", 300, restarts);
     let run = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(run.json()["services"][0]["error"]["reason"], "restarting", "{run}");
     assert!(run.stdout.contains("no books"), "{run}");

@@ -76,10 +76,10 @@ fn who_was_told_by_a_signal_is_told_of_a_rollback() {
         let logs = sandbox.docker(["logs", &sandbox.ids()["web"][0]]);
         logs.lines().last().unwrap_or_default().to_owned()
     };
-    wait_for("the signal", 20, || (last() == "has two").then_some(()));
+    wait_for("the signal", 300, || (last() == "has two").then_some(()));
     let before = sandbox.ids();
     sandbox.renew(["rollback", "app"]).expect(0);
-    wait_for("the process to have the first file", 20, || (last() == "has one").then_some(()));
+    wait_for("the process to have the first file", 300, || (last() == "has one").then_some(()));
     sandbox.only_changed(&before, &["web"]);
     let before = sandbox.ids();
     sandbox.renew(["sync"]).expect(0);

@@ -9,7 +9,7 @@ fn two_syncs_at_once_do_no_damage() {
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
     let first = sandbox.start_renew(["sync", "--json"]);
     sandbox.wait_for_recreate("web");
-    let second = sandbox.renew(["sync", "--json"]).expect(0);
+    let second = first.suspended(|| sandbox.renew(["sync", "--json"])).expect(0);
     assert_eq!(second.json()["services"][0]["result"], "skipped", "{second}");
     let first = first.finish().expect(0);
     assert_eq!(first.json()["services"][0]["result"], "changed", "{first}");

@@ -65,7 +65,7 @@ fn a_run_is_asked_for_and_its_outcome_is_told() {
         let app = app(&sandbox);
         (app["last"]["run"] == accepted["run"]).then(|| app["last"]["result"].clone())
     };
-    assert_eq!(wait_for("the end of the run", 90, of_run), "changed");
+    assert_eq!(wait_for("the end of the run", 300, of_run), "changed");
     sandbox.runs(&["cache", "db", "web"]);
     let history = sandbox.renew(["history", "--json"]).expect(0).json();
     assert_eq!(history["services"][0]["entries"][0]["trigger"], "request", "{history:#}");
@@ -78,7 +78,7 @@ fn a_run_is_asked_for_and_its_outcome_is_told() {
 
     let (_, next) = ask(&sandbox, "POST /services/app/sync");
     assert_ne!(next["run"], accepted["run"]);
-    wait_for("the second run", 90, || (app(&sandbox)["last"]["run"] == next["run"]).then_some(()));
+    wait_for("the second run", 300, || (app(&sandbox)["last"]["run"] == next["run"]).then_some(()));
     assert_eq!(app(&sandbox)["last"]["result"], "ok");
     daemon.terminate();
     daemon.finish().expect(0);

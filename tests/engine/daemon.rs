@@ -1,8 +1,6 @@
 //! The daemon on a real engine: it follows git by its schedule, loads its configuration anew, and
 //! stops without leaving anything behind.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 
 use crate::support::{Running, Sandbox, wait_for};
@@ -44,7 +42,7 @@ fn it_follows_git_and_heals_and_says_only_what_it_does() {
     // A sync beside it does no harm: it waits, or says who works.
     let beside = sandbox.renew(["sync", "--json"]);
     assert!([0, 1].contains(&beside.code), "{beside}");
-    std::thread::sleep(Duration::from_secs(3));
+    sandbox.wait_for_runs(3);
     let said = stops(daemon);
     let lines: Vec<&str> = said.lines().filter(|line| line.contains("app: ")).collect();
     let told = |what: &str| lines.iter().filter(|line| line.contains(what)).count();
@@ -61,7 +59,8 @@ fn another_configuration_is_taken_up_and_a_broken_one_is_not() {
     sandbox.come_up(&["cache", "db", "web"]);
     // Broken: said once, and the last good one goes on.
     sandbox.write("renew.json", "{ \"services\": [");
-    std::thread::sleep(Duration::from_secs(12));
+    daemon.wait_for_log("does not load");
+    sandbox.wait_for_runs(10);
     sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
     sandbox.come_up(&["db"]);
     // Mended, with one service more.
@@ -132,7 +131,7 @@ fn what_comes_with_another_configuration_is_done_as_that_says_by_all_services() 
         let text = std::fs::read_to_string(sandbox.host.join("renew.json"));
         text.is_ok_and(|text| text == observes).then_some(())
     });
-    std::thread::sleep(Duration::from_secs(6));
+    sandbox.wait_for_runs(4);
     sandbox.only_changed(&before, &[]);
     stops(daemon);
 }
@@ -163,6 +162,7 @@ fn a_configuration_in_the_repository_moves_with_it() {
         let text = std::fs::read_to_string(sandbox.host.join("renew.json"));
         text.is_ok_and(|text| text == broken).then_some(())
     });
+    daemon.wait_for_log("does not load");
     sandbox.docker(["rm", "-f", &sandbox.ids()["two"][0]]);
     sandbox.come_up(&["one", "two"]);
     let said = stops(daemon);
@@ -195,7 +195,6 @@ fn each(names: &[&str], schedule: &str) -> Value {
         json!({
             "name": name, "compose_files": [format!("{name}/compose.yaml")],
             "compose_project_name": "SANDBOX", "schedule": schedule,
-            "timeouts": { "git": "3s" },
         })
     };
     json!({ "services": names.iter().map(service).collect::<Vec<_>>() })
@@ -211,6 +210,10 @@ fn a_remote_that_hangs_keeps_no_service_down() {
     every_second(&sandbox, &config);
     sandbox.renew(["sync"]).expect(0);
     let before = sandbox.ids();
+    for service in config["services"].as_array_mut().expect("services") {
+        service["timeouts"] = json!({ "git": "3s" });
+    }
+    every_second(&sandbox, &config);
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}/x.git", silent.local_addr().expect("an address"));
     sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
@@ -249,6 +252,9 @@ fn on_a_fresh_host_one_run_clones_and_the_others_find_it() {
 #[test]
 fn a_pull_that_hangs_keeps_no_other_service_waiting() {
     let Some(sandbox) = three_pushed() else { return };
+    // One start is all that has to fit into the time for which the pull hangs.
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.docker(["kill", &sandbox.ids()["db"][0]]);
     let hangs = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let far = format!("{}/far:1", hangs.local_addr().expect("an address"));
     sandbox.commit(
@@ -269,7 +275,7 @@ fn a_pull_that_hangs_keeps_no_other_service_waiting() {
     let far = &status["daemon"]["services"][0];
     assert!(far["running"].is_object() && far["last"].is_null(), "far hangs: {status:#}");
     // Its deadline frees the worker, and what is wrong is told.
-    wait_for("the end of the run that hangs", 90, || {
+    wait_for("the end of the run that hangs", 300, || {
         let status = sandbox.renew(["status", "--json"]).expect(0).json();
         (status["daemon"]["services"][0]["last"]["result"] == "failed").then_some(())
     });
@@ -295,7 +301,7 @@ fn a_stop_lets_a_change_come_to_its_end_and_a_second_one_does_not() {
     let daemon = sandbox.start_renew(["run"]);
     sandbox.wait_for_recreate("web");
     daemon.terminate();
-    std::thread::sleep(Duration::from_millis(300));
+    daemon.wait_for_log("waiting for app");
     stops(daemon);
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("web").starts_with("web:1 "));

@@ -1,7 +1,7 @@
 //! The secret env file beside the repository is rotated, half written, lost and brought back.
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{FileExt, symlink};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -218,11 +218,13 @@ impl Writer {
     fn start(path: PathBuf) -> Writer {
         let done = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&done);
+        // It is overwritten in place: truncating waits for the disk, and a pause would count as rest.
+        let file = fs::File::create(path).expect("a file");
         let work = move || {
             let mut turn = 0;
             while !told.load(Ordering::SeqCst) {
                 turn += 1;
-                fs::write(&path, format!("TOKEN=half-{turn}\n")).expect("to write");
+                file.write_all_at(format!("TOKEN=half-{turn}\n").as_bytes(), 0).expect("to write");
                 std::thread::sleep(Duration::from_millis(10));
             }
         };
@@ -252,10 +254,11 @@ fn a_file_that_is_being_written_is_left_for_the_next_run() {
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["db", "web"]);
     // Written in two parts, and a run between them: it waits for the second.
-    fs::write(&path, "TOKEN=sec").expect("to write");
+    let file = fs::File::create(&path).expect("a file");
+    file.write_all_at(b"TOKEN=sec", 0).expect("to write");
     let sync = sandbox.start_renew(["sync"]);
     std::thread::sleep(Duration::from_millis(300));
-    fs::write(&path, "TOKEN=second\n").expect("to write");
+    file.write_all_at(b"TOKEN=second\n", 0).expect("to write");
     sync.finish().expect(0);
     assert!(sandbox.has_env("db", "TOKEN=second"));
     sandbox.only_changed(&before, &["db", "web"]);
@@ -304,6 +307,7 @@ services:
     environment: {TOKEN: \"${TOKEN}\"}
     healthcheck: {test: [CMD, /bin/sh, -c, \":\"], interval: 1s}
     command: [\"/bin/sh\", \"-c\", \"[ $$TOKEN != bad ] || exit 3; exec sleep 100000\"]
+    stop_grace_period: 1s
   web:
     image: IMAGES/web:1
     restart: unless-stopped

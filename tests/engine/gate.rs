@@ -55,7 +55,7 @@ fn a_service_that_is_down_here_needs_no_peers() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let (peer, own) = (Endpoint::at("127.0.0.2"), Endpoint::at("127.0.0.1"));
-    let health = json!({ "peer_urls": [peer.url()], "local_url": own.url(), "timeout": "1s" });
+    let health = json!({ "peer_urls": [peer.url()], "local_url": own.url() });
     with_health(&sandbox, health);
     for tag in ["2", "3"] {
         sandbox.publish(&format!("web:{tag}"));

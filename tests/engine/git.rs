@@ -18,7 +18,7 @@ fn configure(sandbox: &Sandbox) {
     sandbox.config(json!([{
         "name": "app",
         "compose_files": ["compose.yaml"],
-        "timeouts": { "git": "2s" },
+        "timeouts": { "git": "5s" },
     }]));
 }
 

@@ -72,7 +72,7 @@ fn installed(sandbox: &Sandbox) -> Machine {
     let address = sandbox.registry_address();
     machine.call(&["sh", "-euc", INSTALL, "install", &root, &compose, &address]).expect(0);
     let registry = format!("http://{address}/v2/");
-    wait_for("the registry", 120, || {
+    wait_for("the registry", 300, || {
         let asked = machine.call(&["busybox", "wget", "-Y", "off", "-qO-", &registry]);
         (asked.code == 0).then_some(())
     });
@@ -81,7 +81,7 @@ fn installed(sandbox: &Sandbox) -> Machine {
 
 /// What the scripts of a commit wrote down, once the last of them has.
 fn ran(machine: &Machine, commit: &str) -> String {
-    wait_for("the script that cleans up", 120, || {
+    wait_for("the script that cleans up", 300, || {
         let ran = machine.call(&["cat", &format!("/srv/ran-{commit}")]).stdout;
         ran.contains("clean_script").then_some(ran)
     })
@@ -112,7 +112,7 @@ fn a_whole_change_works_within_the_bounds_of_the_packaged_unit() {
     sandbox.comes_up_as("web", "web:2");
     assert_eq!(text(&sandbox.the("web"), "/Mounts/0/Source"), "/srv/stacks/site");
 
-    wait_for("a word to the watchdog", 120, || {
+    wait_for("a word to the watchdog", 300, || {
         std::thread::sleep(std::time::Duration::from_millis(250));
         (machine.renew("WatchdogTimestampMonotonic") != fed).then_some(())
     });

@@ -44,12 +44,14 @@ fn a_killed_container_is_started_again() {
 #[test]
 fn who_ends_again_soon_after_it_was_started_is_told_of() {
     let Some(sandbox) = three_pushed() else { return };
-    let dies = "    command: [\"/bin/sh\", \"-c\", \"[ ! -e /old ] || { sleep 2; exit 3; }; touch /old; sleep 1000\"]\n";
+    let dies = "    command: [\"/bin/sh\", \"-c\", \"[ ! -e /old ] || { sleep 2; exit 3; }; sleep 1000\"]\n";
     sandbox.commit(&[("compose.yaml", &format!("{THREE}{dies}"))], "It will not last");
-    sandbox.config(json!([{
-        "name": "app", "compose_files": ["compose.yaml"], "verify": { "soak": "4s" },
-    }]));
     sandbox.plan_then_sync(0);
+    // The soak ends as soon as the container does.
+    sandbox.config(json!([{
+        "name": "app", "compose_files": ["compose.yaml"], "verify": { "soak": "2m" },
+    }]));
+    sandbox.docker(["exec", &sandbox.ids()["web"][0], "sh", "-c", "touch /old"]);
     sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
     let run = sandbox.renew(["sync"]).expect(2);
     assert!(run.stderr.contains("web exited with code 3"), "{run}");

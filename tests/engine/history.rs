@@ -220,7 +220,7 @@ fn want_of_memory_is_told() {
                   command: [/bin/sh, -c, \"until [ -e /go ]; do sleep 0.2; done; x=a; while :; do x=$$x$$x; done\"]\n";
     sandbox.commit(&[("compose.yaml", hungry)], "Hungry");
     sandbox.plan_then_sync(0);
-    sandbox.docker(["exec", "-d", &sandbox.ids()["web"][0], "sh", "-c", "echo > /go"]);
+    sandbox.trigger(&sandbox.ids()["web"][0], "echo > /go");
     wait_for("the kernel to end it", 300, || {
         (sandbox.the("web")["State"]["Status"] == "exited").then_some(())
     });

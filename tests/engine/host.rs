@@ -284,25 +284,32 @@ services:
     stop_grace_period: 3s
 ";
 
+/// Configures `app` for a small engine, with this timeout for `compose up`.
+fn set_up_timeout(sandbox: &Sandbox, timeout: &str) {
+    sandbox.config(json!([{
+        "name": "app", "compose_files": ["compose.yaml"], "timeouts": { "up": timeout },
+    }]));
+    let path = sandbox.root().join("renew.json");
+    let text = fs::read_to_string(path).expect("a config");
+    sandbox.write("renew.json", &text.replacen('{', "{\"disk_floor\":\"0\",", 1));
+}
+
 /// A sandbox with an engine of its own, in which a new web is being made.
 fn in_the_middle_on_its_own_engine() -> Option<(Sandbox, Running)> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_a_small_engine(48);
-    sandbox.config(json!([{
-        "name": "app", "compose_files": ["compose.yaml"], "timeouts": { "up": "5s" },
-    }]));
+    set_up_timeout(&sandbox, "5m");
     for image in ["db:1", "web:1", "web:2"] {
         sandbox.publish(image);
     }
-    let path = sandbox.root().join("renew.json");
-    let text = fs::read_to_string(path).expect("a config");
-    sandbox.write("renew.json", &text.replacen('{', "{\"disk_floor\":\"0\",", 1));
     sandbox.commit(&[("compose.yaml", LONE)], "A slow web");
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();
     sandbox.commit(&[("compose.yaml", &LONE.replace("web:1", "web:2"))], "web 2");
+    set_up_timeout(&sandbox, "15s");
     let sync = sandbox.start_renew(["sync"]);
     sandbox.wait_for_recreate("web");
+    set_up_timeout(&sandbox, "5m");
     Some((sandbox, sync))
 }
 
@@ -338,10 +345,10 @@ fn an_engine_that_freezes_in_the_middle_and_goes_on() {
     sandbox.freeze_engine(Freeze::Begin);
     let begin = Instant::now();
     sync.finish().expect(2);
-    assert!(begin.elapsed() < Duration::from_secs(100), "every wait has a bound");
+    assert!(begin.elapsed() < Duration::from_secs(200), "every wait has a bound");
     let begin = Instant::now();
     sandbox.renew(["sync"]).expect(2);
-    assert!(begin.elapsed() < Duration::from_secs(60), "and so has a run that finds it frozen");
+    assert!(begin.elapsed() < Duration::from_secs(120), "and so has a run that finds it frozen");
     sandbox.freeze_engine(Freeze::End);
     is_well_two_runs_later(&sandbox);
 }

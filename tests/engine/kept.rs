@@ -24,7 +24,7 @@ fn holders(sandbox: &Sandbox) -> String {
 }
 
 fn dies(sandbox: &Sandbox) {
-    sandbox.docker(["exec", "-d", &sandbox.ids()["web"][0], "sh", "-c", "echo > /dead"]);
+    sandbox.trigger(&sandbox.ids()["web"][0], "echo > /dead");
     wait_for("three restarts", 300, || {
         let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
         (count >= 3).then_some(())

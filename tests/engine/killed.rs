@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::chaos::{Call, Ended, Point, Route, Source, Victim, World};
-use crate::support::{Sandbox, wait_for};
+use crate::support::Sandbox;
 use crate::{SLOW, slow_running};
 
 /// One sync must be enough to reach the new version, with nothing left of the interrupted one.
@@ -44,12 +44,7 @@ fn a_sync_killed_as_compose_begins_is_taken_up_again() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
-    sandbox.forget_started();
-    let sync = sandbox.start_renew(["sync"]);
-    let up = wait_for("compose up", 300, || {
-        sandbox.started().into_iter().find(|one| one.line.contains(" up "))
-    });
-    sync.kill_with(&[up.pid]);
+    sandbox.kill_before_up(["sync"]);
     heals(&sandbox, &db);
 }
 
@@ -60,12 +55,7 @@ fn what_a_person_makes_after_a_kill_is_not_taken_for_the_change() {
     let db = sandbox.ids()["db"].clone();
     let next = SLOW.replace("web:1", "web:2");
     sandbox.commit(&[("compose.yaml", &next)], "web 2");
-    sandbox.forget_started();
-    let sync = sandbox.start_renew(["sync"]);
-    let up = wait_for("compose up", 300, || {
-        sandbox.started().into_iter().find(|one| one.line.contains(" up "))
-    });
-    sync.kill_with(&[up.pid]);
+    sandbox.kill_before_up(["sync"]);
     let file = sandbox.host.join("compose.yaml");
     let edit = |text: &str| std::fs::write(&file, sandbox.fill(text)).expect("an edit");
     edit(&(next.clone() + "    environment: {BY: hand}\n"));
@@ -93,7 +83,7 @@ fn a_sync_told_to_end_finishes_its_change_and_told_twice_does_not() {
     let sync = sandbox.start_renew(["sync"]);
     sandbox.wait_for_recreate("web");
     sync.terminate();
-    std::thread::sleep(Duration::from_millis(300));
+    sync.wait_for_log("second signal");
     sync.terminate();
     sync.finish().expect(143);
     sandbox.renew(["sync"]).expect(0);

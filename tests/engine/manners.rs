@@ -19,7 +19,7 @@ services:
     environment: {POSTGRES_PASSWORD_FILE: /run/secrets/db_password}
     secrets: [db_password]
     volumes: ['db:/var/lib/postgresql/data', './initdb:/docker-entrypoint-initdb.d:ro']
-    healthcheck: {test: [CMD-SHELL, 'true'], interval: 1s, timeout: 5s, retries: 10}
+    healthcheck: {test: [CMD-SHELL, 'true'], interval: 1s, timeout: 20s, retries: 10}
     shm_size: 16mb
   migrate:
     <<: *app

@@ -45,7 +45,7 @@ fn an_own_address_that_was_silent_already_says_nothing_about_a_change() {
     let own = Endpoint::at("127.0.0.1");
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"],
-        "health": { "local_url": own.url(), "timeout": "1s" },
+        "health": { "local_url": own.url() },
         "verify": { "timeout": "2s" },
     }]));
     let with = |level: &str| format!("{THREE}    environment: {{LEVEL: {level}}}\n");

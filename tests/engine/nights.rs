@@ -135,7 +135,7 @@ impl Night {
         let mut line = |text: String| writeln!(web, "    {text}").expect("to write to a string");
         if matches!(self.fate, Fate::Sick) {
             let check = "[\"CMD\", \"sh\", \"-c\", \"[ ! -e /sick ]\"]";
-            line(format!("healthcheck: {{test: {check}, interval: 1s, timeout: 5s, retries: 2}}"));
+            line(format!("healthcheck: {{test: {check}, interval: 1s, timeout: 20s, retries: 2}}"));
         }
         if self.named {
             line("container_name: SANDBOX-by-name".to_owned());

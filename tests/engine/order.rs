@@ -10,7 +10,8 @@ services:
     image: IMAGES/db:1
     restart: always
     command: [\"/bin/sh\", \"-c\", \"SLOW echo > /ok; sleep 1000 & wait\"]
-    healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 1s, retries: 6}
+    healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 20s, retries: 6}
+    stop_grace_period: 1s
   web:
     image: IMAGES/web:1
     restart: always
@@ -34,6 +35,11 @@ fn changed(stack: &str, slow: &str) -> String {
     stack.replace("SLOW ", slow).replace("db:1", "db:2").replace("web:1", "web:2")
 }
 
+/// [`HEALTHY`] with a db that may be starting for minutes before it counts as unhealthy.
+fn patient() -> String {
+    HEALTHY.replace("retries: 6", "retries: 300")
+}
+
 fn health(container: &serde_json::Value) -> &str {
     text(container, "/State/Health/Status")
 }
@@ -42,18 +48,22 @@ fn health(container: &serde_json::Value) -> &str {
 fn a_service_stays_until_its_new_dependency_is_healthy() {
     let Some(sandbox) = running(HEALTHY) else { return };
     let before = sandbox.ids();
-    sandbox.commit(&[("compose.yaml", &changed(HEALTHY, "sleep 4;"))], "Both");
+    let waits = changed(&patient(), "until [ -e /go ]; do sleep 0.1; done;");
+    sandbox.commit(&[("compose.yaml", &waits)], "Both");
     let sync = sandbox.start_renew(["sync"]);
     wait_for("a new db that is not healthy yet", 300, || {
         let db = sandbox.inspect("db");
         let new = db.iter().any(|one| {
-            text(one, "/Id") != before["db"][0] && text(one, "/State/Status") == "running"
+            text(one, "/Id") != before["db"][0]
+                && text(one, "/State/Status") == "running"
+                && one["State"]["Health"]["FailingStreak"].as_u64() >= Some(2)
         });
         new.then_some(())
     });
     assert_eq!(health(&sandbox.the("db")), "starting");
     let web = sandbox.the("web");
     assert_eq!((text(&web, "/Id"), text(&web, "/State/Status")), (&*before["web"][0], "running"));
+    sandbox.docker(["exec", &sandbox.ids()["db"][0], "sh", "-c", "touch /go"]);
     sync.finish().expect(0);
     sandbox.only_changed(&before, &["db", "web"]);
     assert_eq!(health(&sandbox.the("db")), "healthy");
@@ -63,14 +73,16 @@ fn a_service_stays_until_its_new_dependency_is_healthy() {
 /// Nothing is done about db: it was only started again by somebody, and is not ready yet.
 #[test]
 fn a_service_stays_while_its_old_dependency_is_starting() {
-    let again = "[ ! -e /ok ] || { rm /ok; sleep 4; }; echo ready;";
-    let stack = HEALTHY.replace("SLOW ", again);
+    let again = "while [ -e /wait ]; do sleep 0.1; done; [ ! -e /slow ] || sleep 4; echo ready;";
+    let stack = patient().replace("SLOW ", again);
     let Some(sandbox) = running(&stack) else { return };
     let before = sandbox.ids();
     let needy = "    command: [\"/bin/sh\", \"-c\", \"sleep 1000 & wait\"]\n";
     sandbox.commit(&[("compose.yaml", &format!("{stack}{needy}"))], "web alone");
+    sandbox.docker(["exec", &before["db"][0], "sh", "-c", "rm /ok; touch /wait /slow"]);
     sandbox.docker(["restart", "-t", "0", &before["db"][0]]);
     assert_eq!(health(&sandbox.the("db")), "starting");
+    sandbox.docker(["exec", &before["db"][0], "sh", "-c", "rm /wait"]);
     sandbox.renew(["sync"]).expect(0);
     let [db, web] = ["db", "web"].map(|name| sandbox.the(name));
     assert_eq!(health(&db), "healthy");

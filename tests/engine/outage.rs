@@ -107,7 +107,7 @@ fn a_target_is_not_condemned_for_an_engine_that_ends() {
     sandbox.own_engine().start();
     wait_for("the database to have found its feet", 300, || {
         let db = sandbox.the("db");
-        let restarts = db["RestartCount"].as_u64().is_some_and(|count| count >= 3);
+        let restarts = db["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && text(&db, "/State/Status") == "running").then_some(())
     });
     let output = sandbox.renew(["sync"]).expect(0);

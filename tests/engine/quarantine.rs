@@ -6,7 +6,7 @@ use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
-use crate::support::{Running, Sandbox, free_address, wait_for};
+use crate::support::{Sandbox, free_address, wait_for};
 use crate::{SLOW, THREE, slow_running, three_running};
 
 /// [`THREE`] with a `web` that ends at once.
@@ -86,16 +86,7 @@ fn a_change_that_is_cut_off_three_times_counts_as_failed() {
     let was = sandbox.essence("web");
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
-    let is_cut_off = |run: Running| {
-        wait_for("compose to begin", 300, || {
-            sandbox.started().into_iter().find(|one| one.line.contains(" up "))
-        });
-        let groups: Vec<i32> = sandbox.started().iter().map(|one| one.pid).collect();
-        run.kill_with(&groups);
-        sandbox.forget_started();
-    };
-    sandbox.forget_started();
-    (0..3).for_each(|_| is_cut_off(sandbox.start_renew(["sync"])));
+    (0..3).for_each(|_| sandbox.kill_before_up(["sync"]));
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["error"]["reason"], "cut_off", "{run:#}");
     assert_eq!(sandbox.essence("web"), was);
@@ -107,11 +98,10 @@ fn a_change_that_is_cut_off_three_times_counts_as_failed() {
         .did("db none settled\n web none quarantined");
     sandbox.only_changed(&after, &[]);
     // Who asks for it again begins to count anew.
-    sandbox.forget_started();
-    is_cut_off(sandbox.start_renew(["retry", "app"]));
-    is_cut_off(sandbox.start_renew(["sync"]));
-    is_cut_off(sandbox.start_renew(["retry", "app"]));
-    is_cut_off(sandbox.start_renew(["sync"]));
+    sandbox.kill_before_up(["retry", "app"]);
+    sandbox.kill_before_up(["sync"]);
+    sandbox.kill_before_up(["retry", "app"]);
+    sandbox.kill_before_up(["sync"]);
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("web").starts_with("web:2 "));
     sandbox.settled();

@@ -285,7 +285,7 @@ fn a_daemon_asks_a_registry_that_wants_rest_only_when_its_time_is_over() {
     // It goes on working meanwhile.
     sandbox.docker(["rm", "-f", &before["web"][0]]);
     sandbox.come_up(&["web"]);
-    std::thread::sleep(std::time::Duration::from_secs(4));
+    sandbox.wait_for_runs(3);
     daemon.terminate();
     daemon.finish().expect(0);
     assert_eq!(front.asked().len(), so_far + 1, "{:?}", front.asked());
@@ -308,7 +308,7 @@ fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
     let so_far = asked();
     let daemon = sandbox.start_renew(["run"]);
     wait_for("the first question", 300, || (asked() > so_far).then_some(()));
-    std::thread::sleep(std::time::Duration::from_secs(4));
+    sandbox.wait_for_runs(3);
     assert_eq!(asked(), so_far + 1, "{:?}", front.asked());
     // Somebody who asks for a run wants to know.
     sandbox.publish("web:1");
@@ -321,9 +321,9 @@ fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
     assert!(said.starts_with("HTTP/1.1 202"), "{said}");
     wait_for("the new image", 300, || (sandbox.ids() != before).then_some(()));
     // What was told before the pull does not count after it.
-    std::thread::sleep(std::time::Duration::from_secs(3));
+    sandbox.wait_for_runs(3);
     let (so_far, after) = (asked(), sandbox.ids());
-    std::thread::sleep(std::time::Duration::from_secs(3));
+    sandbox.wait_for_runs(3);
     assert_eq!((asked(), sandbox.ids()), (so_far, after), "{:?}", front.asked());
     // Every time, where that is wanted.
     sandbox.config(service("0s"));
@@ -401,10 +401,10 @@ fn a_registry_that_goes_down_in_the_middle_of_a_pull() {
         // Not a byte: an engine with the containerd store asks for the rest of what it has.
         if on && line.contains("/blobs/") { Turn::Break(0) } else { Turn::Pass }
     });
+    running_over(&front, &sandbox);
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "timeouts": { "pull": "4s" },
     }]));
-    running_over(&front, &sandbox);
     let before = sandbox.ids();
     broken.store(true, std::sync::atomic::Ordering::SeqCst);
     sandbox.publish("web:2");
@@ -418,6 +418,7 @@ fn a_registry_that_goes_down_in_the_middle_of_a_pull() {
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["web"]);
     broken.store(false, std::sync::atomic::Ordering::SeqCst);
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
     sandbox.plan_then_sync(0).did("web recreate image");
     sandbox.settled();
 }

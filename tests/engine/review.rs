@@ -257,7 +257,8 @@ fn a_long_one_shot_is_awaited_over_several_runs() {
     let Some(sandbox) = running(&["tool:1", "web:1", "web:2"], &files) else { return };
     impatient(&sandbox);
     let before = sandbox.ids();
-    let long = MIGRATED.replace("[\"true\"]", "[\"sleep\", \"9\"]").replace("web:1", "web:2");
+    let waits = "[sh, -c, 'until [ -e /go ]; do sleep 0.1; done']";
+    let long = MIGRATED.replace("[\"true\"]", waits).replace("web:1", "web:2");
     sandbox.commit(&[("compose.yaml", &long)], "A long migration");
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
@@ -265,6 +266,7 @@ fn a_long_one_shot_is_awaited_over_several_runs() {
         sandbox.runs(&["web"]);
     }
     let migrate = sandbox.ids()["migrate"][0].clone();
+    sandbox.trigger(&migrate, "echo > /go");
     sandbox.docker(["wait", &migrate]);
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("web").starts_with("web:2 "));
@@ -316,7 +318,7 @@ fn a_slow_health_check_is_given_the_time_it_asks_for() {
     let Some(sandbox) = three_running() else { return };
     impatient(&sandbox);
     let check = "    command: [\"/bin/sh\", \"-c\", \"sleep 4; echo > /ok; sleep 1000\"]\n    \
-                 healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 1s, retries: 20}\n";
+                 healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 20s, retries: 20}\n";
     sandbox.commit(&[("compose.yaml", &format!("{THREE}{check}"))], "A slow start");
     sandbox.plan_then_sync(0).result("app", "changed");
     assert_eq!(sandbox.the("web")["State"]["Health"]["Status"], "healthy");

@@ -15,7 +15,7 @@ services:
     image: IMAGES/web:1
     depends_on: [db]
     command: [\"/bin/sh\", \"-c\", \"sleep 3; echo > /ok; sleep 100000\"]
-    healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 1s, retries: 20}
+    healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 20s, retries: 20}
     volumes: [\"./web.conf:/web.conf:ro\"]
     environment: {LEVEL: info}
 ";

@@ -23,7 +23,7 @@ fn trusted_key(sandbox: &Sandbox) -> String {
     let config = json!({
         "repo": { "dir": "SANDBOX", "allowed_signers": "signers" },
         "state_dir": "state",
-        "defaults": { "verify": { "timeout": "20s" } },
+        "defaults": { "verify": { "timeout": "20s", "soak": "0s" } },
         "services": [{ "name": "app", "compose_files": ["compose.yaml"] }],
     });
     sandbox.write("renew.json", &sandbox.fill(&config.to_string()));

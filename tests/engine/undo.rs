@@ -15,6 +15,7 @@ services:
     image: IMAGES/web:1
     restart: unless-stopped
     command: [\"/bin/sh\", \"-c\", \". /conf/rc; while :; do sleep 1; done\"]
+    stop_grace_period: 1s
     environment: {LEVEL: \"1\"}
     mem_limit: 64m
     volumes: [\"./conf:/conf:ro\", \"data:/data\"]
@@ -115,6 +116,7 @@ services:
     restart: unless-stopped
     pull_policy: always
     command: [\"/bin/sh\", \"-c\", \"read v </VERSION; case $$v in *'push 3') exit 4;; esac; while :; do sleep 1; done\"]
+    stop_grace_period: 1s
 ";
     sandbox.commit(&[("compose.yaml", stack)], "A web");
     sandbox.plan_then_sync(0);
@@ -173,7 +175,8 @@ fn all_stacks_of_a_service_go_back_together() {
     let stack = |name: &str, image: &str, main: &str| {
         format!(
             "name: SANDBOX-{name}\nservices:\n  {name}:\n    image: IMAGES/{image}\n    \
-             restart: unless-stopped\n    command: [\"/bin/sh\", \"-c\", \"{main}\"]\n"
+             restart: unless-stopped\n    stop_grace_period: 1s\n    \
+             command: [\"/bin/sh\", \"-c\", \"{main}\"]\n"
         )
     };
     let main = "while :; do sleep 1; done";
@@ -214,6 +217,7 @@ services:
     restart: unless-stopped
     environment: {MODE: \"${MODE}\"}
     command: [\"/bin/sh\", \"-c\", \"[ $$MODE = good ] || exit 6; while :; do sleep 1; done\"]
+    stop_grace_period: 1s
 ";
     sandbox.write("app.env", "MODE=good\n");
     sandbox.config(json!([{
@@ -243,7 +247,7 @@ fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
     );
     sandbox.commit(&[("compose.yaml", &dies)], "It dies after a while");
     sandbox.plan_then_sync(0).result("app", "changed");
-    sandbox.docker(["exec", "-d", &sandbox.ids()["web"][0], "sh", "-c", "echo > /dead"]);
+    sandbox.trigger(&sandbox.ids()["web"][0], "echo > /dead");
     crate::support::wait_for("three restarts", 300, || {
         let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
         (count >= 3).then_some(())
@@ -287,6 +291,7 @@ services:
     image: IMAGES/web:1
     restart: unless-stopped
     command: [\"/bin/sh\", \"-c\", \"{web}\"]
+    stop_grace_period: 1s
     depends_on: {{init: {{condition: service_completed_successfully}}}}
 "
         )

@@ -16,6 +16,7 @@ services:
   web:
     image: IMAGES/web:1
     environment: {LEVEL: one}
+    stop_grace_period: 1s
     command: [\"/bin/sh\", \"-c\", \"MAIN\"]
     networks: [back]
 networks: {back: {}}
@@ -189,10 +190,11 @@ fn what_came_with_a_migration_stays_also_when_it_turns_bad_soon_after() {
         web.replace("networks: {back: {}}", &format!("{needs}{init}networks: {{back: {{}}}}"))
     };
     let Some(sandbox) = running(&stack("1", RUN), &json!({})) else { return };
-    let soon = "echo two; sleep 4; exit 3";
+    let soon = "echo two; until [ -e /dead ]; do sleep 0.1; done; rm /dead; exit 3";
     sandbox.commit(&[("compose.yaml", &stack("2", soon))], "Another, and a web that ends soon");
     sandbox.plan_then_sync(0).result("app", "changed");
     let new = sandbox.ids()["web"].clone();
+    sandbox.trigger(&new[0], "echo > /dead");
     wait_for("web to end", 300, || {
         (sandbox.the("web")["State"]["Status"] == "exited").then_some(())
     });

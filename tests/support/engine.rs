@@ -38,6 +38,16 @@ impl Sandbox {
         run(docker)
     }
 
+    /// Runs a script in a container that may die of it. The exit code of `docker exec` is then a matter
+    /// of chance, so the caller has to wait for the script's effect.
+    #[track_caller]
+    pub fn trigger(&self, container: &str, script: &str) {
+        let output = self.tries_docker(["exec", "-d", container, "sh", "-c", script]);
+        if output.code != 0 {
+            eprintln!("{output}");
+        }
+    }
+
     /// Runs docker compose in the host's checkout, as an operator would.
     #[track_caller]
     pub fn compose<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> String {
@@ -238,13 +248,25 @@ impl Sandbox {
     /// Waits until compose has made a second container for a service: the old one is being stopped.
     #[track_caller]
     pub fn wait_for_recreate(&self, service: &str) {
-        wait_for("compose to be in the middle of a recreate", 60, || {
+        wait_for("compose to be in the middle of a recreate", 300, || {
             let all = self.labelled("containers");
             let of = |one: &&Value| {
                 one["Labels"][SERVICE] == service && one["Labels"][PROJECT] == *self.id
             };
             (all.iter().filter(of).count() > 1).then_some(())
         });
+    }
+
+    /// Starts renew and kills it, with its first `compose up`, before that has done anything.
+    pub fn kill_before_up<const N: usize>(&self, args: [&str; N]) {
+        self.forget_started();
+        std::fs::write(&self.wrappers.block_up, "").expect("a file");
+        let renew = self.start_renew(args);
+        let up = wait_for("compose up", 300, || {
+            self.started().into_iter().find(|one| one.line.contains(" up "))
+        });
+        renew.kill_with(&[up.pid]);
+        std::fs::remove_file(&self.wrappers.block_up).expect("to remove it");
     }
 
     /// All that an undo has to bring back, of one compose service.

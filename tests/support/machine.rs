@@ -107,7 +107,7 @@ impl Sandbox {
         holder.arg(self.root()).arg(env!("CARGO_BIN_EXE_renew"));
         holder.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/renew.service"));
         let machine = Machine { holder: Running::start(holder) };
-        wait_for("the machine to be up", 60, || {
+        wait_for("the machine to be up", 300, || {
             let state = machine.call(&["systemctl", "is-system-running"]);
             ["running", "degraded"].contains(&state.stdout.trim()).then_some(())
         });

@@ -3,12 +3,14 @@
 //! touches a container, image, network or volume that a sandbox did not make.
 
 mod clearing;
+mod daemon;
 mod endpoint;
 mod engine;
 mod front;
 pub mod image;
 mod likeness;
 mod machine;
+mod port;
 mod process;
 mod registry;
 mod report;
@@ -17,6 +19,8 @@ mod small_engine;
 mod snapshot;
 mod stored;
 mod wrappers;
+
+use std::time::{Duration, Instant};
 
 pub use endpoint::Endpoint;
 pub use engine::{label, text};
@@ -30,13 +34,16 @@ pub use small_engine::{Freeze, OwnEngine};
 
 /// Polls until `look` finds something; panics with `what` after `limit_s` seconds.
 pub fn wait_for<T>(what: &str, limit_s: u64, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = std::time::Instant::now() + std::time::Duration::from_secs(limit_s);
+    let end = Instant::now() + Duration::from_secs(limit_s);
     loop {
+        let began = Instant::now();
         if let Some(found) = look() {
             return found;
         }
-        assert!(std::time::Instant::now() < end, "waited {limit_s} s in vain for {what}");
-        std::thread::sleep(std::time::Duration::from_millis(20));
+        assert!(Instant::now() < end, "waited {limit_s} s in vain for {what}");
+        // An expensive poll is repeated less often: it competes with the work that is waited for.
+        let pause = began.elapsed() * 10;
+        std::thread::sleep(pause.clamp(Duration::from_millis(20), Duration::from_millis(200)));
     }
 }
 

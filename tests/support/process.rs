@@ -7,7 +7,8 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, kill_process_group, pidfd_open};
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
@@ -104,6 +105,21 @@ impl Running {
         kill_process(self.pid(), Signal::TERM).expect("to signal the process");
     }
 
+    /// Suspends the process, but not its children, while `work` runs.
+    pub fn suspended<T>(&self, work: impl FnOnce() -> T) -> T {
+        kill_process(self.pid(), Signal::STOP).expect("to suspend the process");
+        let result = work();
+        kill_process(self.pid(), Signal::CONT).expect("to resume the process");
+        result
+    }
+
+    /// Waits until its standard error contains `text`.
+    pub fn wait_for_log(&self, text: &str) {
+        super::wait_for(&format!("{text:?} in the log"), DEADLINE.as_secs(), || {
+            fs::read_to_string(self.stderr.path()).ok()?.contains(text).then_some(())
+        });
+    }
+
     /// Waits for the end.
     #[track_caller]
     pub fn finish(mut self) -> Output {
@@ -124,8 +140,18 @@ impl Running {
                 let status = self.child.wait().expect("a dead child");
                 panic!("not finished after {} s\n{}", DEADLINE.as_secs(), self.output(status));
             }
-            std::thread::sleep(Duration::from_millis(5));
+            self.sleep_until_exit();
         }
+    }
+
+    /// Sleeps until the process exits, at most for a second.
+    fn sleep_until_exit(&self) {
+        let Ok(process) = pidfd_open(self.pid(), PidfdFlags::empty()) else {
+            // Linux before 5.3 has no pidfd_open(2).
+            return std::thread::sleep(Duration::from_millis(5));
+        };
+        let second = Timespec { tv_sec: 1, tv_nsec: 0 };
+        let _ = poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&second));
     }
 
     fn output(&self, status: ExitStatus) -> Output {

@@ -1,7 +1,10 @@
 //! A registry process of the sandbox on a free loopback port, and pushes to it as some far-away
 //! build machine would do them: over HTTP, so that this host's engine knows nothing of the image.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -25,6 +28,10 @@ pub struct Registry {
     /// More lines of its configuration, below `http:` and after it.
     more: String,
     guard: Option<Child>,
+    /// Keeps other tests off its port while it is down.
+    reservation: Option<TcpListener>,
+    /// A repository that has the blob, by the blob's digest.
+    pushed: RefCell<BTreeMap<String, String>>,
 }
 
 impl Registry {
@@ -47,7 +54,15 @@ impl Registry {
 
     fn with(dir: &Path, host: &str, more: String) -> Registry {
         let (dir, host) = (dir.to_owned(), host.to_owned());
-        let mut registry = Registry { dir, host, port: 0, more, guard: None };
+        let mut registry = Registry {
+            dir,
+            host,
+            port: 0,
+            more,
+            guard: None,
+            reservation: None,
+            pushed: RefCell::default(),
+        };
         registry.up();
         registry
     }
@@ -69,6 +84,7 @@ impl Registry {
         if let Some(mut guard) = self.guard.take() {
             drop(guard.stdin.take());
             guard.wait().expect("the registry's guard");
+            self.reservation = super::port::reserve(&self.address()).ok();
         }
     }
 
@@ -87,6 +103,8 @@ impl Registry {
         let guard = Command::new("/bin/sh")
             .args(["-c", GUARD, "guard"])
             .args([&config, &log])
+            // Its heap is tiny, so by default it collects garbage all the time.
+            .env("GOGC", "800")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -94,7 +112,7 @@ impl Registry {
             .spawn()
             .expect("the registry's guard");
         self.guard = Some(guard);
-        self.port = wait_for("the registry to listen (is docker-registry installed?)", 20, || {
+        self.port = wait_for("the registry to listen (is docker-registry installed?)", 120, || {
             port_in(&fs::read_to_string(&log).unwrap_or_default(), &self.host)
         });
     }
@@ -104,10 +122,16 @@ impl Registry {
         let base = format!("http://{}/v2/{repository}", self.address());
         for blob in &image.blobs {
             let name = &blob.digest;
-            if ureq::head(format!("{base}/blobs/{name}")).call().is_ok() {
+            // A blob that the registry has is mounted, not sent again (OCI distribution spec).
+            let mount = match self.pushed.borrow_mut().insert(name.clone(), repository.to_owned()) {
+                Some(from) => format!("?mount={name}&from={from}"),
+                None => String::new(),
+            };
+            let begun =
+                ureq::post(format!("{base}/blobs/uploads/{mount}")).send_empty().expect("begin");
+            if begun.status() == 201 {
                 continue;
             }
-            let begun = ureq::post(format!("{base}/blobs/uploads/")).send_empty().expect("begin");
             let place = begun.headers().get("location").expect("a place").to_str().expect("text");
             ureq::put(format!("{place}&digest={name}")).send(&blob.bytes[..]).expect("send a blob");
         }

@@ -54,7 +54,7 @@ if [ -f "$own/holder" ]; then
     exit
 fi
 for pid in $(cut -d' ' -f1 "$root/started.log" 2>/dev/null); do
-    if tr '\0' ' ' <"/proc/$pid/cmdline" 2>/dev/null | grep -q "$id"; then
+    if [ -e "/proc/$pid" ] && grep -qs "$id" "/proc/$pid/cmdline"; then
         kill -9 "-$pid"
         word=
     fi
@@ -294,6 +294,7 @@ impl Sandbox {
         let mut git = Command::new("git");
         git.current_dir(dir)
             .args(["-c", "user.name=Ada", "-c", "user.email=ada@example.org"])
+            .args(["-c", "maintenance.auto=false"])
             .args(args)
             .env("GIT_CONFIG_GLOBAL", "/dev/null")
             .env("GIT_CONFIG_NOSYSTEM", "1");

@@ -72,12 +72,12 @@ impl OwnEngine {
         let Some(engine) = self.process() else { return };
         // It may be ending already.
         let _ = kill_process(engine, signal);
-        wait_for("the engine to end", 60, || (self.process() != Some(engine)).then_some(()));
+        wait_for("the engine to end", 300, || (self.process() != Some(engine)).then_some(()));
     }
 
     /// Starts it again if it has ended, and as often as it takes, as systemd does.
     pub fn start(&self) {
-        wait_for("the engine to be back", 60, || {
+        wait_for("the engine to be back", 300, || {
             if self.process().is_none() {
                 File::create(self.own.join("again")).expect("a file");
             }
@@ -153,7 +153,7 @@ impl Sandbox {
         holder.stdout(out.try_clone().expect("a second handle")).stderr(out).process_group(0);
         let mut holder = holder.spawn().expect("a shell");
         self.engine = Some(own.join("docker.sock"));
-        wait_for("an engine of its own (root, and the dockerd of scripts/setup)", 60, || {
+        wait_for("an engine of its own (root, and the dockerd of scripts/setup)", 300, || {
             let said = || fs::read_to_string(&log).unwrap_or_default();
             let ended = holder.try_wait().expect("to ask for the engine");
             assert!(ended.is_none(), "no engine of its own: {}", said());
@@ -171,7 +171,7 @@ impl Sandbox {
     pub fn kill_engine(&self) {
         let holder = self.own_engine().holder();
         kill_process_group(holder, Signal::KILL).expect("to kill the engine");
-        wait_for("the engine to be gone", 20, || {
+        wait_for("the engine to be gone", 300, || {
             let left = fs::read_dir(format!("/proc/{}", holder.as_raw_nonzero()));
             (left.is_err() || !self.own_engine().answers()).then_some(())
         });

@@ -32,6 +32,8 @@ pub struct Wrappers {
     pub docker: PathBuf,
     /// The real compose plugin.
     pub compose: PathBuf,
+    /// While this file exists, `compose up` is logged but does not begin.
+    pub block_up: PathBuf,
     log: PathBuf,
 }
 
@@ -45,6 +47,7 @@ impl Wrappers {
             docker_config: root.join("docker"),
             docker,
             compose,
+            block_up: root.join("block-up"),
             log: root.join("started.log"),
         };
         let plugins = wrappers.docker_config.join("cli-plugins");
@@ -57,9 +60,13 @@ impl Wrappers {
     }
 
     fn write(&self, at: &Path, name: &str, real: &Path) {
-        let (log, real) = (self.log.display(), real.display());
+        let (log, block, real) = (self.log.display(), self.block_up.display(), real.display());
         // One echo is one write: lines of processes that start together do not mix.
-        let text = format!("#!/bin/sh\necho \"$$ {name} $*\" >>'{log}'\nexec '{real}' \"$@\"\n");
+        let text = format!(
+            "#!/bin/sh\necho \"$$ {name} $*\" >>'{log}'\n\
+             case \"$*\" in *' up '*) while [ -e '{block}' ]; do sleep 0.1; done ;; esac\n\
+             exec '{real}' \"$@\"\n"
+        );
         fs::write(at, text).expect("a wrapper");
         fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a mode");
     }
