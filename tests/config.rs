@@ -3,9 +3,12 @@
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
+#[path = "support/stopwatch.rs"]
+mod stopwatch;
+
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use renew::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, Reason, last_good};
 
@@ -646,9 +649,9 @@ fn a_thousand_services_are_resolved_quickly() {
     };
     let services: Vec<String> = (0..1_000).map(entry).collect();
     let text = format!("{{\"services\": [{}]}}", services.join(","));
-    let start = Instant::now();
-    let loaded = config::parse(text.as_bytes(), Path::new(FILE)).expect("a good configuration");
+    let (loaded, took) = stopwatch::timed(|| {
+        config::parse(text.as_bytes(), Path::new(FILE)).expect("a good configuration")
+    });
     assert_eq!(loaded.config.services.len(), 1_000);
-    let took = start.elapsed();
     assert!(took < Duration::from_secs(3), "an unoptimised build took {took:?}");
 }

@@ -10,6 +10,9 @@
     reason = "a test says no by panicking"
 )]
 
+#[path = "support/port.rs"]
+mod port;
+
 use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -116,6 +119,7 @@ struct Registry {
     dir: tempfile::TempDir,
     cancel: Cancel,
     thread: Option<JoinHandle<()>>,
+    _port: TcpListener,
 }
 
 impl Registry {
@@ -129,9 +133,8 @@ impl Registry {
     }
 
     fn start_in(dir: tempfile::TempDir, extra: &str) -> Registry {
-        let free = TcpListener::bind("127.0.0.1:0").unwrap();
-        let host = free.local_addr().unwrap().to_string();
-        drop(free);
+        let port = port::reserve("127.0.0.1:0").unwrap();
+        let host = port.local_addr().unwrap().to_string();
         let at = dir.path().display().to_string();
         let config = format!(
             "version: 0.1\nlog: {{level: error}}\nstorage: {{filesystem: {{rootdirectory: \
@@ -152,7 +155,7 @@ impl Registry {
             assert!(clock.monotonic() < MINUTE, "the registry does not start");
             clock.sleep(Duration::from_millis(20));
         }
-        Registry { host, dir, cancel, thread: Some(thread) }
+        Registry { host, dir, cancel, thread: Some(thread), _port: port }
     }
 
     fn named(&self, rest: &str) -> Named {

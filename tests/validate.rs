@@ -3,6 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
+#[path = "support/stopwatch.rs"]
+mod stopwatch;
+
 use std::fs;
 use std::path::PathBuf;
 
@@ -200,9 +203,7 @@ fn a_thousand_services_and_their_files() {
     for n in 0..1_000 {
         sandbox.write(&format!("s{n}/compose.yml"), "services: {}\n");
     }
-    let start = std::time::Instant::now();
-    let report = sandbox.report();
-    let took = start.elapsed();
+    let (report, took) = stopwatch::timed(|| sandbox.report());
     println!("{took:?}");
     assert!(report.errors.is_empty() && report.warnings.is_empty());
     assert!(took.as_secs() < 5, "an unoptimised build took {took:?}");

@@ -158,6 +158,11 @@ mod tests {
         let Err(LockError::Busy(who)) = Lock::try_take(&path) else { panic!("taken twice") };
         assert_eq!(who, format!("process {}", std::process::id()));
         drop(held);
-        assert!(Lock::try_take(&path).is_ok());
+        // Another test's child has a copy of the file between its fork and its exec.
+        let is_freed = (0..3_000).any(|_| {
+            std::thread::park_timeout(std::time::Duration::from_millis(10));
+            Lock::try_take(&path).is_ok()
+        });
+        assert!(is_freed);
     }
 }

@@ -260,6 +260,11 @@ mod tests {
         }
         let number = tcp.local_addr().unwrap().port();
         drop(tcp);
-        assert_eq!(holder(&port("127.0.0.1", number, Protocol::Tcp)), None);
+        // Another test's child has a copy of the socket between its fork and its exec.
+        let is_freed = (0..3_000).any(|_| {
+            std::thread::park_timeout(std::time::Duration::from_millis(10));
+            holder(&port("127.0.0.1", number, Protocol::Tcp)).is_none()
+        });
+        assert!(is_freed);
     }
 }

@@ -48,7 +48,7 @@ fn a_person_may_stop_and_restart_what_has_just_changed() {
     sandbox.compose(["restart", "db", "web"]);
     wait_for("web to have found its feet", 300, || {
         let web = sandbox.the("web");
-        let restarts = web["RestartCount"].as_u64().is_some_and(|count| count >= 3);
+        let restarts = web["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && web["State"]["Status"] == "running").then_some(())
     });
     let run = sandbox.renew(["sync", "--json"]);

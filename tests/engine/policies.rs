@@ -397,7 +397,7 @@ services:
     healthcheck:
       test: [\"CMD\", \"sh\", \"-c\", \"! cat /sick\"]
       interval: 300ms
-      timeout: 5s
+      timeout: 20s
       retries: 2
 ";
 

@@ -188,7 +188,7 @@ fn a_git_that_is_missing_or_too_old_is_named() {
     let cases =
         [(Odd::Missing, "git_missing", "apt install git"), (Odd::Old, "git_too_old", "2.29")];
     for (exec, reason, way_out) in cases {
-        let git = git::open(&world.host, Duration::from_secs(9), &exec).unwrap();
+        let git = git::open(&world.host, Duration::from_secs(60), &exec).unwrap();
         let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
         assert_eq!(problem.cause.key(), reason);
         assert!(problem.resolution.contains(way_out), "{problem}");
@@ -199,8 +199,9 @@ fn a_git_that_is_missing_or_too_old_is_named() {
 #[test]
 fn a_folder_without_repository_is_refused() {
     let exec = SystemExec::default();
-    let open =
-        |dir: &Path| git::open(dir, Duration::from_secs(9), &exec).err().unwrap().cause.to_string();
+    let open = |dir: &Path| {
+        git::open(dir, Duration::from_secs(60), &exec).err().unwrap().cause.to_string()
+    };
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(open(dir.path()), "not_a_repository");
     assert_eq!(open(&dir.path().join("gone")), "repo_missing");

@@ -123,6 +123,7 @@ fn other_trouble_is_not_tried_twice() {
 fn what_a_killed_git_of_ours_left_goes_at_once() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
+    let began = SystemClock::default().now().timestamp() - 10;
     let objects = world.host.join(".git/objects");
     let unfinished = ["ab/tmp_obj_x1", "pack/tmp_pack_x2", "pack/tmp_idx_x3"];
     let unfinished = unfinished.map(|name| objects.join(name));
@@ -130,11 +131,11 @@ fn what_a_killed_git_of_ours_left_goes_at_once() {
         drop(lock(path, 5));
     }
     let [older, held, ..] = paths(&world);
-    drop(lock(&older, 60));
+    drop(lock(&older, 600));
     let holder = lock(&held, 5);
     let pack = objects.join("pack/pack-whole.keep");
     write(&pack, "");
-    git::locks::remove_leftovers(&world.open(), SystemClock::default().now().timestamp() - 10);
+    git::locks::remove_leftovers(&world.open(), began);
     let [_, _, gone] = paths(&world);
     assert!(!gone.exists() && unfinished.iter().all(|path| !path.exists()));
     assert!(older.exists(), "it was there before that git");

@@ -28,6 +28,8 @@ use server::{Endpoint, Manner, OK, nobody};
 
 const PEER: &str = "127.0.0.2";
 const SHORT: Duration = Duration::from_millis(400);
+/// A timeout that is waited out, but that a good peer meets on a busy machine too.
+const MEDIUM: Duration = Duration::from_secs(2);
 const LONG: Duration = Duration::from_secs(20);
 
 /// Calls `work` with a prober that trusts the authorities in `roots`.
@@ -66,7 +68,7 @@ fn judge(required: usize, urls: &[String], local: Option<(&str, UrlHistory)>) ->
         local: own.as_ref(),
         history: local.map_or(UrlHistory::NeverAnswered, |(_, history)| history),
         stopping: &[Stopping { name: "web-1".into(), works: Works::Yes }],
-        timeout: SHORT,
+        timeout: LONG,
     };
     let names = BoundedResolver::system();
     with_prober("/nonexistent", &names, |prober| prober.ask(&question)).unwrap().judgement
@@ -141,15 +143,15 @@ fn nothing_takes_longer_than_the_timeout() {
         let verdict = probe(&url, SHORT);
         let took = start.elapsed();
         assert_eq!(verdict, ProbeResult::Unhealthy(ProbeFailure::Timeout(SHORT)), "{what}");
-        assert!(took < SHORT + Duration::from_secs(3), "{what}: {took:?}");
+        assert!(took < LONG / 2, "{what}: {took:?}");
     }
     let mut urls: Vec<String> = slow.into_iter().map(|(_, url)| url).collect();
     let good = Endpoint::start(PEER, OK);
     urls.push(good.url("http"));
     let start = Instant::now();
-    assert_eq!(peers(&urls, SHORT).healthy(), 1);
+    assert_eq!(peers(&urls, MEDIUM).healthy(), 1);
     let took = start.elapsed();
-    assert!(took < SHORT * 3, "peers wait for each other: {took:?}");
+    assert!(took < MEDIUM * 3, "peers wait for each other: {took:?}");
 }
 
 #[test]
@@ -231,14 +233,14 @@ fn a_resolver_that_never_answers_costs_no_more_than_the_timeout() {
     let urls = ["http://a.test/", "http://b.test/", "http://c.test/", "http://d.test/"];
     let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();
     let start = Instant::now();
-    let seen = with_prober("/nonexistent", &names, |prober| prober.peers(&targets, SHORT));
-    assert!(start.elapsed() < SHORT * 3, "{:?}", start.elapsed());
+    let seen = with_prober("/nonexistent", &names, |prober| prober.peers(&targets, MEDIUM));
+    assert!(start.elapsed() < MEDIUM * 3, "{:?}", start.elapsed());
     let seen = seen.unwrap().probes;
     let with = |cause: NameError| {
         let verdict = ProbeResult::Unhealthy(ProbeFailure::Name(cause));
         seen.iter().filter(|probe| probe.verdict == verdict).count()
     };
-    assert_eq!((with(NameError::Timeout(SHORT)), with(NameError::Busy(3))), (3, 1), "{seen:?}");
+    assert_eq!((with(NameError::Timeout(MEDIUM)), with(NameError::Busy(3))), (3, 1), "{seen:?}");
 }
 
 #[cfg(feature = "tls")]

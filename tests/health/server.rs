@@ -91,9 +91,9 @@ impl Endpoint {
     }
 }
 
-/// A port of `ip` where nobody listens.
+/// A port of `ip` where nobody listens, and that the kernel gives to no other test.
 pub fn nobody(ip: &str) -> SocketAddr {
-    TcpListener::bind((ip.parse::<IpAddr>().unwrap(), 0)).unwrap().local_addr().unwrap()
+    SocketAddr::new(ip.parse().unwrap(), 1)
 }
 
 fn play(manner: Manner, count: usize, stream: &mut (impl Read + Write)) {

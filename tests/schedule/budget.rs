@@ -1,11 +1,13 @@
 //! The order of magnitude of "next fire over 10,000 services in 1 ms". The figure itself comes
 //! from `cargo bench`; this fails when something makes it ten times worse.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use renew::decide::schedule::agenda::Agenda;
 use renew::decide::schedule::{Moment, Schedule};
+
+use crate::stopwatch::timed;
 
 const SERVICES: usize = 10_000;
 
@@ -14,13 +16,6 @@ const BOUND: Duration = match cfg!(debug_assertions) {
     true => Duration::from_millis(300),
     false => Duration::from_millis(5),
 };
-
-#[expect(clippy::disallowed_methods, reason = "a stopwatch")]
-fn timed(work: impl FnOnce()) -> Duration {
-    let start = Instant::now();
-    work();
-    start.elapsed()
-}
 
 #[test]
 fn ten_thousand_services_are_scheduled_in_no_time() {
@@ -36,12 +31,13 @@ fn ten_thousand_services_are_scheduled_in_no_time() {
     let best = (0..10)
         .map(|run| {
             let moment = Moment::new(start + TimeDelta::seconds(run * 61), &zone);
-            timed(|| {
+            let ((), took) = timed(|| {
                 for (id, schedule) in schedules.iter().enumerate() {
                     let next = schedule.next_at(&moment, start).expect("a next time");
                     agenda.insert(id, next);
                 }
-            })
+            });
+            took
         })
         .min();
     assert_eq!(agenda.len(), SERVICES);

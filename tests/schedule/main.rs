@@ -14,5 +14,7 @@ mod model;
 mod quarantine_sim;
 mod random;
 mod scheduler_sim;
+#[path = "../support/stopwatch.rs"]
+mod stopwatch;
 mod table;
 mod utc;

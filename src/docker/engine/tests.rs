@@ -11,8 +11,7 @@ use crate::docker::digest::Digest;
 use crate::docker::reference::Reference;
 use crate::sys::http::fake::{self, Asked, Log, answer};
 
-const SHORT: EngineTimeouts =
-    EngineTimeouts { read: Duration::from_millis(400), change: Duration::from_millis(400) };
+const LONG: Duration = Duration::from_secs(60);
 
 /// An engine whose answers `script` gives; `/_ping` says `version`.
 pub(super) fn engine(
@@ -26,7 +25,7 @@ pub(super) fn engine(
         _ => script(asked, out),
     });
     let host = format!("unix://{}", socket.display());
-    (dir, log, Engine::connect_within(Some(&host), SHORT))
+    (dir, log, Engine::connect_within(Some(&host), EngineTimeouts { read: LONG, change: LONG }))
 }
 
 pub(super) fn answering(body: &'static str) -> (tempfile::TempDir, Log, Engine) {
@@ -106,12 +105,13 @@ fn trouble_says_what_to_do() {
             std::thread::park_timeout(Duration::from_secs(20));
         }
     });
-    let engine = engine.unwrap();
+    let mut engine = engine.unwrap();
     let refused = engine.info().unwrap_err().to_string();
     assert!(refused.contains("disk on fire") && refused.contains("500"), "{refused}");
     let reference = Reference::parse("a").unwrap();
     let unexpected = engine.images(&[reference]).unwrap_err();
     assert!(matches!(unexpected, EngineError::Unexpected { .. }), "{unexpected}");
+    engine.limits.read = Duration::from_millis(100);
     let late = engine.containers("p").unwrap_err();
     assert!(matches!(late, EngineError::Timeout(..)), "{late}");
 }

@@ -103,9 +103,8 @@ mod tests {
         let (full, asked) = fake::tcp(move |_, out| {
             answer(out, 200, &[("Docker-Content-Digest", &text)], "");
         });
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let dead = listener.local_addr().unwrap().port();
-        drop(listener);
+        // The kernel gives this port to no other test.
+        let dead = 1;
         for status in [401, 403, 404, 418, 429, 500, 503] {
             let (before, log) = fake::tcp(move |_, out| answer(out, status, &[], ""));
             let mirrors = [dead, before, full].map(|port| format!("http://127.0.0.1:{port}/hub/"));

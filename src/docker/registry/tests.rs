@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
+
 use super::{RegistryClient, RegistryConfig, RegistryError};
 use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::digest::Digest;
@@ -159,25 +161,27 @@ fn a_registry_that_wants_rest_gets_it() {
 
 #[test]
 fn a_dead_registry_is_asked_once_and_others_are() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    // Bound but not listening: it refuses connections, and no other test gets its port.
+    let socket =
+        net::socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None);
+    let listener = TcpListener::from(socket.unwrap());
+    net::bind(&listener, &std::net::SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let dead = listener.local_addr().unwrap().port();
-    drop(listener);
     let client = client(Wallet(None));
     let ask = |port: u16| client.digest(&name(&format!("127.0.0.1:{port}/a:t")));
     assert!(matches!(ask(dead), Err(RegistryError::Unreachable { .. })));
-    let Ok(again) = TcpListener::bind(("127.0.0.1", dead)) else { return };
+    net::listen(&listener, 1).unwrap();
     assert!(matches!(ask(dead), Err(RegistryError::Unreachable { .. })));
-    again.set_nonblocking(true).unwrap();
-    assert!(again.accept().is_err(), "nobody called");
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err(), "nobody called");
     let (alive, _) = fake::tcp(|_, out| answer(out, 404, &[], ""));
     assert!(matches!(ask(alive), Err(RegistryError::NotFound(_))));
 }
 
 #[test]
 fn nobody_there() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    drop(listener);
+    // The kernel gives this port to no other test.
+    let port = 1;
     let found = client(Wallet(None)).digest(&name(&format!("127.0.0.1:{port}/a")));
     let Err(RegistryError::Unreachable { registry, .. }) = found else { panic!("{found:?}") };
     assert_eq!(registry, format!("127.0.0.1:{port}"));

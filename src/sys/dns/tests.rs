@@ -2,9 +2,8 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Mutex;
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::{BoundedResolver, NameError, NameResolver, names_of};
@@ -57,11 +56,11 @@ fn what_the_resolver_says_is_handed_on() {
 #[test]
 fn a_resolver_that_never_answers_costs_a_bounded_number_of_threads() {
     let (release, gate) = channel::<()>();
-    let (gate, asked) = (Mutex::new(gate), Arc::new(AtomicUsize::new(0)));
-    let count = asked.clone();
+    let gate = Mutex::new(gate);
+    let (asks, asked) = channel();
     let names = BoundedResolver::new(
         move |_| {
-            count.fetch_add(1, Ordering::SeqCst);
+            let _ = asks.send(());
             let _ = gate.lock().unwrap().recv();
             Ok(address("192.0.2.9"))
         },
@@ -71,7 +70,11 @@ fn a_resolver_that_never_answers_costs_a_bounded_number_of_threads() {
         assert_eq!(names.addresses("slow", SHORT), Err(NameError::Timeout(SHORT)));
     }
     assert_eq!(names.addresses("slow", SHORT), Err(NameError::Busy(2)));
-    assert_eq!(asked.load(Ordering::SeqCst), 2, "the third was not asked for");
+    // On a busy machine their threads begin later than their callers give up.
+    for _ in 0..2 {
+        asked.recv_timeout(LONG).unwrap();
+    }
+    assert!(asked.try_recv().is_err(), "the third was not asked for");
     drop(release);
     assert_eq!(names.addresses("slow", LONG), Ok(address("192.0.2.9")), "slots are freed");
 }

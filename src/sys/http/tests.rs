@@ -83,15 +83,16 @@ fn silence_and_dripping_both_end_at_the_deadline() {
 
 #[test]
 fn a_stream_lives_as_long_as_it_moves() {
+    const SILENCE: Duration = Duration::from_secs(2);
     let (port, _) = fake::tcp(|_, out| {
         let _ = out.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");
         for count in 0..8 {
             let _ = out.write_all(format!("{count}\r\n\r\n").as_bytes());
-            doze(SHORT / 4);
+            doze(SILENCE / 6);
         }
         doze(LONG);
     });
-    let mut lines = direct().open(&get(port, "/", SHORT)).unwrap();
+    let mut lines = direct().open(&get(port, "/", SILENCE)).unwrap();
     let mut seen = Vec::new();
     let error = loop {
         match lines.next_line() {

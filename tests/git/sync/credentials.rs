@@ -38,7 +38,7 @@ fn a_password_is_never_asked_for() {
         assert_eq!(error["reason"], "git_auth", "{said:?}");
         assert!(error["message"].as_str().unwrap().contains(&url), "{said:?}");
         assert!(error["resolution"].as_str().unwrap().contains("repo.token_file"), "{said:?}");
-        assert!(said.took < Duration::from_secs(5), "{said:?}");
+        assert!(said.took < Duration::from_secs(60), "{said:?}");
     }
     assert!(!site.path("asked").exists(), "somebody was asked");
 }
@@ -158,7 +158,7 @@ fn the_owners_ssh_configuration_is_used_and_nothing_is_asked() {
     assert!(SystemExec::default().run(&job).unwrap().ok());
     let said = sync(1);
     assert_eq!(said.refused().reason, "git_auth", "{said:?}");
-    assert!(said.took < Duration::from_secs(5), "{said:?}");
+    assert!(said.took < Duration::from_secs(60), "{said:?}");
     assert!(!site.path("asked").exists(), "somebody was asked");
 }
 

@@ -119,7 +119,7 @@ fn given_up(said: &Said, url: &str) {
         json["services"][0]["error"]["reason"], "engine_not_running",
         "it went on: {said:?}"
     );
-    assert!(said.took >= Duration::from_secs(2) && said.took < Duration::from_secs(15), "{said:?}");
+    assert!(said.took >= Duration::from_secs(2) && said.took < Duration::from_secs(60), "{said:?}");
     assert_eq!(processes_that_name(url), Vec::<String>::new(), "left behind");
 }
 

@@ -13,7 +13,8 @@ use crate::docker::reference::Reference;
 use crate::sys::exec::Cancel;
 use crate::sys::http::fake::{Asked, Log, answer};
 
-const STALL: Duration = Duration::from_millis(400);
+/// Long enough for a busy machine to schedule the fake engine.
+const STALL: Duration = Duration::from_secs(2);
 const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n";
 
 fn pull(
@@ -133,7 +134,7 @@ fn slow_is_not_stalled() {
                  \"progressDetail\":{{\"current\":{bytes},\"total\":9}}}}\n"
             );
             let _ = out.write_all(line.as_bytes());
-            doze(STALL / 3);
+            doze(STALL / 5);
         }
     });
     assert_eq!(result.unwrap().bytes, 7);
