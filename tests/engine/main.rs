@@ -22,6 +22,8 @@ mod chaos;
 mod concurrency;
 mod contained;
 mod control;
+// Stories begin in the order of their names, and the longest one must not come last.
+mod downtime;
 mod env;
 mod exposure;
 mod faithful;
@@ -34,7 +36,6 @@ mod image;
 mod killed;
 mod oneshot;
 mod order;
-mod outage;
 mod rig;
 #[allow(dead_code, reason = "as above")]
 mod stage;
