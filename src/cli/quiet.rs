@@ -124,7 +124,7 @@ fn current_problems(
 
 fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<ReportedProblem> {
     let undone =
-        (service.result == Some(Outcome::RolledBack)).then(|| service.story.commit.clone());
+        (service.result == Some(Outcome::RolledBack)).then(|| service.baseline.commit.clone());
     if let Some(problem) = &service.error {
         let busy = problem.trouble == Trouble::Busy;
         let reason = if busy { &Cause::Busy } else { &problem.cause }.key();
@@ -158,7 +158,7 @@ fn new_entry(
 /// Returns true if a run changed or adopted something successfully.
 fn made_progress(service: &ServiceReport) -> bool {
     let changed = matches!(service.result, Some(Outcome::Changed | Outcome::Unverified));
-    let done = service.error.is_none() && !service.story.tried.is_empty();
+    let done = service.error.is_none() && !service.tried.is_empty();
     changed || done || service.actions.iter().any(|action| action.reason == Reason::Adopted)
 }
 
@@ -196,7 +196,7 @@ mod tests {
     fn report(result: Outcome, error: Option<Problem>, commit: &str) -> Report {
         let mut service = ServiceReport { error, ..ServiceReport::new("app") };
         service.result = Some(result);
-        commit.clone_into(&mut service.story.commit);
+        commit.clone_into(&mut service.baseline.commit);
         Report { services: vec![service], ..Report::default() }
     }
 

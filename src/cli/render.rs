@@ -87,7 +87,7 @@ fn service_part(service: &ServiceReport) -> ServicePart<'_> {
         gate: service.gate.name(),
         error: service.error.as_ref().map(history::StoredProblem::from),
         actions: service.actions.iter().map(action_part).collect(),
-        evidence: &service.story.heard,
+        evidence: &service.evidence,
     }
 }
 
@@ -228,7 +228,7 @@ fn needs_row(action: &Action, logged: LoggedDetail) -> bool {
 
 /// The name of the step, negated if the run never attempted it.
 fn attempted_step(service: &ServiceReport, action: &Action) -> String {
-    let tried = service.story.tried.iter().any(|tried| tried.key() == action.key());
+    let tried = service.tried.iter().any(|tried| tried.key() == action.key());
     let text = match action.step {
         _ if tried => action.step.name(),
         Step::Nothing => action.step.name(),
@@ -271,7 +271,7 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
         write_problem(err, &subject, problem)?;
     }
     for service in &report.services {
-        for line in last_output::lines(&service.story.heard, "  ") {
+        for line in last_output::lines(&service.evidence, "  ") {
             writeln!(err, "{line}")?;
         }
     }

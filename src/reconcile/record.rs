@@ -21,7 +21,7 @@ use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::{Attempt, Projects, Record, ServiceRecord};
 
 /// Everything that a record is made of.
-pub struct Facts<'a> {
+pub struct Deployment<'a> {
     /// The stacks.
     pub stacks: &'a Stacks,
     /// What they declare.
@@ -42,14 +42,14 @@ pub struct Facts<'a> {
 
 /// The record after a run. Equal to the old one when nothing happened.
 #[must_use]
-pub fn remember(old: &Record, facts: &Facts<'_>, now: DateTime<Utc>) -> Record {
+pub fn remember(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
-    let stopped = facts.sight.record.stopped.clone();
+    let stopped = deployment.sight.record.stopped.clone();
     let mut record = Record { projects, attempts, stopped, ..old.clone() };
-    for (stack, desired) in facts.stacks.list.iter().zip(&facts.desired.stacks) {
+    for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
         let before = old.projects.get(&desired.project);
         let project = record.projects.entry(desired.project.clone()).or_default();
-        let existed = facts.sight.record.projects.get(&desired.project);
+        let existed = deployment.sight.record.projects.get(&desired.project);
         for (name, hash) in &desired.topology {
             // A definition that changed was not applied: what exists is what was recorded.
             let existing = existed.and_then(|past| past.topology.get(name)).unwrap_or(hash);
@@ -58,27 +58,27 @@ pub fn remember(old: &Record, facts: &Facts<'_>, now: DateTime<Utc>) -> Record {
         for (name, service) in &desired.services {
             let past = before.and_then(|before| before.services.get(name));
             let key = ServiceKey::new(&desired.project, name);
-            let fresh = one(facts, stack, &key, service);
+            let fresh = one(deployment, stack, &key, service);
             if fresh.is_none() {
-                carry_over_attempt(&mut record, old, &key, facts.sight);
+                carry_over_attempt(&mut record, old, &key, deployment.sight);
             }
             let project = record.projects.entry(desired.project.clone()).or_default();
             if let Some(mut now) = fresh.or_else(|| past.cloned()) {
                 now.commit = match past {
                     Some(past) if past.files == now.files => past.commit.clone(),
                     _ if now.files.is_empty() => String::new(),
-                    _ => facts.commit.to_owned(),
+                    _ => deployment.commit.to_owned(),
                 };
                 project.services.insert(name.clone(), now);
             }
         }
     }
-    carry_over_leaving(&mut record, old, facts);
-    remember_renamed(&mut record, old, facts.desired, facts.sight);
-    record.left = left(old, &record, facts);
-    if facts.stacks.fallen_back.is_none() {
-        record.paths = facts.stacks.paths();
-        if !facts.held.0.is_empty() {
+    carry_over_leaving(&mut record, old, deployment);
+    remember_renamed(&mut record, old, deployment.desired, deployment.sight);
+    record.left = left(old, &record, deployment);
+    if deployment.stacks.fallen_back.is_none() {
+        record.paths = deployment.stacks.paths();
+        if !deployment.held.0.is_empty() {
             // What runs still uses them.
             record.paths.extend(old.paths.iter().cloned());
         }
@@ -88,8 +88,8 @@ pub fn remember(old: &Record, facts: &Facts<'_>, now: DateTime<Utc>) -> Record {
         record.at = Some(now);
         record.behind = true;
     }
-    if record.behind && (facts.arrived || old.commit.is_empty()) {
-        facts.commit.clone_into(&mut record.commit);
+    if record.behind && (deployment.arrived || old.commit.is_empty()) {
+        deployment.commit.clone_into(&mut record.commit);
         record.behind = false;
     }
     record
@@ -97,11 +97,11 @@ pub fn remember(old: &Record, facts: &Facts<'_>, now: DateTime<Utc>) -> Record {
 
 /// What git no longer declares is in force until it is gone: as long as its removal is only planned, it
 /// is what a change that goes bad is undone to.
-fn carry_over_leaving(record: &mut Record, old: &Record, facts: &Facts<'_>) {
-    let leaving = facts.actions.iter().filter(|action| {
+fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
+    let leaving = deployment.actions.iter().filter(|action| {
         let reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
-        let declared = facts.desired.service(&action.key());
-        !reported && declared.is_none() && facts.sight.of(&action.key()).next().is_some()
+        let declared = deployment.desired.service(&action.key());
+        !reported && declared.is_none() && deployment.sight.of(&action.key()).next().is_some()
     });
     for action in leaving {
         let key = action.key();
@@ -114,13 +114,13 @@ fn carry_over_leaving(record: &mut Record, old: &Record, facts: &Facts<'_>) {
 
 /// What left git and still runs: should it come back, here or in another service of the configuration, it is
 /// compared with that. What is no project of this service any more is not looked at.
-fn left(old: &Record, now: &Record, facts: &Facts<'_>) -> Projects {
-    let seen = facts.stacks.projects();
+fn left(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
+    let seen = deployment.stacks.projects();
     let mut left = Projects::new();
     for (project, past) in old.left.iter().chain(&old.projects) {
         for (name, one) in &past.services {
             let key = ServiceKey::new(project, name);
-            let is_there = !seen.contains(project) || facts.sight.of(&key).next().is_some();
+            let is_there = !seen.contains(project) || deployment.sight.of(&key).next().is_some();
             if is_there && now.service(&key).is_none() {
                 let of_project = left.entry(project.clone()).or_default();
                 of_project.services.insert(name.clone(), one.clone());
@@ -147,14 +147,14 @@ fn carry_over_attempt(record: &mut Record, old: &Record, key: &ServiceKey, sight
 
 /// The new record of one compose service, if this run has something to say about it.
 fn one(
-    facts: &Facts<'_>,
+    deployment: &Deployment<'_>,
     stack: &Stack,
     key: &ServiceKey,
     declared: &DesiredService,
 ) -> Option<ServiceRecord> {
-    let action = facts.actions.iter().find(|a| a.belongs_to(key))?;
-    let past = facts.sight.record.service(key);
-    let verdict = facts.verdicts.get(key);
+    let action = deployment.actions.iter().find(|a| a.belongs_to(key))?;
+    let past = deployment.sight.record.service(key);
+    let verdict = deployment.verdicts.get(key);
     if matches!(verdict, Some(Verdict::Bad(_))) {
         return None;
     }
@@ -164,7 +164,7 @@ fn one(
         (Step::Remove, reason) if reason.is_fallback() => return None,
         (Step::Recreate | Step::Start | Step::Remove, _) if verdict.is_none() => return None,
         (Step::Recreate, _) => Standing::Applied,
-        (Step::Start, _) if saw_files(facts, key, action, declared) => Standing::Told,
+        (Step::Start, _) if saw_files(deployment, key, action, declared) => Standing::Told,
         (Step::Start, _) if action.starts_again() || action.image.running.is_some() => {
             Standing::Kept
         }
@@ -172,26 +172,26 @@ fn one(
         (Step::Remove, _) => Standing::Kept,
         (Step::Signal, _) if verdict.is_none() => return None,
         (Step::Signal, _) => Standing::Told,
-        _ if facts.sight.unproven.contains(key) && verdict.is_none() => return None,
+        _ if deployment.sight.unproven.contains(key) && verdict.is_none() => return None,
         (_, Reason::Files) => Standing::Told,
         (_, reason) if reason.is_in_sync() || reason == Reason::Completed => Standing::Kept,
         _ => return None,
     };
-    let mut now = current(facts, stack, key, declared, past)?;
+    let mut now = current(deployment, stack, key, declared, past)?;
     now.apart = match (&standing, action.reason) {
         (_, Reason::Adopted) if past.is_none() => {
-            networks::apart(&now.definition, &facts.sight.of(key).collect::<Vec<_>>())
+            networks::apart(&now.definition, &deployment.sight.of(key).collect::<Vec<_>>())
         }
         (Standing::Applied, _) => BTreeSet::new(),
         (Standing::Kept | Standing::Told, _) => past.map(|p| p.apart.clone()).unwrap_or_default(),
     };
     Some(match (standing, past) {
         (Standing::Applied, _) | (Standing::Kept, None) => now,
-        (Standing::Kept, Some(past)) => keep(past, now, definition(facts.sight, key)),
+        (Standing::Kept, Some(past)) => keep(past, now, definition(deployment.sight, key)),
         (Standing::Told, past) => {
             let (files, whole) = (now.files.clone(), now.whole);
             let past = past.cloned().unwrap_or_else(|| now.clone());
-            ServiceRecord { files, whole, ..keep(&past, now, definition(facts.sight, key)) }
+            ServiceRecord { files, whole, ..keep(&past, now, definition(deployment.sight, key)) }
         }
     })
 }
@@ -199,12 +199,12 @@ fn one(
 /// Whether every container was started just now, and so sees the files that no recreate is wanted
 /// for.
 fn saw_files(
-    facts: &Facts<'_>,
+    deployment: &Deployment<'_>,
     key: &ServiceKey,
     action: &Action,
     declared: &DesiredService,
 ) -> bool {
-    let started = facts.sight.ids_of(key).iter().all(|id| action.containers.contains(id));
+    let started = deployment.sight.ids_of(key).iter().all(|id| action.containers.contains(id));
     declared.policy.files != FilesAction::Recreate && action.starts_again() && started
 }
 
@@ -271,28 +271,32 @@ fn keep(past: &ServiceRecord, now: ServiceRecord, definition: Definition) -> Ser
 }
 
 fn current(
-    facts: &Facts<'_>,
+    deployment: &Deployment<'_>,
     stack: &Stack,
     key: &ServiceKey,
     declared: &DesiredService,
     past: Option<&ServiceRecord>,
 ) -> Option<ServiceRecord> {
-    let containers: Vec<_> = facts.sight.of(key).collect();
+    let containers: Vec<_> = deployment.sight.of(key).collect();
     let image_id = containers.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
     Some(ServiceRecord {
-        completed: facts.sight.is_completed(key) && declared.lifetime == Lifetime::OneShot,
-        image_digests: digests(facts, &image_id, past),
+        completed: deployment.sight.is_completed(key) && declared.lifetime == Lifetime::OneShot,
+        image_digests: digests(deployment, &image_id, past),
         image_id,
         containers: containers.iter().map(|c| c.id.0.clone()).collect(),
         labels: containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
-        ..made_from(stack, &key.service, declared, past, facts.held)?
+        ..made_from(stack, &key.service, declared, past, deployment.held)?
     })
 }
 
 /// Under which names registries have an image: what the engine says of one that has a name here, else
 /// what was known.
-fn digests(facts: &Facts<'_>, id: &str, past: Option<&ServiceRecord>) -> BTreeSet<String> {
-    let mut named = facts.sight.observed.images.values();
+fn digests(
+    deployment: &Deployment<'_>,
+    id: &str,
+    past: Option<&ServiceRecord>,
+) -> BTreeSet<String> {
+    let mut named = deployment.sight.observed.images.values();
     let named = named.find(|image| image.local_id.as_deref() == Some(id));
     let known = past.filter(|past| past.image_id == id).map(|past| &past.image_digests);
     match (named.map(|image| &image.digests), known) {

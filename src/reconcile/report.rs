@@ -54,31 +54,31 @@ pub struct ServiceReport {
     pub actions: Vec<Action>,
     /// Remarks that are no failure.
     pub notes: Vec<String>,
-    /// What is told of it to those who ask later.
-    pub story: Story,
+    /// The starting point of the run.
+    pub baseline: Baseline,
+    /// Actions that were carried out or tried.
+    pub tried: Vec<Action>,
+    /// The last output of containers that failed.
+    pub evidence: Vec<ContainerEvidence>,
+    /// Findings that need no action; `None` if the run ended before it observed.
+    pub seen: Option<Seen>,
 }
 
-/// What a run tried, and from where.
+/// The starting point of a run, from which the history explains its changes.
 #[derive(Debug, Default)]
-pub struct Story {
+pub struct Baseline {
     /// The commit of the release before; empty before the first.
     pub from: String,
     /// The commit that was worked towards.
     pub commit: String,
-    /// What was carried out or tried.
-    pub tried: Vec<Action>,
     /// Paths of the repository that the service uses.
     pub used: BTreeSet<String>,
     /// Files that compose read and git does not have.
     pub beside: Vec<String>,
-    /// What was last heard of containers that went bad.
-    pub heard: Vec<ContainerEvidence>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
     /// Compose services of which more containers are declared than before.
     pub grown: BTreeSet<ServiceKey>,
-    /// What was seen beside that; nothing of a run that did not come to look.
-    pub seen: Option<Seen>,
 }
 
 /// What is so, and changes nothing.
@@ -179,8 +179,16 @@ impl ServiceReport {
             error: None,
             actions: Vec::new(),
             notes: Vec::new(),
-            story: Story::default(),
+            baseline: Baseline::default(),
+            tried: Vec::new(),
+            evidence: Vec::new(),
+            seen: None,
         }
+    }
+
+    /// Makes `problem` the error of the run, unless the run has one already.
+    pub fn add_error(&mut self, problem: Option<Problem>) {
+        self.error = self.error.take().or(problem);
     }
 
     /// A report of a run that could not begin.
@@ -198,9 +206,20 @@ impl ServiceReport {
     /// adds one has to say whether it has words of others in it.
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
-        let ServiceReport { name, result, gate, error, actions, notes, story } = self;
+        let ServiceReport {
+            name,
+            result,
+            gate,
+            error,
+            actions,
+            notes,
+            baseline,
+            tried,
+            evidence,
+            seen,
+        } = self;
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Story { from, commit, tried, used, beside, heard, images, grown, seen } = story;
+        let Baseline { from, commit, used, beside, images, grown } = baseline;
         let say_all = |actions: Vec<Action>| actions.into_iter().map(say).collect();
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let seen = seen.map(|Seen { unasked, inactive, exposures }| {
@@ -218,7 +237,10 @@ impl ServiceReport {
             error: error.map(Problem::without_secrets),
             actions: say_all(actions),
             notes: notes.iter().map(|note| hide(note)).collect(),
-            story: Story { from, commit, tried, used, beside, heard, images, grown, seen },
+            baseline: Baseline { from, commit, used, beside, images, grown },
+            tried,
+            evidence,
+            seen,
         }
     }
 }

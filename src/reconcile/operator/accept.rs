@@ -6,7 +6,8 @@ use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::pass::{Order, foreseeing};
-use crate::reconcile::run::Run;
+use crate::reconcile::run::resolve_only;
+use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
 
@@ -60,14 +61,15 @@ pub fn accept(
 /// nothing is refused that a person could accept.
 fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let lock = cx.state.lock(service.name.as_str())?;
-    let mut run = Run::begin(cx, service, None)?;
-    if let Some(problem) = &run.stacks.fallen_back {
+    let scope = RunScope::preview(cx, service);
+    let (mut target, record) = resolve_only(scope)?;
+    if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
-    let sight = run.look()?;
-    let memory = run.stacks.memory(&sight.record);
-    let actions = wanted(&run.desired, &memory, &sight.observed);
-    let mut found = dangers(&run.desired, &memory, &sight.observed);
+    let sight = target.observe(scope, &record)?;
+    let memory = target.stacks.memory(&sight.record);
+    let actions = wanted(&target.desired, &memory, &sight.observed);
+    let mut found = dangers(&target.desired, &memory, &sight.observed);
     let stands = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,
         // It can be accepted before any change is refused for it.
@@ -82,14 +84,14 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let of = refused
         .iter()
         .flat_map(|one| one.services.iter().map(move |name| ServiceKey::new(&one.project, name)));
-    match not_allowed(&run.desired, of) {
+    match not_allowed(&target.desired, of) {
         Some(problem) if found.is_empty() => return Err(problem),
         problem => problem.into_iter().for_each(|problem| log::warn!("{problem}")),
     }
     let found = found.into_iter();
     let (before, now): (Vec<Danger>, Vec<Danger>) =
-        found.partition(|danger| run.record.accepted.contains(&danger.fingerprint));
-    let mut record = run.record.clone();
+        found.partition(|danger| record.accepted.contains(&danger.fingerprint));
+    let mut record = record.clone();
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
     cx.state.store(&lock, &record)?;
     Ok(Accepted { now, before })

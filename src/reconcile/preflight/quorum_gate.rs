@@ -77,7 +77,7 @@ impl<'a> QuorumGate<'a> {
     ///
     /// # Errors
     /// When renew is asked to stop, the engine does not answer, or TLS cannot be set up.
-    pub fn cx(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
+    pub fn check(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
         if self.service.health.peers_required == 0 {
             return Ok(());
         }

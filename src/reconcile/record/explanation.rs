@@ -2,7 +2,7 @@
 //! commit that happens to be there is no cause. Pure.
 
 use crate::decide::plan::{Action, DetailKind, Reason};
-use crate::reconcile::report::Story;
+use crate::reconcile::report::Baseline;
 
 /// So many files are named; of more nobody knows which it was.
 const FILES_MAX: usize = 3;
@@ -10,16 +10,16 @@ const FILES_MAX: usize = 3;
 /// Whether it is the commit that asks for what was done, and what else does. `moved` says that files which
 /// the service uses differ between the commit of the release before and this one.
 #[must_use]
-pub fn causes(story: &Story, moved: bool) -> (bool, Vec<String>) {
+pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
-    for action in &story.tried {
-        let other = match beside_git(action, story) {
+    for action in tried {
+        let other = match beside_git(action, baseline) {
             Some(other) => other,
             None if moved => {
                 by_commit = true;
                 continue;
             }
-            None => outside(&story.beside),
+            None => outside(&baseline.beside),
         };
         if !others.contains(&other) {
             others.push(other);
@@ -29,9 +29,9 @@ pub fn causes(story: &Story, moved: bool) -> (bool, Vec<String>) {
 }
 
 /// What no commit asks for, whatever it changes.
-fn beside_git(action: &Action, story: &Story) -> Option<String> {
+fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     let name = &action.compose_service;
-    let before = story.images.get(&action.key());
+    let before = baseline.images.get(&action.key());
     let declared = action.image.declared.as_ref();
     let kind = DetailKind::from_text(&action.detail);
     if kind == DetailKind::WentBack {
@@ -50,7 +50,7 @@ fn beside_git(action: &Action, story: &Story) -> Option<String> {
             Some(format!("somebody else made {name} anew, with another definition"))
         }
         // Nothing has vanished: more of them are wanted.
-        Reason::Missing if story.grown.contains(&action.key()) => None,
+        Reason::Missing if baseline.grown.contains(&action.key()) => None,
         // Some of several are there.
         Reason::Missing if before.is_some() && action.image.running.is_some() => {
             Some(format!("healed: {name} had only {}", action.detail))
@@ -100,7 +100,7 @@ fn outside(files: &[String]) -> String {
 mod tests {
     use super::causes;
     use crate::decide::plan::{Action, ImagePair, Reason, Step};
-    use crate::reconcile::report::Story;
+    use crate::reconcile::report::Baseline;
 
     #[test]
     fn the_cause_is_named_and_not_the_commit_that_is_there() {
@@ -131,11 +131,10 @@ mod tests {
             (tried(Reason::Missing, false, "", "web:1"), true, false, "healed: web had no"),
             (tried(Reason::Files, false, "", "web:1"), true, true, ""),
         ] {
-            let mut story = Story { beside: vec![".env".to_owned()], ..Story::default() };
-            story.images.insert(action.key(), "web:1".to_owned());
+            let mut baseline = Baseline { beside: vec![".env".to_owned()], ..Baseline::default() };
+            baseline.images.insert(action.key(), "web:1".to_owned());
             let told = format!("{action:?} {moved}");
-            story.tried = vec![action];
-            let (found, others) = causes(&story, moved);
+            let (found, others) = causes(&[action], &baseline, moved);
             assert_eq!(found, by_commit, "{told}");
             assert_eq!(others.is_empty(), words.is_empty(), "{told}: {others:?}");
             assert!(others.iter().all(|other| other.contains(words)), "{told}: {others:?}");
@@ -176,10 +175,10 @@ mod tests {
             ),
         ] {
             let key = action.key();
-            let mut story = Story { tried: vec![action], ..Story::default() };
-            story.images.insert(key.clone(), "web:1".to_owned());
-            story.grown.extend(grown.then_some(key));
-            let (by_commit, others) = causes(&story, true);
+            let mut baseline = Baseline::default();
+            baseline.images.insert(key.clone(), "web:1".to_owned());
+            baseline.grown.extend(grown.then_some(key));
+            let (by_commit, others) = causes(&[action], &baseline, true);
             let others: Vec<&str> = others.iter().map(String::as_str).collect();
             assert_eq!((by_commit, others), (found.is_none(), found.into_iter().collect()));
         }

@@ -12,7 +12,7 @@ use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::report::{Outcome, ServiceReport, Story};
+use crate::reconcile::report::{Baseline, Outcome, ServiceReport};
 use crate::secrets::hide;
 use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunEnding, RunStatus,
@@ -23,10 +23,10 @@ use crate::state::{History, Record, ServiceLock, StateDir, pass_problems};
 /// Writes down how a run ended that `began` then, and what it did. What differs from the time before in
 /// nothing but its time is not written.
 pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
-    let (Some(result), story) = (report.result, &report.story) else { return };
+    let Some(result) = report.result else { return };
     let interrupted =
         report.error.as_ref().map(|error| error.trouble) == Some(Trouble::Interrupted);
-    if interrupted && story.tried.is_empty() {
+    if interrupted && report.tried.is_empty() {
         // It says nothing about the service.
         return;
     }
@@ -44,11 +44,11 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         since: now,
         until: None,
     };
-    if !story.tried.is_empty() {
+    if !report.tried.is_empty() {
         history.add(entry(cx, report, &standing, result, began), judged);
     }
     history.end(standing, judged);
-    if let Some(seen) = &story.seen {
+    if let Some(seen) = &report.seen {
         let unasked = seen.unasked.iter().map(|(image, unknown)| UncheckedImage {
             image: image.clone(),
             why: unknown.why.clone(),
@@ -137,16 +137,16 @@ fn entry(
     result: Outcome,
     began: DateTime<Utc>,
 ) -> HistoryEntry {
-    let story = &report.story;
+    let baseline = &report.baseline;
     let about = cx
         .git
-        .author_and_subject(&story.commit)
+        .author_and_subject(&baseline.commit)
         .inspect_err(|problem| log::debug!("{problem}"))
         .ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
-    let world = World::look(cx.clients, &story.tried, began, standing.since);
+    let world = World::look(cx.clients, &report.tried, began, standing.since);
     let record = cx.state.record(&report.name).unwrap_or_default();
-    let (by_commit, causes) = causes(story, moved(cx, story));
+    let (by_commit, causes) = causes(&report.tried, baseline, moved(cx, baseline));
     let done = |action: &Action| PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
@@ -154,7 +154,7 @@ fn entry(
         reason: action.reason.name().to_owned(),
         detail: action.detail.clone(),
         image: ImageChange {
-            before: story.images.get(&action.key()).cloned(),
+            before: baseline.images.get(&action.key()).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
             now: world.images.get(&action.key()).cloned(),
@@ -167,27 +167,27 @@ fn entry(
         at: standing.since,
         last_at: standing.since,
         times: 1,
-        commit: story.commit.clone(),
-        from: Some(story.from.clone()).filter(|from| !from.is_empty()),
+        commit: baseline.commit.clone(),
+        from: Some(baseline.from.clone()).filter(|from| !from.is_empty()),
         author,
         subject,
         trigger: cx.clients.trigger.to_owned(),
         result: result.name().to_owned(),
         gate: standing.gate.clone(),
         error: standing.error.clone(),
-        actions: story.tried.iter().map(done).collect(),
+        actions: report.tried.iter().map(done).collect(),
         quarantined: failed(&record, began),
         causes: causes.iter().map(|cause| hide(cause)).collect(),
         beside_git: !by_commit,
-        evidence: story.heard.clone(),
+        evidence: report.evidence.clone(),
     }
 }
 
 /// Whether the files that the service uses are others than at the release before.
-fn moved(cx: &Context<'_>, story: &Story) -> bool {
-    let (from, to) = (story.from.as_str(), story.commit.as_str());
+fn moved(cx: &Context<'_>, baseline: &Baseline) -> bool {
+    let (from, to) = (baseline.from.as_str(), baseline.commit.as_str());
     // Where git cannot tell, the commit is the best guess.
-    from.is_empty() || from != to && cx.git.differ_in((from, to), &story.used).unwrap_or(true)
+    from.is_empty() || from != to && cx.git.differ_in((from, to), &baseline.used).unwrap_or(true)
 }
 
 /// The image that was tried for a compose service in a run that `began` then, if it went bad.

@@ -1,270 +1,193 @@
-//! What failed more than once is not tried again in every run: neither images that cannot be had nor
-//! containers that do not get good. Another target is tried at once. Changes no container.
+//! The back-off for pulls and compose services that fail again and again. Another target is tried at
+//! once, and a rollback never waits. Changes no container.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::{Deeds, Purpose, Run};
-use crate::decide::plan::{Action, Reason, ServiceKey, Step, ties};
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::RunScope;
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::key_text::KeyText;
 use crate::problem::{Owner, Problem, Retry, Trouble};
 use crate::reconcile::images::Failed;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::turns::{Turn, turns, unready};
-use crate::reconcile::preflight::unset::Unset;
-use crate::reconcile::stack::Stack;
 use crate::reconcile::verify::Verdict;
-use crate::state::{Delay, Delays};
+use crate::state::{Delay, Delays, Record};
 use crate::sys::sha256::sha256;
 
-impl Run<'_> {
-    /// Images that are wanted and not pulled yet, and why; then those of them which their registry refuses
-    /// for another reason by now. Who undoes does not wait.
-    pub(super) fn images_delayed(
-        &self,
-        wanted: &[Action],
-        sight: &Observation,
-    ) -> (Failed, Failed) {
-        let (known, now) = (&self.record.delays, self.host.clock.now());
-        let delayed = |action: &Action| {
-            let image = action.image.declared.clone().filter(|_| action.pull)?;
-            let problem = known.find("", &image)?.problem(&meant(&image, sight), now)?;
-            Some((image, problem))
-        };
-        let mut unasked = match self.purpose {
-            Purpose::Follow => wanted.iter().filter_map(delayed).collect(),
-            Purpose::Undo => Failed::new(),
-        };
-        let refused = overtaken(&mut unasked, |image| self.host.refusal(image));
-        (unasked, refused)
-    }
+/// The images that a run does not pull because they failed before.
+pub(super) struct SkippedImages {
+    /// All of them, each with its latest problem.
+    pub all: Failed,
+    /// The images among them of which the registry has said nothing new.
+    pub in_backoff: Failed,
+}
 
-    /// Compose services that would be started or made and are not yet, and why. One that fails for want
-    /// of another is tried as soon as something is done about that one, which those that are stuck do
-    /// not let happen.
-    pub(super) fn delayed(
-        &self,
-        actions: &[Action],
-        stuck: &BTreeSet<ServiceKey>,
-        sight: &Observation,
-    ) -> Doomed {
-        if self.purpose == Purpose::Undo || self.record.delays.is_empty() {
-            return Doomed::new();
-        }
-        let now = self.host.clock.now();
-        let delayed = |action: &Action| {
-            let key = action.key();
-            let known = self.record.delays.find(&key.project, &key.service)?;
-            let problem = known.problem(&self.would_run(&key, sight), now)?;
-            Some((key, problem))
-        };
-        let mut delayed: Doomed =
-            actions.iter().filter(|one| is_tried(one, sight)).filter_map(delayed).collect();
-        let acting = actions.iter().filter(|one| one.step != Step::Nothing).map(Action::key);
-        let acting: BTreeSet<ServiceKey> = acting.filter(|key| !stuck.contains(key)).collect();
-        loop {
-            let acts = |other: &ServiceKey| acting.contains(other) && !delayed.contains_key(other);
-            let helped = |key: &ServiceKey| self.below(key).iter().any(acts);
-            let Some(key) = delayed.keys().find(|key| helped(key)).cloned() else {
-                return delayed;
-            };
-            delayed.remove(&key);
+/// Finds the pulls of `actions` whose back-off has not ended.
+pub(super) fn skipped_images(
+    scope: RunScope<'_>,
+    record: &Record,
+    actions: &[Action],
+    observation: &Observation,
+) -> SkippedImages {
+    let mut in_backoff = Failed::new();
+    for action in actions.iter().filter(|action| action.pull && !scope.is_rollback) {
+        if let Some(image) = &action.image.declared
+            && let Some(delay) = record.delays.find("", image)
+            && let Some(problem) = delay.problem(&remote_digest(image, observation), scope.now())
+        {
+            in_backoff.insert(image.clone(), problem);
         }
     }
+    let mut all = overtaken(&mut in_backoff, |image| scope.cx.clients.refusal(image));
+    all.extend(in_backoff.clone());
+    SkippedImages { all, in_backoff }
+}
 
-    /// What went bad of that on which a compose service depends.
-    pub(super) fn bad_below<'b, T>(
-        &self,
-        key: &ServiceKey,
-        bad: &'b BTreeMap<ServiceKey, T>,
-    ) -> Option<&'b ServiceKey> {
-        self.below(key).iter().find_map(|other| bad.get_key_value(other)).map(|(key, _)| key)
+/// Finds the compose services of `actions` whose back-off has not ended. A compose service is retried
+/// as soon as a dependency is acted on; a `blocked` dependency does not count.
+pub(super) fn delayed_services(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &Record,
+    actions: &[Action],
+    blocked: &BTreeSet<ServiceKey>,
+) -> Doomed {
+    let mut delayed = Doomed::new();
+    if scope.is_rollback || record.delays.is_empty() {
+        return delayed;
     }
-
-    /// Everything that a compose service depends on, in other stacks as well. Only asked about what failed.
-    pub(super) fn below(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
-        let (depends_on, ties) = (self.stacks.depends_on(), ties(&self.desired));
-        let (mut below, mut left) = (BTreeSet::new(), vec![key.clone()]);
-        while let Some(one) = left.pop() {
-            let all = depends_on
-                .get(&one.project)
-                .and_then(|all| all.get(&one.service))
-                .into_iter()
-                .flatten();
-            let own = all.map(|(name, _)| ServiceKey::new(&one.project, name));
-            let shared = ties.get(&one).into_iter().flatten().map(|(_, parent)| parent.clone());
-            left.extend(own.chain(shared).filter(|one| below.insert(one.clone())));
+    let mut acted_on = BTreeSet::new();
+    for action in actions {
+        let key = action.key();
+        if counts_as_try(action, &plan.observation)
+            && let Some(delay) = record.delays.find(&key.project, &key.service)
+            && let Some(problem) = delay.problem(&target_hash(plan, &key), scope.now())
+        {
+            delayed.insert(key, problem);
+        } else if action.step != Step::Nothing && !blocked.contains(&key) {
+            acted_on.insert(key);
         }
-        below.remove(key);
-        below
     }
+    // Dependencies are transitive, so one round also frees the dependents of a retried service.
+    delayed.retain(|key, _| plan.target.dependencies_of(key).is_disjoint(&acted_on));
+    delayed
+}
 
-    /// Who cannot be made, whatever else is done: for want of an image or a variable, or as is known
-    /// beforehand.
-    pub(super) fn stuck(
-        &self,
-        actions: &[Action],
-        failed: &Failed,
-        doomed: &Doomed,
-        unset: Option<&Unset>,
-    ) -> BTreeSet<ServiceKey> {
-        let lost = |action: &&Action| {
-            let image = action.image.declared.as_ref().filter(|_| action.pull);
-            image.is_some_and(|image| failed.contains_key(image))
-        };
-        let lost = actions.iter().filter(lost).map(Action::key);
-        let unset = unset.into_iter().flat_map(|unset| unset.refused.iter().cloned());
-        lost.chain(doomed.keys().cloned()).chain(unset).collect()
+/// Notes that say when the skipped `images` and `services` are tried again.
+pub(super) fn notes(
+    scope: RunScope<'_>,
+    record: &Record,
+    images: &Failed,
+    services: &Doomed,
+) -> Vec<String> {
+    let images = images.keys().filter_map(|image| record.delays.find("", image));
+    let services = services.keys().filter_map(|key| record.delays.find(&key.project, &key.service));
+    images.chain(services).map(|delay| delay.note(scope.name())).collect()
+}
+
+/// The back-offs after a run: longer for each try that failed, unchanged where nothing was tried.
+pub(super) fn after_run(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &Record,
+    applied: &Applied,
+) -> Delays {
+    let (mut delays, now) = (Vec::new(), scope.now());
+    for (image, problem) in &plan.unavailable {
+        if problem.cause.retry() == Retry::NextRun {
+            continue;
+        }
+        let before = record.delays.find("", image);
+        if problem.trouble == Trouble::Interrupted || plan.not_requested.contains_key(image) {
+            delays.extend(before.cloned());
+        } else {
+            let digest = remote_digest(image, &plan.observation);
+            delays.push(Delay::after(before, ("", image), &digest, problem, now));
+        }
     }
-
-    /// What changes hands where these are carried out.
-    pub(super) fn turns(&self, sight: &Observation, actions: &[Action]) -> Vec<Turn> {
-        let target: &[Stack] = match self.purpose {
-            Purpose::Follow => &self.stacks.list,
-            Purpose::Undo => &[],
-        };
-        turns(&self.effective().0.list, target, sight, actions)
-    }
-
-    /// Who keeps what another one is to have that is not made in this run. Nothing else waits for them.
-    pub(super) fn keepers(&self, turns: &[Turn]) -> Doomed {
-        let turns: Vec<Turn> = turns.iter().filter(|turn| turn.taker_waits).cloned().collect();
-        let takers = turns.iter().map(|turn| turn.taker.clone()).collect();
-        unready(&turns, &takers)
-    }
-
-    /// Who waits for the other half of a hand-over, which cannot happen now. What is in force comes back
-    /// whatever else can be done.
-    pub(super) fn unready(
-        &self,
-        turns: &[Turn],
-        stuck: &BTreeSet<ServiceKey>,
-        delayed: &Doomed,
-    ) -> Doomed {
-        let stuck = stuck.iter().chain(delayed.keys()).cloned().collect();
-        match self.purpose {
-            Purpose::Follow => {
-                let turns: Vec<Turn> =
-                    turns.iter().filter(|turn| !turn.taker_waits).cloned().collect();
-                unready(&turns, &stuck)
+    for action in plan.actions.iter().filter(|action| counts_as_try(action, &plan.observation)) {
+        let key = action.key();
+        let before = record.delays.find(&key.project, &key.service);
+        let hash = target_hash(plan, &key);
+        match applied.verdicts.get(&key) {
+            Some(Verdict::Good | Verdict::Starting) => {}
+            // The engine refuses such a start at once, so trying again costs nothing.
+            Some(Verdict::Bad(problem))
+                if action.starts_again() && problem.cause.retry() == Retry::NextStart => {}
+            Some(Verdict::Bad(problem)) if failed_by_itself(plan, applied, &key, problem) => {
+                delays.push(Delay::after(
+                    before,
+                    (&key.project, &key.service),
+                    &hash,
+                    problem,
+                    now,
+                ));
             }
-            Purpose::Undo => Doomed::new(),
+            Some(Verdict::Bad(_)) | None => {
+                delays.extend(before.filter(|delay| delay.has_target(&hash)).cloned())
+            }
         }
     }
-
-    /// Until when what was not tried is left alone.
-    pub(super) fn note_delays(&self, unasked: &Failed, delayed: &Doomed, notes: &mut Vec<String>) {
-        let images = unasked.keys().map(|image| ("", image.as_str()));
-        let services = delayed.keys().map(|key| (key.project.as_str(), key.service.as_str()));
-        let known = images.chain(services).filter_map(|(p, name)| self.record.delays.find(p, name));
-        notes.extend(known.map(|delay| delay.note(self.service.name.as_str())));
-    }
-
-    /// What would run of a compose service, in one word: all that makes a difference to whether it gets
-    /// good.
-    fn would_run(&self, key: &ServiceKey, sight: &Observation) -> String {
-        let declared = self.effective().1.service(key);
-        let image = declared.and_then(|one| sight.observed.images.get(&one.image));
-        let id = image.and_then(|image| image.local_id.as_ref());
-        let parts = declared.map(|one| Tried {
-            definition: &one.definition,
-            files: &one.files,
-            env: one.env.as_deref(),
-            replicas: one.replicas,
-        });
-        tried_hash(parts, id.map(String::as_str))
-    }
-
-    /// What is put off from now on: what failed in this run, and what it did not get to again. All else
-    /// is forgotten. A look at what an earlier run made is no try.
-    pub(super) fn delays(&self, deeds: &Deeds, actions: &[Action]) -> Delays {
-        let (known, now) = (&self.record.delays, self.host.clock.now());
-        let mut delays = Vec::new();
-        let asked = deeds.failed.iter().filter(|(_, one)| one.cause.retry() != Retry::NextRun);
-        for (image, problem) in asked {
-            let before = known.find("", image);
-            let stopped = problem.trouble == Trouble::Interrupted;
-            let delay = match stopped || deeds.unasked.contains_key(image) {
-                true => before.cloned(),
-                false => {
-                    let meant = meant(image, &deeds.sight);
-                    Some(Delay::after(before, ("", image), &meant, problem, now))
-                }
-            };
-            delays.extend(delay);
-        }
-        let tried: BTreeSet<ServiceKey> = deeds.tried.iter().map(Action::key).collect();
-        // It may have failed for want of what has just begun to come up.
-        let lacks =
-            |other: &ServiceKey| deeds.verdicts.get(other).is_some_and(|v| *v != Verdict::Good);
-        let waits = |key: &ServiceKey| self.below(key).iter().any(lacks);
-        for action in actions.iter().filter(|one| is_tried(one, &deeds.sight)) {
-            let key = action.key();
-            let before = known.find(&key.project, &key.service);
-            let delay = match deeds.verdicts.get(&key) {
-                // The engine refuses at once, and nothing stops for it.
-                Some(Verdict::Bad(problem))
-                    if action.starts_again() && problem.cause.retry() == Retry::NextStart =>
-                {
-                    None
-                }
-                Some(Verdict::Bad(problem))
-                    if tried.contains(&key) && is_its_own(problem) && !waits(&key) =>
-                {
-                    let would_run = self.would_run(&key, &deeds.sight);
-                    Some(Delay::after(
-                        before,
-                        (&key.project, &key.service),
-                        &would_run,
-                        problem,
-                        now,
-                    ))
-                }
-                Some(Verdict::Good | Verdict::Starting) => None,
-                Some(Verdict::Bad(_)) | None => {
-                    // Of another target it says nothing.
-                    let same =
-                        |known: &&Delay| known.has_target(&self.would_run(&key, &deeds.sight));
-                    before.filter(same).cloned()
-                }
-            };
-            delays.extend(delay);
-        }
-        Delays(delays)
-    }
+    Delays(delays)
 }
 
-/// Takes out of what failed before what would fail for another reason `now`, and returns that.
+/// Removes from `before` the images that their registry `now` refuses for another cause, and returns
+/// them with that cause.
 fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Failed {
-    let mut others = Failed::new();
-    before.retain(|image, known| {
-        if known.cause.retry() != Retry::OnAnswer {
-            return true;
+    let mut changed = Failed::new();
+    for (image, old) in before.iter() {
+        if old.cause.retry() == Retry::OnAnswer
+            && let Some(new) = now(image)
+            && new.cause != old.cause
+        {
+            changed.insert(image.clone(), new);
         }
-        let other = now(image).filter(|now| now.cause != known.cause);
-        let stays = other.is_none();
-        others.extend(other.map(|other| (image.clone(), other)));
-        stays
-    });
-    others
+    }
+    before.retain(|image, _| !changed.contains_key(image));
+    changed
 }
 
-/// Whether it is a failure of what was tried, and not of what it was tried with: renew's own files, or
-/// an engine that does not answer.
-fn is_its_own(problem: &Problem) -> bool {
-    problem.trouble == Trouble::Engine && problem.cause.owner() != Owner::Engine
+/// Returns true if this run tried a compose service, and neither renew, the engine nor a dependency is
+/// to blame for its problem.
+fn failed_by_itself(
+    plan: &Plan<'_>,
+    applied: &Applied,
+    key: &ServiceKey,
+    problem: &Problem,
+) -> bool {
+    let is_unready =
+        |other: &ServiceKey| applied.verdicts.contains_key(other) && !applied.is_good(other);
+    applied.action(key).is_some()
+        && problem.trouble == Trouble::Engine
+        && problem.cause.owner() != Owner::Engine
+        && !plan.target.dependencies_of(key).iter().any(is_unready)
 }
 
-/// Whether an action is one that is put off once it has failed: not one that only follows another.
-fn is_tried(action: &Action, sight: &Observation) -> bool {
-    let follows = action.reason == Reason::Dependent && !sight.has_lost_a_network(&action.key());
+/// Returns true if an action creates or starts containers for its own sake, not only to follow another.
+fn counts_as_try(action: &Action, observation: &Observation) -> bool {
+    let follows =
+        action.reason == Reason::Dependent && !observation.has_lost_a_network(&action.key());
     (action.makes() || action.starts_again()) && !follows
 }
 
-/// What the registry has under this name, if that is known.
-fn meant(image: &str, sight: &Observation) -> String {
-    let fact = sight.observed.images.get(image);
-    fact.and_then(|fact| fact.meant.clone()).unwrap_or_default()
+/// The digest that the registry has for an image; empty if it is unknown.
+fn remote_digest(image: &str, observation: &Observation) -> String {
+    observation.observed.images.get(image).and_then(|fact| fact.meant.clone()).unwrap_or_default()
+}
+
+/// Hash of the definition, files and image with which a compose service would run.
+fn target_hash(plan: &Plan<'_>, key: &ServiceKey) -> String {
+    let Some(service) = plan.target.effective().service(key) else { return tried_hash(None, None) };
+    let image = plan.observation.observed.images.get(&service.image);
+    let tried = Tried {
+        definition: &service.definition,
+        files: &service.files,
+        env: service.env.as_deref(),
+        replicas: service.replicas,
+    };
+    tried_hash(Some(tried), image.and_then(|image| image.local_id.as_deref()))
 }
 
 /// The parts of a compose service that decide whether another try can end differently.

@@ -1,180 +1,176 @@
-//! The part of a run that changes something: first what is begun is written down, then networks that
-//! are to be made anew go, then actions are carried out.
+//! The apply step of a run: stores the attempt, removes networks that are to be recreated, and carries
+//! out the actions.
 
-use std::{mem, thread};
+use std::thread;
 
-use super::{Deeds, Purpose, Run};
+use super::applied::Applied;
+use super::comparison::Comparison;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use super::todo::Todo;
+use super::{evidence, release};
 use crate::decide::plan::{Action, Sequence, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::apply::Apply;
 use crate::reconcile::apply::from_worktree::Tree;
-use crate::reconcile::images::retain::{Holders, hold, outgoing};
-use crate::reconcile::record::attempt::begin;
+use crate::reconcile::images::retain::{self, Holders};
+use crate::reconcile::observe::engine_outage::Witness;
+use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::state::{ServiceLock, releases};
+use crate::reconcile::verify::Verdicts;
 
-impl Run<'_> {
-    /// Carries actions out, and looks at the result. What is begun is written down first: where that
-    /// cannot be, nothing is made, and only what stands still is started.
-    ///
-    /// # Errors
-    /// When we are asked to stop, or the engine does not answer any more.
-    pub(super) fn change(
-        &mut self,
-        lock: &ServiceLock,
-        mut todo: Vec<Action>,
-        held: &Unmoved,
-        deeds: &mut Deeds,
-        report: &mut ServiceReport,
-    ) -> Result<(), Problem> {
-        let sight = &deeds.sight;
-        let (stacks, desired) = self.effective();
-        let mut begun = begin(&self.record, &todo, stacks, desired, sight, held);
-        let holders = match self.purpose {
-            Purpose::Follow => {
-                let changes = todo.iter().filter(|action| self.changes(action, deeds));
-                outgoing(&self.record, changes, sight)
-            }
-            Purpose::Undo => Holders::new(),
+/// Notes how the service's URL and the engine are before a change, so that a later failure can be
+/// judged. Returns no witness if there is nothing to apply or verify.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or the engine does not answer.
+pub(super) fn prepare(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    todo: &Todo<'_>,
+) -> Result<Option<Witness>, Problem> {
+    if todo.actions.iter().any(Action::makes) {
+        plan.gate.listen_before()?;
+    }
+    if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
+        return Ok(None);
+    }
+    Witness::call(scope.cx.clients).map(Some)
+}
+
+/// Carries out actions and observes the result. If the attempt cannot be stored first, it only starts
+/// stopped containers.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or the engine does not answer.
+pub(super) fn apply(
+    scope: RunScope<'_>,
+    plan: &mut Plan<'_>,
+    record: &mut LockedRecord<'_>,
+    mut todo: Todo<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let outgoing = store_attempt(scope, plan, record, &mut todo, report);
+    if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
+        return Ok(());
+    }
+    // The files that moved may have brought secrets.
+    plan.target.effective_stacks().keep_secret(scope.top(), scope.top());
+    if !scope.cx.clients.stop.may_change() {
+        return Err(Problem::interrupted());
+    }
+    if !scope.is_rollback {
+        evidence::collect_from_leaving(scope, plan, &todo.actions, applied);
+    }
+    let engine = scope.cx.clients.engine()?;
+    // Images are retained while compose starts: until it removes a container, that container protects
+    // its image.
+    let (postponed, not_retained) = thread::scope(|threads| {
+        let retain = || retain::hold(engine, &outgoing);
+        let thread = thread::Builder::new().spawn_scoped(threads, retain).map_err(|_| retain());
+        if let Err(problem) = remove_networks(scope, plan, record, &todo) {
+            todo.actions.retain(|action| !action.makes());
+            report.add_error(Some(problem));
+        }
+        let postponed = run_waves(scope, plan, &todo, &mut applied.verdicts);
+        let not_retained = match thread {
+            Ok(thread) => thread.join().unwrap_or_else(|_| outgoing.keys().cloned().collect()),
+            Err(without_thread) => without_thread,
         };
-        begun.images.retained.extend(holders.clone());
-        if begun != self.record {
-            match self.cx.state.store(lock, &begun) {
-                Ok(()) => self.record = begun,
-                Err(problem) => {
-                    todo.retain(Action::starts_again);
-                    report.error.get_or_insert(problem);
-                }
+        (postponed, not_retained)
+    });
+    record.images.retained.retain(|id, _| !not_retained.contains(id));
+    let postponed = postponed?;
+    for action in todo.actions {
+        if postponed.contains(&action.key()) {
+            applied.postponed.push(action);
+        } else {
+            applied.tried.push(action);
+        }
+    }
+    plan.observe_again(scope, record)
+}
+
+/// Stores the attempt and the release to go back to, and returns the images to retain. Cuts `todo`
+/// down to plain starts if either cannot be stored.
+fn store_attempt(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &mut LockedRecord<'_>,
+    todo: &mut Todo<'_>,
+    report: &mut ServiceReport,
+) -> Holders {
+    let Plan { target, observation, .. } = plan;
+    let (stacks, desired) = (target.effective_stacks(), target.effective());
+    let mut begun =
+        attempt::begin(record, &todo.actions, stacks, desired, observation, todo.unmoved);
+    let mut outgoing = Holders::new();
+    if !scope.is_rollback {
+        let comparison = Comparison::new(plan, record);
+        let changes = todo.actions.iter().filter(|action| comparison.is_change(action));
+        outgoing = retain::outgoing(record, changes, observation);
+    }
+    begun.images.retained.extend(outgoing.clone());
+    let stored = record.replace(begun);
+    if let Err(problem) = stored.and_then(|()| release::archive(scope, plan, record, &todo.actions))
+    {
+        todo.actions.retain(Action::starts_again);
+        report.add_error(Some(problem));
+    }
+    outgoing
+}
+
+/// Removes the networks that are to be recreated, from the engine and from the record.
+fn remove_networks(
+    scope: RunScope<'_>,
+    plan: &mut Plan<'_>,
+    record: &mut LockedRecord<'_>,
+    todo: &Todo<'_>,
+) -> Result<(), Problem> {
+    let removed = applier(scope, plan, todo).release(&todo.actions)?;
+    if removed.is_empty() {
+        return Ok(());
+    }
+    for (project, name) in removed {
+        for projects in [&mut record.projects, &mut plan.observation.record.projects] {
+            if let Some(recorded) = projects.get_mut(&project) {
+                recorded.topology.remove(&name);
             }
         }
-        if let Err(problem) = self.keep_release(lock, &todo, deeds) {
-            todo.retain(Action::starts_again);
-            report.error.get_or_insert(problem);
-        }
-        if todo.is_empty() && deeds.sight.unproven.is_empty() {
-            return Ok(());
-        }
-        // Secrets may have come with the files that moved.
-        let top = self.cx.git.top();
-        self.effective().0.keep_secret(top, top);
-        if !self.host.stop.may_change() {
-            return Err(Problem::interrupted());
-        }
-        if self.purpose == Purpose::Follow {
-            self.hear_the_leaving(&todo, deeds);
-        }
-        let engine = self.host.engine()?;
-        // What holds an image is made while compose starts: both take a while, and neither needs the
-        // other. Until compose has removed a container, that container holds its image.
-        let (left, unheld) = thread::scope(|threads| {
-            let hold = || hold(engine, &holders);
-            let holding = thread::Builder::new().spawn_scoped(threads, hold);
-            // Where there can be no other thread, it comes first.
-            let unheld = holding.is_err().then(hold);
-            let left = self.apply_all(lock, &mut todo, held, deeds, report);
-            let joined = holding.ok().and_then(|holding| holding.join().ok());
-            (left, unheld.or(joined).unwrap_or_else(|| holders.keys().cloned().collect()))
-        });
-        self.record.images.retained.retain(|id, _| !unheld.contains(id));
-        let left = left?;
-        let (put_off, tried): (Vec<Action>, Vec<Action>) =
-            todo.into_iter().partition(|action| left.contains(&action.key()));
-        deeds.tried.extend(tried);
-        deeds.put_off.extend(put_off);
-        deeds.sight = self.look()?;
-        Ok(())
     }
+    record.store()
+}
 
-    /// Carries actions out, and says which of them were left for another run.
-    fn apply_all(
-        &mut self,
-        lock: &ServiceLock,
-        todo: &mut Vec<Action>,
-        held: &Unmoved,
-        deeds: &mut Deeds,
-        report: &mut ServiceReport,
-    ) -> Result<Vec<ServiceKey>, Problem> {
-        self.release_networks(lock, todo, deeds, report);
-        let mut verdicts = mem::take(&mut deeds.verdicts);
-        let mut apply = self.apply(deeds);
-        if apply.tree == Tree::Mixed && held.0.is_empty() && self.in_force.is_none() {
-            apply.tree = Tree::Follows;
-        }
-        if todo.iter().any(|action| self.restores(&action.key())) {
-            apply.sequence = Sequence::Backward;
-        }
-        let left = apply.run(todo, &mut verdicts);
-        deeds.verdicts = verdicts;
-        left
+/// Carries out the actions in waves. Returns the compose services that are left for a later run.
+fn run_waves(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    todo: &Todo<'_>,
+    verdicts: &mut Verdicts,
+) -> Result<Vec<ServiceKey>, Problem> {
+    let mut apply = applier(scope, plan, todo);
+    if apply.tree == Tree::Mixed && todo.unmoved.0.is_empty() && plan.target.fallback.is_none() {
+        apply.tree = Tree::Follows;
     }
-
-    /// Keeps what is in force for the day that it is gone back to, before it is replaced. A change that
-    /// is not known to be good is none to go back to.
-    fn keep_release(
-        &self,
-        lock: &ServiceLock,
-        todo: &[Action],
-        deeds: &Deeds,
-    ) -> Result<(), Problem> {
-        let now = self.host.clock.now();
-        let probation = self.record.probation.as_ref().filter(|one| now < one.until);
-        let unknown = probation.is_some_and(|one| one.unverified);
-        let changes = todo.iter().any(|action| self.changes(action, deeds));
-        if self.record.projects.is_empty() || unknown || !changes {
-            return Ok(());
-        }
-        // The one before stays until it is known whether the change is good: else only what is in
-        // force were left to go back to.
-        releases::add(&self.cx.state, lock, &self.record, self.n_earlier() + 1)
+    if todo.actions.iter().any(|action| plan.target.restores(&action.key())) {
+        apply.sequence = Sequence::Backward;
     }
+    apply.run(&todo.actions, verdicts)
+}
 
-    /// How many releases are kept beside the one in force: at least one.
-    pub(super) fn n_earlier(&self) -> usize {
-        self.service.keep_releases.saturating_sub(1).max(1)
-    }
-
-    fn apply<'r>(&'r self, deeds: &'r Deeds) -> Apply<'r> {
-        let (stacks, desired) = self.effective();
-        Apply {
-            host: self.host,
-            service: self.service,
-            stacks,
-            desired,
-            sight: &deeds.sight,
-            state: &self.cx.state,
-            git: self.cx.git,
-            top: self.cx.git.top().to_path_buf(),
-            sequence: Sequence::Forward,
-            tree: if self.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
-            turns: &deeds.turns,
-        }
-    }
-
-    /// Lets go of networks that are to be made anew, and of what is recorded of them. Where they
-    /// cannot go, nothing of the project is made.
-    fn release_networks(
-        &mut self,
-        lock: &ServiceLock,
-        todo: &mut Vec<Action>,
-        deeds: &mut Deeds,
-        report: &mut ServiceReport,
-    ) {
-        let released = self.apply(deeds).release(todo);
-        let stored = released.and_then(|gone| {
-            if gone.is_empty() {
-                return Ok(());
-            }
-            for (project, name) in gone {
-                for record in [&mut self.record, &mut deeds.sight.record] {
-                    record.projects.get_mut(&project).map(|past| past.topology.remove(&name));
-                }
-            }
-            self.cx.state.store(lock, &self.record)
-        });
-        if let Err(problem) = stored {
-            todo.retain(|action| !action.makes());
-            report.error.get_or_insert(problem);
-        }
+fn applier<'a>(scope: RunScope<'a>, plan: &'a Plan<'_>, todo: &Todo<'a>) -> Apply<'a> {
+    Apply {
+        host: scope.cx.clients,
+        service: scope.service,
+        stacks: plan.target.effective_stacks(),
+        desired: plan.target.effective(),
+        sight: &plan.observation,
+        state: &scope.cx.state,
+        git: scope.cx.git,
+        top: scope.top().to_path_buf(),
+        sequence: Sequence::Forward,
+        tree: if scope.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
+        turns: todo.turns,
     }
 }

@@ -1,7 +1,9 @@
 //! What was last heard of a container that went bad, asked before it is replaced: in a minute nobody can
 //! look any more. Made harmless here, before it is kept or shown. Changes nothing.
 
-use super::{Deeds, Run};
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::RunScope;
 use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
 use crate::docker::engine::{Container, LogTail, State, log_tail};
 use crate::harmless::{one_line, uncoloured};
@@ -9,89 +11,89 @@ use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::looping;
-use crate::reconcile::verify::Verdict;
 use crate::secrets::{self, Secrets};
 use crate::state::history::{ContainerEvidence, LINES_MAX, bound, last_lines};
 
 /// So many containers of one run are asked; what fails together fails for one reason.
 const CONTAINERS_MAX: usize = 5;
 
-impl Run<'_> {
-    /// What the containers said that this run saw go bad.
-    pub(super) fn hear_the_bad(&self, deeds: &mut Deeds) {
-        let is_bad = |verdict: &Verdict| matches!(verdict, Verdict::Bad(_));
-        let bad = deeds.verdicts.iter().filter(|(_, verdict)| is_bad(verdict));
-        let bad: Vec<ServiceKey> = bad.map(|(key, _)| key.clone()).collect();
-        let heard = self.hear(&bad, &deeds.sight, &deeds.heard);
-        deeds.heard.extend(heard);
-        bound(&mut deeds.heard);
-    }
+/// What the containers said that this run saw go bad.
+pub(super) fn collect_from_failed(
+    scope: RunScope<'_>,
+    observation: &Observation,
+    applied: &mut Applied,
+) {
+    let bad: Vec<ServiceKey> = applied.failed().into_keys().collect();
+    let heard = hear(scope, &bad, observation, &applied.evidence);
+    applied.evidence.extend(heard);
+    bound(&mut applied.evidence);
+}
 
-    /// The same of those that an earlier run saw go bad, or that went bad since, and that are replaced or
-    /// removed now, for whatever reason.
-    pub(super) fn hear_the_leaving(&self, todo: &[Action], deeds: &mut Deeds) {
-        let waits = self.in_force.as_ref().map(|kept| &kept.waits);
-        let failed = |key: &ServiceKey| {
-            let wait = waits.and_then(|waits| waits.get(key));
-            matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
-        };
-        let goes = todo.iter().filter(|action| action.step != Step::Start);
-        let goes: Vec<(ServiceKey, &Action)> = goes.map(|action| (action.key(), action)).collect();
-        if goes.is_empty() {
-            return;
-        }
-        let sight = &deeds.sight;
-        let loops = looping(self.host, &sight.containers).unwrap_or_default();
-        let is_bad = |one: &Container| {
-            let facts = &sight.observed.containers;
-            let fact = facts.iter().find(|fact| fact.id == one.id.0).map(|fact| fact.state);
-            went_bad(one, fact) || loops.iter().any(|other| other.id == one.id)
-        };
-        let bad = goes.into_iter().filter(|(key, action)| {
-            action.reason == Reason::Unhealthy || failed(key) || sight.of(key).any(is_bad)
-        });
-        let bad: Vec<ServiceKey> = bad.map(|(key, _)| key).collect();
-        deeds.heard.extend(self.hear(&bad, &deeds.sight, &deeds.heard));
+/// The same of those that an earlier run saw go bad, or that went bad since, and that are replaced or
+/// removed now, for whatever reason.
+pub(super) fn collect_from_leaving(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    todo: &[Action],
+    applied: &mut Applied,
+) {
+    let failed = |key: &ServiceKey| {
+        matches!(plan.target.waits().get(key), Some(Wait::Quarantine(_) | Wait::Retry(_)))
+    };
+    let goes = todo.iter().filter(|action| action.step != Step::Start);
+    let goes: Vec<(ServiceKey, &Action)> = goes.map(|action| (action.key(), action)).collect();
+    if goes.is_empty() {
+        return;
     }
+    let observation = &plan.observation;
+    let loops = looping(scope.cx.clients, &observation.containers).unwrap_or_default();
+    let is_bad = |one: &Container| {
+        let facts = &observation.observed.containers;
+        let fact = facts.iter().find(|fact| fact.id == one.id.0).map(|fact| fact.state);
+        went_bad(one, fact) || loops.iter().any(|other| other.id == one.id)
+    };
+    let bad = goes.into_iter().filter(|(key, action)| {
+        action.reason == Reason::Unhealthy || failed(key) || observation.of(key).any(is_bad)
+    });
+    let bad: Vec<ServiceKey> = bad.map(|(key, _)| key).collect();
+    applied.evidence.extend(hear(scope, &bad, observation, &applied.evidence));
+}
 
-    /// What the containers of these compose services said last, but for those that are `known`.
-    pub(super) fn hear(
-        &self,
-        wanted: &[ServiceKey],
-        sight: &Observation,
-        known: &[ContainerEvidence],
-    ) -> Vec<ContainerEvidence> {
-        let is_known = |key: &ServiceKey| {
-            known
-                .iter()
-                .any(|one| (&one.project, &one.compose_service) == (&key.project, &key.service))
-        };
-        let mut wanted = wanted.iter().filter(|key| !is_known(key)).peekable();
-        if wanted.peek().is_none() {
-            return Vec::new();
-        }
-        let mut heard = Vec::new();
-        for key in wanted.take(CONTAINERS_MAX) {
-            // Of several the one that does not run, or not well.
-            let mut all: Vec<&Container> = sight.of(key).collect();
-            let at = all.iter().position(|one| one.state != State::Running);
-            let at = at.or_else(|| all.iter().position(|one| went_bad(one, None))).unwrap_or(0);
-            if at >= all.len() {
-                continue;
-            }
-            let container = all.swap_remove(at);
-            match self.ask(container) {
-                Ok(Some(words)) => heard.push(evidence(container, &words)),
-                Ok(None) => {}
-                Err(problem) => log::debug!("nothing was heard of {}: {problem}", container.name),
-            }
-        }
-        heard
+/// What the containers of these compose services said last, but for those that are `known`.
+fn hear(
+    scope: RunScope<'_>,
+    wanted: &[ServiceKey],
+    observation: &Observation,
+    known: &[ContainerEvidence],
+) -> Vec<ContainerEvidence> {
+    let is_known = |key: &ServiceKey| {
+        known.iter().any(|one| (&one.project, &one.compose_service) == (&key.project, &key.service))
+    };
+    let mut wanted = wanted.iter().filter(|key| !is_known(key)).peekable();
+    if wanted.peek().is_none() {
+        return Vec::new();
     }
+    let mut heard = Vec::new();
+    for key in wanted.take(CONTAINERS_MAX) {
+        // Of several the one that does not run, or not well.
+        let mut all: Vec<&Container> = observation.of(key).collect();
+        let at = all.iter().position(|one| one.state != State::Running);
+        let at = at.or_else(|| all.iter().position(|one| went_bad(one, None))).unwrap_or(0);
+        if at >= all.len() {
+            continue;
+        }
+        let container = all.swap_remove(at);
+        match ask(scope, container) {
+            Ok(Some(words)) => heard.push(evidence(container, &words)),
+            Ok(None) => {}
+            Err(problem) => log::debug!("nothing was heard of {}: {problem}", container.name),
+        }
+    }
+    heard
+}
 
-    fn ask(&self, container: &Container) -> Result<Option<LogTail>, Problem> {
-        Ok(log_tail(self.host.engine()?, &container.id, LINES_MAX)?)
-    }
+fn ask(scope: RunScope<'_>, container: &Container) -> Result<Option<LogTail>, Problem> {
+    Ok(log_tail(scope.cx.clients.engine()?, &container.id, LINES_MAX)?)
 }
 
 /// Whether a container restarts, is sick, or ended by itself otherwise than well. One that somebody stopped

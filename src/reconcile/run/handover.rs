@@ -1,94 +1,136 @@
-//! The part of a run that gives something to another service of the configuration, or takes it: who comes
-//! first, and what is kept until the other one can be made.
+//! A run's side of the handovers between services: decides which service goes first, and keeps a
+//! container until its successor can be created. Changes no container.
 
 use std::time::Duration;
 
-use super::progress::Deeds;
-use super::{Purpose, Run};
+use super::checks;
+use super::plan::Plan;
+use super::scope::RunScope;
+use crate::config::Service;
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
 use crate::reconcile::handover::partners;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::{Doomed, Preflight};
 
-/// How long is waited for another run of a service with which something changes hands.
-pub(super) const PARTNER_PATIENCE: Duration = Duration::from_secs(60);
+/// Time that a run waits for its own lock if it is part of a handover.
+pub(super) const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The same where something is to be given to it. Shorter, since the lock of the giver is held meanwhile.
-const TAKER_PATIENCE: Duration = Duration::from_secs(20);
+/// Time that a giver waits for the lock of a taker. It is shorter, because the giver is locked too.
+const TAKER_TIMEOUT: Duration = Duration::from_secs(20);
 
-impl Run<'_> {
-    /// Finds out what cannot be made, and what changes hands with other services.
-    ///
-    /// # Errors
-    /// When the engine does not answer; and when this run is put off behind another one.
-    pub(super) fn settle_with_others(
-        &self,
-        left: &[Action],
-        deeds: &mut Deeds,
-    ) -> Result<(), Problem> {
-        let (own, lineup) = (self.service.name.as_str(), &self.cx.lineup);
-        let exchange = self.exchange(left, &deeds.sight)?;
-        // Who takes something is next, and who has to fetch an image for that does it first.
-        let first = exchange.givers(own).into_iter().chain(exchange.fetchers(own));
-        let first: Vec<String> = first.filter(|other| !lineup.has_run(other)).collect();
-        // What was done already is told by the report of this run.
-        if !first.is_empty() && deeds.tried.is_empty() && !lineup.is_impatient(own) {
-            log::debug!("{own} comes after {first:?}: something changes hands between them");
-            first.iter().for_each(|other| lineup.call(own, other));
-            lineup.put_off(own);
-            // Nobody is told: it has its turn in this very pass.
-            return Err(Problem::interrupted());
-        }
-        deeds.doomed = self.doomed(&deeds.sight, left)?;
-        deeds.doomed.extend(exchange.kept(own));
-        for taker in exchange.takers(own) {
-            match self.other_run_of(&taker) {
-                Some(busy) => deeds.doomed.extend(exchange.kept_from(own, &taker, &busy)),
-                None => lineup.call(own, &taker),
-            }
-        }
-        Ok(())
+/// Previews the run of another service. It is a parameter because a preview uses this module.
+type OutlookOf = fn(&Context<'_>, &Service) -> Outlook;
+
+/// Lets another service of the pass go first if it creates something that this plan needs.
+///
+/// # Errors
+/// Fails as interrupted if the run is postponed, and if the engine does not answer.
+pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan<'_>) -> Result<(), Problem> {
+    if scope.is_rollback {
+        return Ok(());
     }
+    let (cx, name, stacks) = (scope.cx, scope.name(), plan.target.effective_stacks());
+    let preflight =
+        Preflight::new(cx.clients, stacks, &plan.observation, &plan.actions, scope.top());
+    let Some(provider) = preflight.among(cx, name).comes_after()? else { return Ok(()) };
+    log::debug!("{name} comes after {provider}, which makes what it needs");
+    Err(postpone(scope))
+}
 
-    /// The same for a plan, which takes it that images can be fetched and that everybody has a turn.
-    ///
-    /// # Errors
-    /// When the engine does not answer.
-    pub(super) fn doomed_beside_others(
-        &self,
-        sight: &Observation,
-        actions: &[Action],
-    ) -> Result<Doomed, Problem> {
-        let own = self.service.name.as_str();
-        if self.cx.supposes.get() {
-            return self.doomed_with(sight, actions, &partners::of_others(self.cx, own)?);
+/// Lines up the partners of this run's handovers. Returns the compose services that were not `tried`
+/// and are known to fail, or that have to stay for a partner.
+///
+/// # Errors
+/// Fails as interrupted if the run is postponed, and if the engine does not answer.
+pub(super) fn negotiate(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    tried: &[Action],
+    outlook_of: OutlookOf,
+) -> Result<Doomed, Problem> {
+    let (name, lineup) = (scope.name(), &scope.cx.lineup);
+    let remaining = plan.remaining(tried);
+    let exchange = exchange(scope, plan, &remaining, outlook_of)?;
+    // A giver goes before its taker, but a taker that has to pull does that first.
+    let first = exchange.givers(name).into_iter().chain(exchange.fetchers(name));
+    let first: Vec<String> = first.filter(|other| !lineup.has_run(other)).collect();
+    // A run that has done something must report it, so it cannot be postponed.
+    if !first.is_empty() && tried.is_empty() && !lineup.is_impatient(name) {
+        log::debug!("{name} comes after {first:?}: something changes hands between them");
+        for other in &first {
+            lineup.call(name, other);
         }
-        let exchange = self.exchange(actions, sight)?;
-        let mut doomed = self.doomed_with(sight, actions, &exchange.given_to(own))?;
-        doomed.extend(exchange.kept(own));
-        Ok(doomed)
+        return Err(postpone(scope));
     }
-
-    /// What changes hands with others, if these actions are carried out.
-    fn exchange(&self, actions: &[Action], sight: &Observation) -> Result<Exchange, Problem> {
-        let own = self.service.name.as_str();
-        let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
-        if !changes || self.purpose == Purpose::Undo || !partners::has_others(self.cx, own) {
-            return Ok(Exchange::default());
+    let mut impossible = checks::impossible(scope, plan, &remaining, &[])?;
+    impossible.extend(exchange.kept(name));
+    for taker in exchange.takers(name) {
+        match still_busy(scope.cx, &taker) {
+            Some(busy) => impossible.extend(exchange.kept_from(name, &taker, &busy)),
+            None => lineup.call(name, &taker),
         }
-        let outlook = Outlook { actions: actions.to_vec(), made: self.effective().0.list.clone() };
-        let outlook_of = |other: &_| super::preview::outlook(self.cx, other);
-        partners::exchange(self.cx, own, outlook, &self.stacks.list, outlook_of, |given| {
-            self.doomed_with(sight, actions, given)
-        })
     }
+    Ok(impossible)
+}
 
-    /// That another run is at a service, and goes on for longer than we wait.
-    fn other_run_of(&self, other: &str) -> Option<Problem> {
-        let waits = (self.cx.clients.clock, &self.cx.clients.cancel);
-        let busy = self.cx.state.lock_within(other, TAKER_PATIENCE, waits).err();
-        busy.filter(|busy| busy.trouble == Trouble::Busy)
+/// Predicts the result of [`negotiate`], assuming that pulls succeed and every service gets its run.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn predict(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    outlook_of: OutlookOf,
+) -> Result<Doomed, Problem> {
+    let name = scope.name();
+    if scope.cx.supposes.get() {
+        return checks::impossible(
+            scope,
+            plan,
+            &plan.actions,
+            &partners::of_others(scope.cx, name)?,
+        );
     }
+    let exchange = exchange(scope, plan, &plan.actions, outlook_of)?;
+    let mut impossible = checks::impossible(scope, plan, &plan.actions, &exchange.given_to(name))?;
+    impossible.extend(exchange.kept(name));
+    Ok(impossible)
+}
+
+/// Finds the handovers with other services that `actions` involve.
+fn exchange(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    actions: &[Action],
+    outlook_of: OutlookOf,
+) -> Result<Exchange, Problem> {
+    let (cx, name) = (scope.cx, scope.name());
+    let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
+    if !changes || scope.is_rollback || !partners::has_others(cx, name) {
+        return Ok(Exchange::default());
+    }
+    let own =
+        Outlook { actions: actions.to_vec(), made: plan.target.effective_stacks().list.clone() };
+    partners::exchange(
+        cx,
+        name,
+        own,
+        &plan.target.stacks.list,
+        |other| outlook_of(cx, other),
+        |leaving| checks::impossible(scope, plan, actions, leaving),
+    )
+}
+
+/// Moves the run to a later place in this pass. The returned problem ends the run and is never shown.
+fn postpone(scope: RunScope<'_>) -> Problem {
+    scope.cx.lineup.put_off(scope.name());
+    Problem::interrupted()
+}
+
+/// Waits for another run of `service` to end. Returns the problem if it does not.
+fn still_busy(cx: &Context<'_>, service: &str) -> Option<Problem> {
+    let lock = cx.state.lock_within(service, TAKER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel));
+    lock.err().filter(|problem| problem.trouble == Trouble::Busy)
 }

@@ -1,64 +1,103 @@
-//! What a run says of itself in the end: its result, and what it could not get to. Pure.
+//! The error and the result of a run that was not rolled back. Changes nothing.
 
-use crate::decide::plan::{Action, Reason, Step};
+use super::applied::Applied;
+use super::checks::{self, Checks};
+use super::plan::Plan;
+use super::scope::RunScope;
+use super::target::Target;
+use super::{evidence, soak, waits};
+use crate::decide::plan::{Reason, Step};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::Doomed;
-use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::reconcile::verify::Verdict;
+use crate::state::Record;
 
-/// Changes that are not made because their files must not move now.
-pub fn waiting_for_files(actions: &[Action], obstacles: &Obstacles<'_>) -> Vec<String> {
-    let acts = |action: &Action| action.makes() || action.step == Step::Signal;
-    let waits = |action: &&Action| acts(action) && obstacles.waits_for_files(action);
-    let note = |action: &Action| {
-        format!("{} waits for files that cannot move yet", action.compose_service)
-    };
-    actions.iter().filter(waits).map(note).collect()
+/// Looks for crash loops, and gives the report its error if it has none yet.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn find_error(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &Record,
+    checks: &Checks,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    report.add_error(soak::find_crash_loops(scope, plan, record, &mut applied.verdicts)?);
+    evidence::collect_from_failed(scope, &plan.observation, applied);
+    report.add_error(root_cause(&plan.target, checks, applied));
+    report.add_error(not_reached(applied));
+    report.add_error(applied.objection.clone());
+    report.add_error(waits::problem(scope.name(), plan.target.waits()));
+    report.add_error(checks::denied_privileges(&plan.target, record, &plan.actions));
+    Ok(())
 }
 
-/// A change that a bad one before it kept from happening.
-pub fn unreached(todo: &[Action], verdicts: &Verdicts) -> Option<Problem> {
-    let acted = |a: &&Action| matches!(a.step, Step::Recreate | Step::Start | Step::Signal);
-    let missing = todo.iter().filter(acted).find(|action| !verdicts.contains_key(&action.key()))?;
-    Some(Problem::engine(
-        Cause::NotReached,
-        format!("{} waits for a service that is not good yet", missing.compose_service),
-        "the next run takes it up",
-    ))
-}
-
-/// What is not good, or was not and waits.
-pub fn bad(verdicts: &Verdicts, delayed: &Doomed) -> Doomed {
-    let bad = verdicts.iter().filter_map(|(key, verdict)| match verdict {
-        Verdict::Bad(problem) => Some((key.clone(), problem.clone())),
-        Verdict::Good | Verdict::Starting => None,
-    });
-    delayed.iter().map(|(key, problem)| (key.clone(), problem.clone())).chain(bad).collect()
-}
-
-/// The result of a run in one word.
-pub fn outcome(
+/// Sums a run up in one word.
+pub(super) fn result(
+    plan: &Plan<'_>,
+    record: &Record,
+    checks: &Checks,
+    applied: &Applied,
     report: &ServiceReport,
-    todo: &[Action],
-    verdicts: &Verdicts,
-    refused: bool,
 ) -> Outcome {
-    let has = |reason: Reason| report.actions.iter().any(|action| action.reason == reason);
-    let trouble = report.error.as_ref().map(|error| error.trouble);
-    if trouble.is_some_and(|trouble| trouble != Trouble::Refused) {
-        Outcome::Failed
-    } else if refused || trouble.is_some() {
+    if let Some(error) = &report.error {
+        return result_with_error(&plan.target, applied, error);
+    }
+    let has = |reason| plan.actions.iter().any(|action| action.reason == reason);
+    if checks.refused {
         Outcome::Refused
-    } else if verdicts.values().any(|verdict| *verdict == Verdict::Starting) {
+    } else if applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting) {
         Outcome::Unverified
     } else if has(Reason::Deferred) {
         Outcome::Deferred
-    } else if !todo.is_empty() {
-        Outcome::Changed
-    } else if has(Reason::Observed) {
+    } else if applied.tried.is_empty() && has(Reason::Observed) {
         Outcome::Observed
-    } else {
+    } else if record.hold.is_some() {
+        Outcome::Held
+    } else if applied.tried.is_empty() {
         Outcome::Ok
+    } else {
+        Outcome::Changed
     }
+}
+
+fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Outcome {
+    // Starting a stopped container is healing, even while its target is quarantined.
+    let went_back = applied.tried.iter().any(|action| {
+        let key = action.key();
+        action.step != Step::Start && target.restores(&key) && applied.verdicts.contains_key(&key)
+    });
+    if error.trouble == Trouble::Refused {
+        Outcome::Refused
+    } else if went_back && matches!(error.cause, Cause::Quarantined | Cause::RetriedLater) {
+        Outcome::RolledBack
+    } else if error.cause == Cause::Quarantined {
+        Outcome::Quarantined
+    } else {
+        Outcome::Failed
+    }
+}
+
+/// The problem of the first compose service that fails or is in back-off while its dependencies are
+/// well. The order is that of the names, so the error stays the same from run to run.
+fn root_cause(target: &Target, checks: &Checks, applied: &Applied) -> Option<Problem> {
+    let mut failing = checks.delayed.clone();
+    failing.extend(applied.failed());
+    let root = failing.iter().find(|(key, _)| target.failed_dependency(key, &failing).is_none());
+    root.or(failing.first_key_value()).map(|(_, problem)| problem.clone())
+}
+
+/// The problem of an action whose wave never came, because an earlier wave was not good.
+fn not_reached(applied: &Applied) -> Option<Problem> {
+    let waiting = applied.tried.iter().find(|action| {
+        matches!(action.step, Step::Recreate | Step::Start | Step::Signal)
+            && !applied.verdicts.contains_key(&action.key())
+    })?;
+    Some(Problem::engine(
+        Cause::NotReached,
+        format!("{} waits for a service that is not good yet", waiting.compose_service),
+        "the next run takes it up",
+    ))
 }

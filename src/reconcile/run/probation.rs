@@ -1,36 +1,30 @@
 //! A change that was good and turns out to be bad soon after. Looked for at the beginning of a run, and
 //! only while a change is on probation; what is found is written down, and the plan does the rest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::neighbours::Company;
-use super::{Deeds, Run};
-use crate::config::Service;
+use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
-use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{HealthStatus, Inspected, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
-use crate::reconcile::verify::Verdict;
-use crate::state::{
-    Probation, Projects, Quarantine, Record, Release, ServiceLock, ServiceRecord, releases,
-};
+use crate::state::{Projects, Quarantine, Record, Release, ServiceRecord, releases};
 
 /// The record as it is after what is on probation was looked at. With the lock of a run it is stored.
 ///
 /// # Errors
 /// When the engine does not answer.
-pub(super) fn judge(
-    cx: &Context<'_>,
-    service: &Service,
-    lock: Option<&ServiceLock>,
-    record: Record,
-) -> Result<Record, Problem> {
+pub(super) fn review(scope: RunScope<'_>, record: Record) -> Result<Record, Problem> {
+    let RunScope { cx, service, lock, is_rollback } = scope;
+    if is_rollback {
+        return Ok(record);
+    }
     let now = cx.clients.clock.now();
     let Some(probation) = record.probation.clone().filter(|one| now < one.until) else {
         return Ok(record);
@@ -132,55 +126,6 @@ fn is_its_own(company: &Company<'_>, seen: &Inspected) -> Result<bool, Problem> 
     let started = seen.started_at.unwrap_or(now) - SETTLING;
     let since = if has_ended { seen.finished_at } else { None };
     was_there_since(&engine, since.unwrap_or(changed.max(started)), now)
-}
-
-impl Run<'_> {
-    /// Gives a release that came into force its number, and puts what was changed on probation.
-    pub(super) fn number(&self, record: &mut Record, deeds: &Deeds) {
-        let first = self.record.projects.is_empty() && !record.projects.is_empty();
-        let mut changes = self.changed(deeds);
-        changes.retain(|key, _| {
-            matches!(deeds.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
-        });
-        let went = |action: &Action| {
-            let key = action.key();
-            action.step == Step::Remove
-                && self.changes(action, deeds)
-                && self.record.service(&key).is_some()
-                && !deeds.verdicts.contains_key(&key)
-        };
-        if changes.is_empty() && !first && !deeds.tried.iter().any(went) {
-            return;
-        }
-        record.newest_release = record.newest_release.max(record.release) + 1;
-        record.release = record.newest_release;
-        record.went_back = false;
-        let starting = |key: &ServiceKey| deeds.verdicts.get(key) == Some(&Verdict::Starting);
-        let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (ServiceKey { project, service: name }, _) in changes.iter().filter(|(_, made)| **made)
-        {
-            services.entry(project.clone()).or_default().insert(name.clone());
-        }
-        let time = TimeDelta::from_std(self.service.verify.probation).unwrap_or(TimeDelta::MAX);
-        let until = self.host.clock.now().checked_add_signed(time);
-        record.probation =
-            until.filter(|_| !services.is_empty() && !time.is_zero()).map(|until| Probation {
-                until,
-                unverified: changes.keys().any(starting),
-                services,
-                ran_before: deeds.ran_before.iter().map(|id| id.0.clone()).collect(),
-            });
-        // What was tried again and is good now is no failure any more.
-        for ServiceKey { project, service: name } in changes.keys() {
-            let of_project = record.quarantine.get_mut(project);
-            let list = of_project.and_then(|all| all.get_mut(name));
-            if let Some(list) = list {
-                list.retain(|one| one.until.is_none());
-            }
-        }
-        record.quarantine.values_mut().for_each(|all| all.retain(|_, list| !list.is_empty()));
-        record.quarantine.retain(|_, all| !all.is_empty());
-    }
 }
 
 type Bad = (ServiceKey, Cause, String);

@@ -1,81 +1,163 @@
-//! Undoing a change that went bad: what failed is written down, and a plan that knows of it puts back
-//! what was in force. Killed at any point, the next run plans the very same.
+//! The two ends of a rollback: quarantining the failed target, and reporting the result. Between them
+//! an ordinary run restores the current release, so the run after a kill plans the very same.
 
+use super::applied::Applied;
+use super::checks;
+use super::comparison::Comparison;
 use super::failure::Failure;
-use super::scripts::Scripts;
-use super::{Deeds, Purpose, Run};
-use crate::decide::plan::{Action, Step};
-use crate::problem::{Cause, Problem};
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use super::target::Target;
+use crate::decide::backoff::CHANGE;
+use crate::decide::plan::{Action, ServiceKey};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::ServiceLock;
+use crate::secrets::hide;
+use crate::state::{Quarantine, Record, ServiceRecord};
 
-impl Run<'_> {
-    /// Puts back what was in force before this run, once: whether that is good is told, and nothing
-    /// follows from it.
-    ///
-    /// # Errors
-    /// When we are asked to stop, or the engine does not answer.
-    pub(super) fn undo(
-        &self,
-        lock: &ServiceLock,
-        failure: &Failure,
-        deeds: &Deeds,
-        report: &mut ServiceReport,
-    ) -> Result<(), Problem> {
-        let name = self.service.name.as_str();
-        let record = self.condemned(failure, deeds);
-        report.error = failure.problem();
-        report.result = Some(Outcome::Failed);
-        log::warn!("{name}: {}, putting back what was in force", failure.words());
-        if let Err(problem) = self.cx.state.store(lock, &record) {
-            // Without it the same is tried again some day; what is down must come up all the same.
-            log::warn!("{name}: {problem}");
-        }
-        let mut run = Run::open(self.cx, self.service, Some(lock), record, Purpose::Undo)?;
-        let mut undone = ServiceReport::new(name);
-        let mut back = run.plan_and_pull(&mut undone)?;
-        let scripts = Scripts::new(self.cx, self.service, &self.record.commit);
-        run.deploy(lock, &scripts, &mut back, &mut undone)?;
-        report.notes.extend(undone.notes);
-        // What was in force may have gone bad as well.
-        report.story.heard.append(&mut back.heard);
-        let not_back = undone.error.filter(|problem| problem.cause != Cause::Quarantined);
-        let not_back = not_back.filter(|problem| problem.cause != Cause::RetriedLater);
-        match not_back {
-            // Whatever failed, all that was in force still is.
-            None if back.tried.is_empty() => {}
-            None => {
-                report.result = Some(Outcome::RolledBack);
-                // What was to come with it, and had not begun, was never away.
-                let back = |name: &&str| back.tried.iter().any(|one| one.compose_service == **name);
-                let names: Vec<&str> = failure.names().into_iter().filter(back).collect();
-                report.notes.push(format!("put back: {}", names.join(", ")));
-                // Its container is gone, and `docker logs` would show those of the one put back.
-                report.error = report.error.take().map(|error| {
-                    error.with_resolution(format!(
-                        "push another target, or `renew retry {name}` tries this one again; \
-                         `renew why {name}` has what its container wrote last"
-                    ))
-                });
-            }
-            Some(problem) => {
-                let told = format!("what was in force could not be put back: {}", problem.message);
-                let message = report.error.as_ref().map(|error| error.message.clone());
-                let message = format!("{}; {told}", message.unwrap_or_default());
-                let reason = match problem.cause {
-                    Cause::RollbackImpossible => Cause::RollbackImpossible,
-                    _ => Cause::RollbackFailed,
-                };
-                report.error =
-                    Some(Problem::engine(reason, message, problem.into_parts().resolution));
-            }
-        }
-        Ok(())
-    }
+/// Number of times that a change is retried as soon as the preflight no longer sees its obstacle. The
+/// limit is for obstacles that appear only once the old container is gone.
+const PROMPT_RETRIES_MAX: u32 = 3;
 
-    /// Whether any of what was done put something back, and did not only start what was down.
-    pub(super) fn has_restored(&self, deeds: &Deeds) -> bool {
-        let back = |action: &&Action| action.step != Step::Start && self.restores(&action.key());
-        deeds.tried.iter().filter(back).any(|action| deeds.verdicts.contains_key(&action.key()))
+/// Stores and returns the record with the failed targets in quarantine.
+pub(super) fn quarantine(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    current: &LockedRecord<'_>,
+    applied: &Applied,
+    failure: &Failure,
+) -> Record {
+    let Failure { culprits, companions } = failure;
+    let (mut record, now) = (Record::clone(current), scope.now());
+    for key in culprits.keys().chain(companions) {
+        let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
+        let tried = applied.action(key);
+        let mut entry = Quarantine {
+            target: Comparison::new(plan, current).goal(key, tried).unwrap_or_default(),
+            absent: plan.target.desired.service(key).is_none(),
+            commit: scope.cx.target.id.clone(),
+            since: now,
+            reason: problem.cause.to_string(),
+            message: hide(&problem.message),
+            with: (culprit != key).then(|| culprit.clone()),
+            until: None,
+            tries: 1,
+            checked_locally: false,
+        };
+        let may_pass = culprit == key
+            && (!problem.cause.speaks_against_target()
+                || tried.is_none() && engine_restarted(scope));
+        if may_pass {
+            entry.tries = earlier_tries(current, key, &entry.target) + 1;
+            entry.until = Some(now + CHANGE.after(entry.tries));
+            entry.checked_locally = entry.tries <= PROMPT_RETRIES_MAX
+                && tried.is_some_and(|action| fails_preflight(scope, plan, action));
+        }
+        record.quarantine(key, entry);
+        if let Some(attempts) = record.attempts.get_mut(&key.project) {
+            attempts.remove(&key.service);
+        }
     }
+    record.attempts.retain(|_, services| !services.is_empty());
+    record.went_back = true;
+
+    let name = scope.name();
+    let mut summary = format!("{} went bad", names(culprits.keys()));
+    if !companions.is_empty() {
+        summary += &format!(", {} came with it", names(companions.iter()));
+    }
+    log::warn!("{name}: {summary}, putting back what was in force");
+    if let Err(problem) = scope.cx.state.store(current.lock, &record) {
+        // The target will be tried again some day, but the rollback must happen all the same.
+        log::warn!("{name}: {problem}");
+    }
+    record
+}
+
+/// Merges the report of the rollback into that of the failed run, and returns the result of both.
+pub(super) fn conclude(
+    failure: &Failure,
+    rollback: ServiceReport,
+    report: &mut ServiceReport,
+) -> Outcome {
+    report.error = failure.culprits.values().next().cloned();
+    if let Some(error) = &mut report.error {
+        error.trouble = Trouble::Engine;
+    }
+    report.notes.extend(rollback.notes);
+    report.evidence.extend(rollback.evidence);
+    // A rollback that succeeds ends with one of these two.
+    if let Some(problem) = rollback.error
+        && !matches!(problem.cause, Cause::Quarantined | Cause::RetriedLater)
+    {
+        let first = report.error.as_ref().map_or("", |error| &error.message);
+        let message =
+            format!("{first}; what was in force could not be put back: {}", problem.message);
+        let impossible = problem.cause == Cause::RollbackImpossible;
+        let cause = if impossible { Cause::RollbackImpossible } else { Cause::RollbackFailed };
+        report.error = Some(Problem::engine(cause, message, problem.resolution.clone()));
+        return Outcome::Failed;
+    }
+    if rollback.tried.is_empty() {
+        // The change failed before it replaced anything.
+        return Outcome::Failed;
+    }
+    let restored =
+        failure.culprits.keys().chain(&failure.companions).filter(|key| {
+            rollback.tried.iter().any(|action| action.compose_service == key.service)
+        });
+    report.notes.push(format!("put back: {}", names(restored)));
+    if let Some(error) = &mut report.error {
+        // The failed container is gone, so `docker logs` would show the wrong one.
+        let name = &report.name;
+        error.resolution = format!(
+            "push another target, or `renew retry {name}` tries this one again; \
+             `renew why {name}` has what its container wrote last"
+        );
+    }
+    Outcome::RolledBack
+}
+
+/// The culprit for which a compose service goes back: itself, a dependency, or else the first.
+fn culprit_for<'a>(
+    target: &Target,
+    failure: &'a Failure,
+    key: &ServiceKey,
+) -> Option<(&'a ServiceKey, &'a Problem)> {
+    let culprits = &failure.culprits;
+    if let Some(own) = culprits.get_key_value(key) {
+        return Some(own);
+    }
+    match target.failed_dependency(key, culprits) {
+        Some(dependency) => culprits.get_key_value(&dependency),
+        None => culprits.first_key_value(),
+    }
+}
+
+/// Returns true if the engine has just started all containers at once. A container that failed in
+/// that rush may be good the next time.
+fn engine_restarted(scope: RunScope<'_>) -> bool {
+    let now = scope.now();
+    let Ok(engine) = scope.cx.clients.engine() else { return false };
+    matches!(was_there_since(engine, now - SETTLING, now), Ok(false))
+}
+
+fn fails_preflight(scope: RunScope<'_>, plan: &Plan<'_>, action: &Action) -> bool {
+    let impossible = checks::impossible(scope, plan, std::slice::from_ref(action), &[]);
+    impossible.is_ok_and(|impossible| !impossible.is_empty())
+}
+
+fn earlier_tries(record: &Record, key: &ServiceKey, target: &ServiceRecord) -> u32 {
+    let entries = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
+    for entry in entries.into_iter().flatten() {
+        if entry.target.runs_as(target) {
+            return entry.tries;
+        }
+    }
+    0
+}
+
+fn names<'a>(keys: impl Iterator<Item = &'a ServiceKey>) -> String {
+    keys.map(|key| key.service.as_str()).collect::<Vec<_>>().join(", ")
 }

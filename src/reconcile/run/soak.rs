@@ -1,97 +1,130 @@
-//! The second half of verifying: what became good must stay so for a while, and the service's own
-//! address must answer. Looks only.
+//! The second half of verifying: good containers must stay good for a while, and the service's own URL
+//! must answer. Changes no container.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Deeds, Run};
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::docker::engine::Container;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::observe::condition::looping;
+use crate::reconcile::observe::engine_outage::{Witness, is_silence};
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
-use crate::reconcile::verify::{Subject, Verdict, restarting, soak};
+use crate::reconcile::verify::{Subject, Verdict, Verdicts, restarting, soak};
+use crate::state::Record;
 
-impl Run<'_> {
-    /// Looks on for `verify.soak` whether what was made or started stays good, and whether `health.local_url`
-    /// answers. An address that never answered before proves nothing by its silence.
-    ///
-    /// # Errors
-    /// When we are asked to stop, or the engine does not answer.
-    pub(super) fn soak(&self, deeds: &mut Deeds) -> Result<(), Problem> {
-        let (good, started) = Self::made_and_started(deeds);
-        let watched: Vec<ServiceKey> = good.iter().cloned().chain(started).collect();
-        if watched.is_empty() {
-            return Ok(());
+/// Watches created and started containers for `verify.soak`, then asks `health.local_url`. The silence
+/// of a URL that never answered proves nothing.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or the engine does not answer.
+pub(super) fn watch(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    applied: &mut Applied,
+) -> Result<(), Problem> {
+    let mut created: BTreeSet<ServiceKey> = plan.observation.unproven.iter().cloned().collect();
+    created.extend(applied.tried.iter().filter(|action| action.makes()).map(Action::key));
+    let mut watched: Vec<ServiceKey> = created.iter().cloned().collect();
+    // A container that had ended may end again.
+    for action in &applied.tried {
+        if action.starts_again() && !action.restarts() && !created.contains(&action.key()) {
+            watched.push(action.key());
         }
-        let verify = self.service.verify;
-        if !verify.soak.is_zero() {
-            let subjects: Vec<Subject> =
-                watched.iter().map(|key| self.lasting(key, deeds)).collect();
-            let verdicts = soak(self.host, &subjects, verify.soak)?;
-            deeds.verdicts.extend(watched.into_iter().zip(verdicts));
-        }
-        let still_good = good.iter().all(|key| deeds.verdicts.get(key) == Some(&Verdict::Good));
-        if !good.is_empty()
-            && still_good
-            && let OwnUrl::Silent(message) = self.gate.own_url(verify.timeout)?
-        {
-            let resolution = "look at the logs of the service";
-            let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
-            deeds.verdicts.extend(good.into_iter().map(|key| (key, bad.clone())));
-        }
-        Ok(())
     }
+    watched.retain(|key| applied.is_good(key) && !plan.observation.is_completed(key));
+    created.retain(|key| watched.contains(key));
 
-    /// Finds who restarts over and over though this run did nothing to it: that is never well, whoever made
-    /// it. What nobody has recorded yet is told, and recorded all the same: it is what runs. Where
-    /// something that it depends on was started a moment ago, it still counts as starting.
-    ///
-    /// # Errors
-    /// When the engine does not answer.
-    pub(super) fn find_loops(&self, deeds: &mut Deeds) -> Result<Option<Problem>, Problem> {
-        let mut first_seen = None;
-        for container in looping(self.host, &deeds.sight.containers)? {
-            let key = container.key();
-            if deeds.verdicts.contains_key(&key) || self.effective().1.service(&key).is_none() {
-                continue;
-            }
-            let is_new = |other: &ServiceKey| deeds.sight.of(other).any(Container::is_young);
-            let has_new_company = self.below(&key).iter().any(is_new);
-            // Its code is known between two lives alone, and the same trouble has the same words.
-            let problem = restarting(&key.service, &container.name, 0);
-            match self.record.service(&key) {
-                Some(_) if has_new_company => drop(deeds.verdicts.insert(key, Verdict::Starting)),
-                Some(_) => drop(deeds.verdicts.insert(key, Verdict::Bad(problem))),
-                None => first_seen = first_seen.or(Some(problem)),
-            }
-        }
-        Ok(first_seen)
+    let verify = scope.service.verify;
+    if !watched.is_empty() && !verify.soak.is_zero() {
+        let subjects: Vec<Subject> =
+            watched.iter().map(|key| subject(plan, applied, key)).collect();
+        let verdicts = soak(scope.cx.clients, &subjects, verify.soak)?;
+        applied.verdicts.extend(watched.into_iter().zip(verdicts));
     }
-
-    /// What is up and meant to last: of what this run made, or an earlier one that did not see it to be good;
-    /// and of what had ended and was started again, which may end again as soon.
-    fn made_and_started(deeds: &Deeds) -> (Vec<ServiceKey>, Vec<ServiceKey>) {
-        let is_up = |key: &ServiceKey| {
-            deeds.verdicts.get(key) == Some(&Verdict::Good) && !deeds.sight.is_completed(key)
-        };
-        let made = deeds.tried.iter().filter(|action| action.makes()).map(Action::key);
-        let made: BTreeSet<ServiceKey> = made.chain(deeds.sight.unproven.iter().cloned()).collect();
-        let started =
-            deeds.tried.iter().filter(|action| action.starts_again() && !action.restarts());
-        let started = started.map(Action::key).filter(|key| !made.contains(key));
-        let started = started.filter(is_up).collect();
-        (made.into_iter().filter(is_up).collect(), started)
+    if !created.is_empty()
+        && created.iter().all(|key| applied.is_good(key))
+        && let OwnUrl::Silent(message) = plan.gate.own_url(verify.timeout)?
+    {
+        let resolution = "look at the logs of the service";
+        let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
+        applied.verdicts.extend(created.into_iter().map(|key| (key, bad.clone())));
     }
+    Ok(())
+}
 
-    fn lasting(&self, key: &ServiceKey, deeds: &Deeds) -> Subject {
-        let declared = self.effective().1.service(key);
-        Subject {
-            name: key.service.clone(),
-            lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
-            is_none: declared.is_some_and(|declared| declared.replicas == 0),
-            must_end: false,
-            containers: deeds.sight.of(key).map(|container| container.id.clone()).collect(),
-            ran_before: deeds.ran_before.clone(),
+/// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A failure
+/// during an outage is no evidence: the attempts are excused, and the next run verifies them.
+///
+/// # Errors
+/// Fails with the error of `result`, or else with the outage.
+pub(super) fn rule_out_outage(
+    scope: RunScope<'_>,
+    record: &mut LockedRecord<'_>,
+    witness: Option<Witness>,
+    applied: &Applied,
+    result: Result<(), Problem>,
+) -> Result<(), Problem> {
+    let Some(witness) = witness else { return result };
+    let outage = match &result {
+        Ok(()) if applied.failed().is_empty() => None,
+        Err(problem) if problem.trouble == Trouble::Interrupted => None,
+        // Asking a silent engine once more would only take longer.
+        Err(problem) if is_silence(problem) => Some(problem.clone()),
+        Ok(()) | Err(_) => witness.gone(scope.cx.clients),
+    };
+    let Some(outage) = outage else { return result };
+    for attempt in record.attempts.values_mut().flat_map(BTreeMap::values_mut) {
+        attempt.excused |= !attempt.ended;
+    }
+    if let Err(problem) = record.store() {
+        log::warn!("{}: {problem}", scope.name());
+    }
+    result.and(Err(outage))
+}
+
+/// Adds verdicts for containers in a crash loop that this run did not touch. A compose service without
+/// a record gets none, so that it is recorded as it runs; the first such problem is returned.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn find_crash_loops(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &Record,
+    verdicts: &mut Verdicts,
+) -> Result<Option<Problem>, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let mut unrecorded = None;
+    for container in looping(scope.cx.clients, &observation.containers)? {
+        let key = container.key();
+        if verdicts.contains_key(&key) || target.effective().service(&key).is_none() {
+            continue;
         }
+        // The exit code is only known between two starts. It is left out to keep the message stable.
+        let problem = restarting(&key.service, &container.name, 0);
+        let has_just_started = |other: &ServiceKey| observation.of(other).any(Container::is_young);
+        if record.service(&key).is_none() {
+            unrecorded.get_or_insert(problem);
+        } else if target.dependencies_of(&key).iter().any(has_just_started) {
+            verdicts.insert(key, Verdict::Starting);
+        } else {
+            verdicts.insert(key, Verdict::Bad(problem));
+        }
+    }
+    Ok(unrecorded)
+}
+
+fn subject(plan: &Plan<'_>, applied: &Applied, key: &ServiceKey) -> Subject {
+    let declared = plan.target.effective().service(key);
+    Subject {
+        name: key.service.clone(),
+        lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
+        is_none: declared.is_some_and(|declared| declared.replicas == 0),
+        must_end: false,
+        containers: plan.observation.of(key).map(|container| container.id.clone()).collect(),
+        ran_before: applied.ran_before.clone(),
     }
 }

@@ -1,0 +1,59 @@
+//! The effects of a run so far, and their verdicts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::{Action, ServiceKey};
+use crate::docker::engine::{ContainerId, State};
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::Doomed;
+use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::state::history::ContainerEvidence;
+
+/// The fate of the actions of a plan.
+#[derive(Default)]
+pub(super) struct Applied {
+    /// Containers that were running before the run changed anything.
+    pub ran_before: BTreeSet<ContainerId>,
+    /// Actions that were carried out or tried.
+    pub tried: Vec<Action>,
+    /// Removals that were left for a later run, because something failed.
+    pub postponed: Vec<Action>,
+    /// Compose services whose action was not possible, with the obstacle of each.
+    pub blocked: Doomed,
+    /// The objection of `pre_script`, which kept all running containers as they are.
+    pub objection: Option<Problem>,
+    /// The verdict on each compose service that was verified.
+    pub verdicts: Verdicts,
+    /// The last output of containers that failed.
+    pub evidence: Vec<ContainerEvidence>,
+}
+
+impl Applied {
+    /// No effects yet, after the first observation of a run.
+    pub fn new(observation: &Observation) -> Applied {
+        let running = observation.containers.iter().filter(|c| c.state == State::Running);
+        Applied { ran_before: running.map(|c| c.id.clone()).collect(), ..Applied::default() }
+    }
+
+    /// The action that was tried on a compose service.
+    pub fn action(&self, key: &ServiceKey) -> Option<&Action> {
+        self.tried.iter().find(|action| action.belongs_to(key))
+    }
+
+    /// Returns true if a compose service was verified as good.
+    pub fn is_good(&self, key: &ServiceKey) -> bool {
+        self.verdicts.get(key) == Some(&Verdict::Good)
+    }
+
+    /// The compose services with a bad verdict, and their problems.
+    pub fn failed(&self) -> BTreeMap<ServiceKey, Problem> {
+        let mut failed = BTreeMap::new();
+        for (key, verdict) in &self.verdicts {
+            if let Verdict::Bad(problem) = verdict {
+                failed.insert(key.clone(), problem.clone());
+            }
+        }
+        failed
+    }
+}

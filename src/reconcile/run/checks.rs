@@ -1,0 +1,248 @@
+//! The preflight step of a run: finds the obstacles to a plan. A sync and a preview share it, so both
+//! report the same. Changes no container.
+
+use std::collections::BTreeSet;
+
+use super::backoff;
+use super::plan::Plan;
+use super::scope::RunScope;
+use super::target::Target;
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::docker::engine::ContainerId;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::apply::order::in_need;
+use crate::reconcile::preflight::accepted::refuses;
+use crate::reconcile::preflight::exposure::not_accepted;
+use crate::reconcile::preflight::obstacles::Obstacles;
+use crate::reconcile::preflight::turns::{self, Turn};
+use crate::reconcile::preflight::unset::{Unset, refuse};
+use crate::reconcile::preflight::{Doomed, Preflight};
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::containment::not_allowed;
+use crate::reconcile::stack::{Stack, policy};
+use crate::state::Record;
+
+/// The findings of the preflight.
+pub(super) struct Checks {
+    /// Changes that use a variable which nothing sets.
+    pub unset: Option<Unset>,
+    /// Compose services that are known to fail if they are created now.
+    pub impossible: Doomed,
+    /// Compose services that are in back-off, or that keep something for one that waits.
+    pub delayed: Doomed,
+    /// The handovers within the plan.
+    pub turns: Vec<Turn>,
+    /// True if the gate or the data guard refuses a part of the plan.
+    pub refused: bool,
+    /// The files that belong to compose services which follow git.
+    pub moving: Moving,
+    /// True if those files may move: there are some, and nothing has failed or is refused.
+    pub may_move: bool,
+}
+
+impl Checks {
+    /// Checks the actions that were not `tried` yet, of which some are known to be `impossible`. Adds
+    /// the first obstacle and the back-offs to the report.
+    pub fn new(
+        scope: RunScope<'_>,
+        plan: &Plan<'_>,
+        record: &Record,
+        tried: &[Action],
+        mut impossible: Doomed,
+        report: &mut ServiceReport,
+    ) -> Checks {
+        let Plan { target, observation, .. } = plan;
+        let remaining = plan.remaining(tried);
+        let unset = unset_variables(target, record, &plan.actions);
+        let mut blocked: BTreeSet<ServiceKey> = impossible.keys().cloned().collect();
+        blocked
+            .extend(remaining.iter().filter(|a| plan.image_problem(a).is_some()).map(Action::key));
+        blocked.extend(unset.iter().flat_map(|unset| unset.refused.iter().cloned()));
+
+        let mut delayed = backoff::delayed_services(scope, plan, record, &remaining, &blocked);
+        if scope.is_preview() {
+            // The pull may bring another image, which is tried at once.
+            for action in remaining.iter().filter(|action| action.pull) {
+                delayed.remove(&action.key());
+            }
+        }
+
+        let declared: &[Stack] = if scope.is_rollback { &[] } else { &target.stacks.list };
+        let turns =
+            turns::turns(&target.effective_stacks().list, declared, observation, &remaining);
+        let (later, now): (Vec<Turn>, Vec<Turn>) =
+            turns.iter().cloned().partition(|turn| turn.taker_waits);
+        let waiting_takers = later.iter().map(|turn| turn.taker.clone()).collect();
+        delayed.extend(turns::unready(&later, &waiting_takers));
+        // A rollback restores each side of a handover even if the other side is blocked.
+        if !scope.is_rollback {
+            blocked.extend(delayed.keys().cloned());
+            impossible.extend(turns::unready(&now, &blocked));
+        }
+
+        report.notes.extend(backoff::notes(scope, record, &plan.not_requested, &delayed));
+        report.add_error(unset.as_ref().map(|unset| unset.problem.clone()));
+        if !scope.is_preview() {
+            report.add_error(missing_rollback_image(plan));
+        }
+        report.add_error(plan.unavailable.values().chain(impossible.values()).next().cloned());
+        let refused = refuses(&plan.actions, &target.stacks, &target.desired, observation);
+        let moving = policy::moving(&target.desired, target.waits());
+        let may_move = report.error.is_none() && !refused && moving != Moving::Nothing;
+        Checks { unset, impossible, delayed, turns, refused, moving, may_move }
+    }
+
+    /// Predicts the files that are still unmoved after the move step.
+    pub fn expected_unmoved(
+        &self,
+        scope: RunScope<'_>,
+        target: &Target,
+    ) -> Result<Unmoved, Problem> {
+        if self.may_move { Ok(Unmoved::default()) } else { target.unmoved(scope) }
+    }
+
+    /// All obstacles to a plan, given the files that are `unmoved`.
+    pub fn obstacles<'a>(&'a self, plan: &'a Plan<'_>, unmoved: &'a Unmoved) -> Obstacles<'a> {
+        Obstacles {
+            failed: &plan.unavailable,
+            doomed: &self.impossible,
+            delayed: &self.delayed,
+            unset: self.unset.as_ref(),
+            held: unmoved,
+            desired: plan.target.effective(),
+            record: &plan.observation.record,
+            depends_on: plan.target.stacks.depends_on(),
+            restored: Some(plan.target.waits()),
+        }
+    }
+}
+
+/// Finds the `actions` that are known to fail, assuming that the containers `leaving` give way.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn impossible(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    actions: &[Action],
+    leaving: &[ContainerId],
+) -> Result<Doomed, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let preflight = Preflight::new(
+        scope.cx.clients,
+        target.effective_stacks(),
+        observation,
+        actions,
+        scope.top(),
+    );
+    let mut impossible = preflight.among(scope.cx, scope.name()).given(leaving).doomed()?;
+    if !scope.is_rollback {
+        let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
+        impossible.extend(in_need(&forward, &target.stacks.depends_on(), observation));
+    }
+    Ok(impossible)
+}
+
+/// Finds the `actions` that use a variable which nothing sets. A fallback has no variables.
+pub(super) fn unset_variables(
+    target: &Target,
+    record: &Record,
+    actions: &[Action],
+) -> Option<Unset> {
+    let following: Vec<Action> =
+        actions.iter().filter(|a| target.follows_git(&a.key())).cloned().collect();
+    refuse(&target.stacks, &target.desired, &target.stacks.memory(record), &following)
+}
+
+/// The problem of `actions` that were refused for privileges which are neither allowed nor accepted.
+pub(super) fn denied_privileges(
+    target: &Target,
+    record: &Record,
+    actions: &[Action],
+) -> Option<Problem> {
+    let refused = actions.iter().filter(|action| action.reason == Reason::Refused);
+    let refused: Vec<ServiceKey> = refused.map(Action::key).collect();
+    not_allowed(&target.desired, refused.iter().cloned())
+        .or_else(|| not_accepted(&target.desired, record, &refused))
+}
+
+/// Plans to heal from the current release every compose service that is down and cannot be created as
+/// git declares it. Adds the first obstacle to the report.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn fall_back_where_down(
+    scope: RunScope<'_>,
+    plan: &mut Plan<'_>,
+    record: &Record,
+    tried: &[Action],
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let mut down = plan.remaining(tried);
+    down.retain(|action| is_down_and_wanted(plan, record, action));
+    if down.is_empty() || scope.is_rollback {
+        return Ok(());
+    }
+    let unset = unset_variables(&plan.target, record, &down);
+    let impossible = impossible(scope, plan, &down, &[])?;
+    for action in &down {
+        let key = action.key();
+        let unset = unset.as_ref().filter(|unset| unset.refused.contains(&key));
+        let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
+        let obstacles = [
+            plan.image_problem(action),
+            unset.map(|unset| &unset.problem),
+            impossible.get(&key),
+            denied.as_ref(),
+        ];
+        let obstacle = obstacles.into_iter().flatten().next().cloned();
+        if obstacle.is_some() {
+            report.add_error(obstacle);
+            plan.target.down_and_blocked.insert(key);
+        }
+    }
+    if plan.target.down_and_blocked.is_empty() {
+        return Ok(());
+    }
+    plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))?;
+    plan.observe_again(scope, record)?;
+    let mut healed = BTreeSet::new();
+    for fresh in plan.decide(scope)? {
+        let key = fresh.key();
+        if fresh.step != Step::Nothing
+            && !fresh.pull
+            && plan.target.down_and_blocked.contains(&key)
+            && let Some(planned) = plan.actions.iter_mut().find(|action| action.belongs_to(&key))
+        {
+            *planned = fresh;
+            healed.insert(key);
+        }
+    }
+    // The others have nothing to fall back to: a one-shot is done, or the old image is gone.
+    plan.target.down_and_blocked = healed;
+    plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))
+}
+
+/// Returns true if git wants new containers for a recorded compose service that is down.
+fn is_down_and_wanted(plan: &Plan<'_>, record: &Record, action: &Action) -> bool {
+    let key = action.key();
+    let is_wanted = action.makes()
+        || denied_privileges(&plan.target, record, std::slice::from_ref(action)).is_some();
+    is_wanted
+        && record.service(&key).is_some()
+        && plan.target.follows_git(&key)
+        && !plan.is_running(&key)
+}
+
+/// The problem of a compose service that cannot be rolled back because its old image is unavailable.
+fn missing_rollback_image(plan: &Plan<'_>) -> Option<Problem> {
+    plan.actions.iter().filter(|action| plan.target.restores(&action.key())).find_map(|action| {
+        let problem = plan.unavailable.get(action.image.declared.as_ref()?)?;
+        let name = &action.compose_service;
+        let message =
+            format!("{name} went bad and cannot go back to what is in force: {}", problem.message);
+        Some(Problem::engine(Cause::RollbackImpossible, message, problem.resolution.clone()))
+    })
+}

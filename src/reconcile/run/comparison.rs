@@ -1,0 +1,97 @@
+//! Tells a change from healing by comparing the target with the current release. Only a change can be
+//! rolled back or make a new release. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::applied::Applied;
+use super::plan::Plan;
+use super::target::Target;
+use crate::decide::plan::{Action, ServiceKey, is_change};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::record::goal;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::state::{Record, ServiceRecord};
+
+/// The target of a run beside the current release.
+pub(super) struct Comparison<'a> {
+    target: &'a Target,
+    observation: &'a Observation,
+    record: &'a Record,
+}
+
+impl<'a> Comparison<'a> {
+    /// Compares the target of a plan with a record.
+    pub fn new(plan: &'a Plan<'_>, record: &'a Record) -> Self {
+        Comparison { target: &plan.target, observation: &plan.observation, record }
+    }
+
+    /// Returns true if an action deploys a part of the target. That includes creating a missing
+    /// container differently from how it was.
+    pub fn is_change(&self, action: &Action) -> bool {
+        let Target { stacks, desired, .. } = self.target;
+        self.target.follows_git(&action.key())
+            && (is_change(action, desired, &stacks.memory(self.record))
+                || action.makes() && self.repeats_release(action) == Some(false))
+    }
+
+    /// Compose services whose target changed in this run or in an interrupted earlier one. The value
+    /// is true if containers were created.
+    pub fn changed(&self, applied: &Applied) -> BTreeMap<ServiceKey, bool> {
+        let mut changed = BTreeMap::new();
+        for action in applied.tried.iter().chain(&applied.postponed) {
+            if self.is_change(action) {
+                changed.insert(action.key(), action.makes());
+            }
+        }
+        for key in &self.observation.unproven {
+            if self.is_interrupted_change(key) {
+                changed.insert(key.clone(), true);
+            }
+        }
+        changed
+    }
+
+    /// Returns true if an action leads to the containers of the current release, as after a change by
+    /// hand or with more replicas. Returns `None` if either side is unknown.
+    pub fn repeats_release(&self, action: &Action) -> Option<bool> {
+        let key = action.key();
+        let current = self.current(&key)?;
+        Some(self.goal(&key, Some(action))?.runs_as(&current))
+    }
+
+    /// The record that a compose service was to get, with the image that it got or would have got.
+    pub fn goal(&self, key: &ServiceKey, tried: Option<&Action>) -> Option<ServiceRecord> {
+        let Target { stacks, desired, .. } = self.target;
+        let declared = desired.service(key)?;
+        let planned = tried.and_then(|action| {
+            goal(stacks, desired, &self.observation.record, action, &Unmoved::default())
+        });
+        let goal = planned.or_else(|| Some(self.record.attempt(key)?.goal.clone()))?;
+        let image = self.observation.observed.images.get(&declared.image);
+        Some(ServiceRecord {
+            image_id: image.and_then(|image| image.local_id.clone()).unwrap_or_default(),
+            image_digests: image.map(|image| image.digests.clone()).unwrap_or_default(),
+            files: declared.files.clone(),
+            ..goal
+        })
+    }
+
+    /// Returns true if an earlier run changed a compose service and was killed before its verdict.
+    fn is_interrupted_change(&self, key: &ServiceKey) -> bool {
+        let is_open = self.record.attempt(key).is_some_and(|attempt| !attempt.ended);
+        if !is_open || self.record.projects.is_empty() || self.target.restores(key) {
+            return false;
+        }
+        match (self.current(key), self.observation.record.service(key)) {
+            (Some(before), Some(now)) => !now.runs_as(&before),
+            _ => true,
+        }
+    }
+
+    /// The current release of a compose service, as the installed compose reads it.
+    fn current(&self, key: &ServiceKey) -> Option<ServiceRecord> {
+        let recorded = self.record.service(key)?;
+        let definition_sha256 = self.target.stacks.reading(key, recorded);
+        Some(ServiceRecord { definition_sha256, ..recorded.clone() })
+    }
+}

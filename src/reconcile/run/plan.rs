@@ -1,0 +1,99 @@
+//! The plan of a run: the planner's actions for a target and an observation, as far as the quorum gate
+//! allows them. Changes nothing.
+
+use std::collections::BTreeSet;
+
+use super::scope::RunScope;
+use super::target::Target;
+use crate::decide::plan::{Action, ServiceKey, Step, keep_whole, plan, settle, stay_as_one};
+use crate::docker::engine::State;
+use crate::problem::Problem;
+use crate::reconcile::images::Failed;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::quorum_gate::QuorumGate;
+use crate::state::Record;
+
+/// The actions of a run, with the facts that they were decided from.
+pub(super) struct Plan<'a> {
+    /// The state to reach.
+    pub target: Target,
+    /// The latest observation.
+    pub observation: Observation,
+    /// One action for each compose service.
+    pub actions: Vec<Action>,
+    /// The quorum gate, which remembers its answer.
+    pub gate: QuorumGate<'a>,
+    /// Images that the actions need and that are not available.
+    pub unavailable: Failed,
+    /// The unavailable images that were not requested, because they are in back-off.
+    pub not_requested: Failed,
+}
+
+impl<'a> Plan<'a> {
+    /// Plans the way from an observation to a target.
+    pub fn new(
+        scope: RunScope<'a>,
+        target: Target,
+        observation: Observation,
+        record: &Record,
+    ) -> Result<Self, Problem> {
+        let answered = record.local_url_answered.clone();
+        let mut plan = Plan {
+            target,
+            observation,
+            actions: Vec::new(),
+            gate: QuorumGate::new(scope.cx.clients, scope.service, answered),
+            unavailable: Failed::new(),
+            not_requested: Failed::new(),
+        };
+        plan.actions = plan.decide(scope)?;
+        Ok(plan)
+    }
+
+    /// Decides the actions for the latest observation.
+    pub fn decide(&self, scope: RunScope<'_>) -> Result<Vec<Action>, Problem> {
+        let Plan { target, observation, .. } = self;
+        let memory = target.stacks.memory(&observation.record);
+        let mut actions = plan(&target.desired, &memory, &observation.observed);
+        if let Some(fallback) = &target.fallback {
+            actions = fallback.put_off(actions, &target.desired, &memory, observation);
+        }
+        if scope.is_rollback {
+            // A rollback does not wait for the images of other compose services.
+            for action in &mut actions {
+                if action.pull && !target.restores(&action.key()) {
+                    (action.step, action.pull) = (Step::Nothing, false);
+                }
+            }
+        } else {
+            self.gate.check(&mut actions, observation)?;
+            stay_as_one(&mut actions, &target.desired);
+            if target.fallback.is_none() {
+                actions = keep_whole(actions, &target.desired, &memory, &observation.observed);
+            }
+        }
+        Ok(settle(actions, target.effective(), &observation.observed))
+    }
+
+    /// Replaces the observation by a new one. The actions stay.
+    pub fn observe_again(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        self.observation = self.target.observe(scope, record)?;
+        Ok(())
+    }
+
+    /// The actions of the compose services that are not among the `tried`.
+    pub fn remaining(&self, tried: &[Action]) -> Vec<Action> {
+        let tried: BTreeSet<ServiceKey> = tried.iter().map(Action::key).collect();
+        self.actions.iter().filter(|action| !tried.contains(&action.key())).cloned().collect()
+    }
+
+    /// The reason why the image that an action has to pull is not available.
+    pub fn image_problem(&self, action: &Action) -> Option<&Problem> {
+        self.unavailable.get(action.image.declared.as_ref().filter(|_| action.pull)?)
+    }
+
+    /// Returns true if a container of the compose service was running at the latest observation.
+    pub fn is_running(&self, key: &ServiceKey) -> bool {
+        self.observation.of(key).any(|container| container.state == State::Running)
+    }
+}

@@ -1,0 +1,131 @@
+//! The pull step of a run. It stops no container.
+
+use std::collections::BTreeSet;
+
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use super::todo::Todo;
+use super::{backoff, change, checks};
+use crate::decide::plan::{Action, Fetch, ServiceKey};
+use crate::docker::reference::Reference;
+use crate::problem::Problem;
+use crate::reconcile::apply::networks;
+use crate::reconcile::images::prune::{Here, prune};
+use crate::reconcile::images::pull::{Limits, pull};
+use crate::reconcile::preflight::obstacles::{before_pull, replanned};
+use crate::reconcile::preflight::turns::new_data;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::declared;
+use crate::state::Record;
+
+/// Pulls the images that the plan needs, then observes and plans again: a pull that changes nothing
+/// is no drift. Containers that need no pull are started first.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or the engine does not answer.
+pub(super) fn pull_and_replan(
+    scope: RunScope<'_>,
+    plan: &mut Plan<'_>,
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let RunScope { cx, service, .. } = scope;
+    let unset = checks::unset_variables(&plan.target, record, &plan.actions);
+    let refused = unset.map(|unset| unset.refused).unwrap_or_default();
+    let wanted = plan.actions.iter().filter(|a| a.pull && !refused.contains(&a.key()));
+    let wanted: Vec<Action> = wanted.cloned().collect();
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let unmoved = plan.target.unmoved(scope)?;
+    let actions = early_starts(scope, plan, record, &unmoved, &refused)?;
+    if !actions.is_empty() {
+        let todo = Todo { actions, unmoved: &unmoved, turns: &[] };
+        change::apply(scope, plan, record, todo, applied, report)?;
+    }
+
+    let limits = Limits { stall: service.timeouts.pull, floor_bytes: cx.disk_floor_bytes() };
+    let images_before = Here::look(cx.clients, service);
+    let skipped = backoff::skipped_images(scope, record, &wanted, &plan.observation);
+    plan.not_requested = skipped.in_backoff;
+    plan.unavailable = pull(cx.clients, &wanted, skipped.all, limits);
+    record_pull_times(scope, plan, record, &wanted)?;
+
+    // A pull can take long, so the gate and the window may have closed meanwhile.
+    plan.gate.forget_consent();
+    plan.target.recheck_window(scope, record)?;
+    plan.observe_again(scope, record)?;
+    images_before.note(&mut record.images, &wanted, &plan.unavailable, &plan.observation);
+    prune(cx, service, record, &plan.observation);
+    if let Err(problem) = record.store() {
+        // An image that is not recorded is never pruned, which does no harm.
+        log::debug!("{problem}");
+    }
+    plan.actions = replanned(&plan.actions, plan.decide(scope)?, &plan.unavailable, &applied.tried);
+    Ok(())
+}
+
+/// Selects the starts that need not wait for the pulls.
+fn early_starts(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &Record,
+    unmoved: &Unmoved,
+    refused: &BTreeSet<ServiceKey>,
+) -> Result<Vec<Action>, Problem> {
+    let depends_on = plan.target.stacks.depends_on();
+    let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
+    early.retain(|action| !refused.contains(&action.key()));
+    early.retain(|action| action.starts_again() || !involves_others(plan, action));
+    let impossible = checks::impossible(scope, plan, &early, &[])?;
+    let blocked = impossible.into_keys().collect();
+    let delayed = backoff::delayed_services(scope, plan, record, &early, &blocked);
+    early.retain(|a| !blocked.contains(&a.key()) && !delayed.contains_key(&a.key()));
+    Ok(early)
+}
+
+/// Returns true if a network of the action's project is recreated, or if the new container takes over
+/// data. Both involve other containers, so they wait until all images are here.
+fn involves_others(plan: &Plan<'_>, action: &Action) -> bool {
+    let Plan { target, observation, .. } = plan;
+    let key = action.key();
+    let definition = declared(&target.effective_stacks().list, &key);
+    networks::changes(&target.desired, &observation.record, &action.project)
+        || definition.is_some_and(|definition| !new_data(&key, definition, observation).is_empty())
+}
+
+/// Records the pulls whose time limits the next one: `pull_policy` has a period, or the pull did not
+/// bring the digest that the registry had named.
+fn record_pull_times(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &mut Record,
+    wanted: &[Action],
+) -> Result<(), Problem> {
+    let now = scope.now();
+    for action in wanted {
+        let Some(name) = action.image.declared.as_ref() else { continue };
+        let Ok(reference) = Reference::parse(name) else { continue };
+        if plan.unavailable.contains_key(name) {
+            continue;
+        }
+        let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { continue };
+        let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
+        let withheld = remote.filter(|digest| !local.repo_digests.contains(digest));
+        let desired = plan.target.desired.service(&action.key());
+        let periodic =
+            desired.is_some_and(|service| matches!(service.policy.fetch, Fetch::Every(_)));
+        if withheld.is_some() {
+            log::info!("the registry has another image for {name}, and did not give it");
+        }
+        if periodic || withheld.is_some() {
+            record.images.record_pull(name, local.id.as_str(), withheld, now);
+        } else {
+            record.images.fetched.remove(name);
+        }
+    }
+    Ok(())
+}

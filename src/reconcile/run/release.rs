@@ -1,0 +1,149 @@
+//! The record step of a run: stores the new release, numbers it, and puts it on probation.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::TimeDelta;
+
+use super::applied::Applied;
+use super::backoff;
+use super::comparison::Comparison;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::problem::Problem;
+use crate::reconcile::images::prune::supersede;
+use crate::reconcile::preflight::accepted::still_accepted;
+use crate::reconcile::record::{Deployment, remember};
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::verify::Verdict;
+use crate::state::{Probation, Record, releases};
+
+/// Stores the record as it is after this run. An unchanged record causes no write.
+pub(super) fn store(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    old: &LockedRecord<'_>,
+    unmoved: &Unmoved,
+    applied: &Applied,
+    report: &mut ServiceReport,
+) {
+    let Plan { target, observation, actions, .. } = plan;
+    let deployment = Deployment {
+        stacks: target.effective_stacks(),
+        desired: target.effective(),
+        actions,
+        verdicts: &applied.verdicts,
+        sight: observation,
+        commit: &scope.cx.target.id,
+        arrived: target.fallback.is_none()
+            && report.error.is_none()
+            && unmoved.0.is_empty()
+            && !actions.iter().any(|a| a.reason.keeps_commit()),
+        held: unmoved,
+    };
+    let mut new = remember(old, &deployment, scope.now());
+    new.local_url_answered = plan.gate.answered();
+    new.delays = backoff::after_run(scope, plan, old, applied);
+    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
+    number_release(scope, plan, old, applied, &mut new);
+    supersede(scope.cx, scope.service, old, &mut new, observation);
+
+    let mut stored = scope.cx.state.store(old.lock, &new);
+    if stored.is_ok() && new.release != old.release {
+        // A release on probation may still fail. Then the one before it is the last good one.
+        let spare = usize::from(active_probation(scope, old).is_some());
+        stored = releases::trim(&scope.cx.state, old.lock, n_archived(scope) + spare);
+    }
+    report.add_error(stored.err());
+}
+
+/// Archives the current release if `actions` replace it, unless it was never verified.
+///
+/// # Errors
+/// Fails if the state directory cannot be written.
+pub(super) fn archive(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &LockedRecord<'_>,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    let unverified = active_probation(scope, record).is_some_and(|probation| probation.unverified);
+    let comparison = Comparison::new(plan, record);
+    if record.projects.is_empty() || unverified || !actions.iter().any(|a| comparison.is_change(a))
+    {
+        return Ok(());
+    }
+    // One more than configured, so that a change which fails does not push a release out.
+    releases::add(&scope.cx.state, record.lock, record, n_archived(scope) + 1)
+}
+
+/// Number of releases that are kept beside the current one: at least one.
+fn n_archived(scope: RunScope<'_>) -> usize {
+    scope.service.keep_releases.saturating_sub(1).max(1)
+}
+
+fn active_probation<'a>(scope: RunScope<'_>, record: &'a Record) -> Option<&'a Probation> {
+    record.probation.as_ref().filter(|probation| scope.now() < probation.until)
+}
+
+/// Makes `new` the next release if the run deployed or removed something.
+fn number_release(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    old: &Record,
+    applied: &Applied,
+    new: &mut Record,
+) {
+    let comparison = Comparison::new(plan, old);
+    let is_first = old.projects.is_empty() && !new.projects.is_empty();
+    let mut deployed = comparison.changed(applied);
+    deployed.retain(|key, _| {
+        matches!(applied.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
+    });
+    let removed_any = applied.tried.iter().any(|action| {
+        action.step == Step::Remove
+            && comparison.is_change(action)
+            && old.service(&action.key()).is_some()
+            && !applied.verdicts.contains_key(&action.key())
+    });
+    if deployed.is_empty() && !is_first && !removed_any {
+        return;
+    }
+    new.newest_release = new.newest_release.max(new.release) + 1;
+    new.release = new.newest_release;
+    new.went_back = false;
+    new.probation = begin_probation(scope, applied, &deployed);
+    // A success ends the retries of a compose service. A quarantine without an end stays.
+    for (project, services) in &mut new.quarantine {
+        services.retain(|name, entries| {
+            if deployed.contains_key(&ServiceKey::new(project, name)) {
+                entries.retain(|entry| entry.until.is_none());
+            }
+            !entries.is_empty()
+        });
+    }
+    new.quarantine.retain(|_, services| !services.is_empty());
+}
+
+/// The probation of those `deployed` compose services for which containers were created.
+fn begin_probation(
+    scope: RunScope<'_>,
+    applied: &Applied,
+    deployed: &BTreeMap<ServiceKey, bool>,
+) -> Option<Probation> {
+    let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (key, _) in deployed.iter().filter(|(_, created)| **created) {
+        services.entry(key.project.clone()).or_default().insert(key.service.clone());
+    }
+    let length = TimeDelta::from_std(scope.service.verify.probation).ok()?;
+    if services.is_empty() || length.is_zero() {
+        return None;
+    }
+    Some(Probation {
+        until: scope.now().checked_add_signed(length)?,
+        unverified: !deployed.keys().all(|key| applied.is_good(key)),
+        services,
+        ran_before: applied.ran_before.iter().map(|id| id.0.clone()).collect(),
+    })
+}

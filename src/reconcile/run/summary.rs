@@ -1,0 +1,126 @@
+//! The report of a run: its beginning, its end with `clean_script`, and findings that need no action.
+
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::RunScope;
+use super::scripts::Scripts;
+use super::target::Target;
+use super::todo;
+use crate::decide::plan::{Registry, ServiceKey};
+use crate::problem::Problem;
+use crate::reconcile::preflight::exposure::Exposure;
+use crate::reconcile::report::{Baseline, Outcome, Seen, ServiceReport};
+use crate::reconcile::stack::policy;
+use crate::reconcile::verify::Verdict;
+use crate::state::Record;
+
+/// Begins the report with the findings of the resolve step. A rollback does not repeat them.
+pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceReport {
+    let mut report = ServiceReport::new(scope.name());
+    if scope.is_rollback {
+        return report;
+    }
+    report.error = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
+    for (project, names) in target.stacks.unset_variables() {
+        report.notes.push(format!("{project}: nothing sets {}", names.join(", ")));
+    }
+    for name in policy::unknown_names(scope.service, |name| target.stacks.declare(name)) {
+        report.notes.push(format!("per_service has {name}, which is in no compose file"));
+    }
+    report.baseline = baseline(scope, target, record);
+    report
+}
+
+/// Runs `clean_script` if it is due, and completes the report.
+///
+/// # Errors
+/// Fails with the error of `result` if nothing was tried, and in a rollback.
+pub(super) fn finish(
+    scope: RunScope<'_>,
+    plan: Plan<'_>,
+    scripts: &Scripts<'_>,
+    applied: Applied,
+    result: Result<Outcome, Problem>,
+    mut report: ServiceReport,
+) -> Result<ServiceReport, Problem> {
+    let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
+    if !scope.is_rollback {
+        report.seen = Some(remarks(scope, &plan));
+        // A good verdict without an action completes the change of an interrupted run.
+        let verified_any = applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
+        if scripts.agreed() || verified_any || !applied.tried.is_empty() {
+            report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
+        }
+    }
+    if let Err(problem) = result {
+        if scope.is_rollback || applied.tried.is_empty() {
+            return Err(problem);
+        }
+        report.error = Some(problem);
+    }
+    report.result = Some(outcome);
+    report.gate = plan.gate.said();
+    report.actions = plan.actions;
+    todo::mark_blocked(&mut report.actions, &applied.blocked);
+    report.tried = applied.tried;
+    report.evidence.extend(applied.evidence);
+    Ok(report)
+}
+
+/// Collects the findings that lead to no action.
+pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan<'_>) -> Seen {
+    let mut remarks = Seen::default();
+    for (name, image) in &plan.observation.observed.images {
+        if matches!(image.registry, Registry::Unknown(_))
+            && let Some(failure) = scope.cx.clients.lookup_failure(name)
+        {
+            remarks.unasked.push((name.clone(), failure));
+        }
+    }
+    for stack in &plan.target.stacks.list {
+        for name in &stack.resolved.services {
+            let key = ServiceKey::new(stack.project(), name);
+            // Another stack, or another service, may have the profile on.
+            if stack.model().service(name).is_none()
+                && plan.target.desired.service(&key).is_none()
+                && plan.is_running(&key)
+                && !belongs_to_another_service(scope, &key)
+            {
+                remarks.inactive.insert(key);
+            }
+        }
+    }
+    remarks.exposures = plan.target.exposures.iter().map(Exposure::warning).collect();
+    remarks
+}
+
+fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
+    scope.cx.worktree.ownership().keepers(key).iter().any(|owner| owner != scope.name())
+        || scope.cx.siblings.is_claimed(key)
+}
+
+fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
+    let stays = target.stacks.fallen_back.is_some() || record.hold.is_some();
+    let mut baseline = Baseline {
+        from: record.commit.clone(),
+        commit: if stays { record.commit.clone() } else { scope.cx.target.id.clone() },
+        used: target.stacks.paths(),
+        ..Baseline::default()
+    };
+    for (project, recorded) in &record.projects {
+        for (name, service) in &recorded.services {
+            let key = ServiceKey::new(project, name);
+            if target.effective().service(&key).is_some_and(|new| new.replicas > service.replicas) {
+                baseline.grown.insert(key.clone());
+            }
+            baseline.images.insert(key, service.image.clone());
+        }
+    }
+    for (path, _) in target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked) {
+        if path.exists() {
+            let shown = path.strip_prefix(scope.top()).unwrap_or(path);
+            baseline.beside.push(shown.display().to_string());
+        }
+    }
+    baseline
+}

@@ -1,0 +1,223 @@
+//! The state that a run works towards: the stacks of the target commit, and the current release for
+//! compose services that have to wait. Changes no container.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::fallback::Fallback;
+use super::scope::RunScope;
+use super::waits;
+use crate::decide::plan::{Changes, Desired, ImageFact, ServiceKey, Wait, Waits, ties};
+use crate::problem::Problem;
+use crate::reconcile::observe::mounts::directories;
+use crate::reconcile::observe::{Observation, look};
+use crate::reconcile::preflight::exposure::{self, Exposure};
+use crate::reconcile::preflight::window;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::recorded::image_in_force;
+use crate::reconcile::stack::upgrade::read_anew;
+use crate::reconcile::takeover;
+use crate::state::Record;
+
+/// The resolved stacks of a service, with their fallback.
+pub struct Target {
+    /// The stacks as git declares them.
+    pub stacks: Stacks,
+    /// The same in the planner's terms.
+    pub desired: Desired,
+    /// The current release, if any compose service has to wait.
+    pub(super) fallback: Option<Fallback>,
+    /// Compose services that are down and cannot be created as git declares them.
+    pub(super) down_and_blocked: BTreeSet<ServiceKey>,
+    /// Mounts of renew's own directories.
+    pub(super) exposures: Vec<Exposure>,
+    /// The reason why it is unknown if a window is open.
+    pub(super) clock_problem: Option<Problem>,
+    /// The event for which all changes wait: a window, or a target that resolves.
+    deferred_until: Option<String>,
+}
+
+impl Target {
+    /// Resolves the stacks of a service. Upgrades a `record` of an earlier version, and adds the
+    /// containers that are taken over to it.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
+    pub(super) fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
+        let RunScope { cx, service, .. } = scope;
+        let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients)?;
+        let stacks = stacks.with_renamed(record, cx.clients, scope.top())?;
+        let (changes, clock_problem) = match (stacks.to_come(), &stacks.fallen_back) {
+            (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
+            (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
+            (None, _) => window::changes(cx.clients, service, &stacks, record)?,
+        };
+        let mut target = Target {
+            exposures: exposure::exposures(cx, &stacks.list),
+            stacks,
+            desired: Desired::default(),
+            fallback: None,
+            down_and_blocked: BTreeSet::new(),
+            clock_problem,
+            deferred_until: None,
+        };
+        target.set_desired(scope, changes);
+        read_anew(record, &target.stacks, &target.desired, scope.top());
+        if !scope.is_rollback {
+            cx.claim(service, &target.stacks)?;
+            takeover::meet(cx, service, &target.stacks, &target.desired, record)?;
+        }
+        target.choose_fallback(scope, record, None)?;
+        Ok(target)
+    }
+
+    /// Observes containers and images. The images can lift a quarantine, so the fallback may change.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn observe(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+    ) -> Result<Observation, Problem> {
+        let RunScope { cx, service, .. } = scope;
+        let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
+        let observation = look(cx, service, &self.stacks, &self.desired, fallback, record)?;
+        let has_undeclared = observation.containers.iter().any(|container| {
+            let declared = self.desired.known_services.get(&container.project);
+            declared.is_some_and(|names| !names.contains(&container.compose_service))
+        });
+        // Another service may own that container. Asking is costly, so it waits until now.
+        if has_undeclared {
+            let others = cx.declared_by_others(service, scope.lock);
+            self.desired.learn(&others);
+            if let Some(fallback) = &mut self.fallback {
+                fallback.desired.learn(&others);
+            }
+        }
+        if !record.quarantine.is_empty() {
+            self.choose_fallback(scope, record, Some(&observation.observed.images))?;
+        }
+        Ok(observation)
+    }
+
+    /// Defers all changes if the window has closed since the run began. A window that has opened is
+    /// left to the next run, because nothing was pulled for it.
+    pub(super) fn recheck_window(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+    ) -> Result<(), Problem> {
+        if self.deferred_until.is_some() {
+            return Ok(());
+        }
+        let (changes, _) = window::changes(scope.cx.clients, scope.service, &self.stacks, record)?;
+        if matches!(changes, Changes::Deferred(_)) {
+            self.set_desired(scope, changes);
+            self.choose_fallback(scope, record, None)?;
+        }
+        Ok(())
+    }
+
+    fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {
+        self.desired = self.stacks.desired(scope.service, scope.top(), &changes);
+        self.desired.directories = directories(scope.cx);
+        exposure::enter(&self.exposures, &mut self.desired);
+        if let Changes::Deferred(until) = changes {
+            self.deferred_until = Some(until);
+        }
+    }
+
+    /// Decides which compose services stay on the current release. Without `images`, every compose
+    /// service that might be quarantined does.
+    pub(super) fn choose_fallback(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+        images: Option<&BTreeMap<String, ImageFact>>,
+    ) -> Result<(), Problem> {
+        let mut waits = Waits {
+            all: self.deferred_until.clone().map(Wait::Window),
+            by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
+        };
+        for key in &self.down_and_blocked {
+            waits
+                .by_service
+                .entry(key.clone())
+                .or_insert(Wait::Window("it can be made".to_owned()));
+        }
+        if waits.is_empty() {
+            self.fallback = None;
+        } else if *self.waits() != waits {
+            let stacks = self
+                .stacks
+                .in_force(record, &waits, |past| image_in_force(scope.cx.clients, past))?;
+            stacks.keep_secret(scope.top(), scope.top());
+            let changes = self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred);
+            let mut desired = stacks.desired(scope.service, scope.top(), &changes);
+            desired.directories = self.desired.directories.clone();
+            self.fallback = Some(Fallback { stacks, desired, waits });
+        }
+        Ok(())
+    }
+
+    /// The stacks from which containers are created: with the fallback in place, if there is one.
+    pub(super) fn effective_stacks(&self) -> &Stacks {
+        self.fallback.as_ref().map_or(&self.stacks, |fallback| &fallback.stacks)
+    }
+
+    /// The effective stacks in the planner's terms.
+    pub(super) fn effective(&self) -> &Desired {
+        self.fallback.as_ref().map_or(&self.desired, |fallback| &fallback.desired)
+    }
+
+    /// The compose services that wait, with their reasons.
+    pub(super) fn waits(&self) -> &Waits {
+        static NONE: Waits = Waits { all: None, by_service: BTreeMap::new() };
+        self.fallback.as_ref().map_or(&NONE, |fallback| &fallback.waits)
+    }
+
+    /// Returns true if a compose service has nothing to wait for.
+    pub(super) fn follows_git(&self, key: &ServiceKey) -> bool {
+        self.waits().get(key).is_none()
+    }
+
+    /// Returns true if a compose service is rolled back to the current release, or kept there.
+    pub(super) fn restores(&self, key: &ServiceKey) -> bool {
+        self.waits().by_service.get(key).is_some_and(Wait::restores)
+    }
+
+    /// Finds the files of the stacks that are not yet as the target commit has them.
+    pub(super) fn unmoved(&self, scope: RunScope<'_>) -> Result<Unmoved, Problem> {
+        scope.cx.worktree.held(scope.name(), self.stacks.paths())
+    }
+
+    /// All direct and indirect dependencies of a compose service, also in other stacks.
+    pub(super) fn dependencies_of(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
+        let (depends_on, sharing) = (self.stacks.depends_on(), ties(&self.desired));
+        let (mut found, mut open) = (BTreeSet::new(), vec![key.clone()]);
+        while let Some(next) = open.pop() {
+            if !found.insert(next.clone()) {
+                continue;
+            }
+            let declared = depends_on.get(&next.project).and_then(|all| all.get(&next.service));
+            for (name, _) in declared.into_iter().flatten() {
+                open.push(ServiceKey::new(&next.project, name));
+            }
+            for (_, parent) in sharing.get(&next).into_iter().flatten() {
+                open.push(parent.clone());
+            }
+        }
+        found.remove(key);
+        found
+    }
+
+    /// The first dependency of a compose service that is among the `failed`.
+    pub(super) fn failed_dependency(
+        &self,
+        key: &ServiceKey,
+        failed: &BTreeMap<ServiceKey, Problem>,
+    ) -> Option<ServiceKey> {
+        self.dependencies_of(key).into_iter().find(|dependency| failed.contains_key(dependency))
+    }
+}

@@ -1,0 +1,133 @@
+//! Selects the actions of a plan that can be carried out now, and explains the others. Changes no
+//! container.
+
+use std::collections::BTreeSet;
+
+use super::applied::Applied;
+use super::checks::Checks;
+use super::files::Moved;
+use super::plan::Plan;
+use super::scope::RunScope;
+use super::scripts::Scripts;
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::obstacles::{Obstacles, possible};
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::turns::Turn;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::source::unmoved::Unmoved;
+
+/// Actions that are ready to be applied.
+pub(super) struct Todo<'a> {
+    /// The actions.
+    pub actions: Vec<Action>,
+    /// Files that are not as the target has them.
+    pub unmoved: &'a Unmoved,
+    /// The handovers between the actions.
+    pub turns: &'a [Turn],
+}
+
+impl<'a> Todo<'a> {
+    /// Selects the actions that have no obstacle now that the files have moved. Enters the others
+    /// into `applied` and the report.
+    pub fn select(
+        plan: &Plan<'_>,
+        checks: &'a Checks,
+        moved: &'a Moved,
+        applied: &mut Applied,
+        report: &mut ServiceReport,
+    ) -> Todo<'a> {
+        let obstacles = checks.obstacles(plan, &moved.unmoved);
+        // Neither an objection nor a failed move keeps a container down.
+        let is_allowed = |action: &Action| {
+            let agreed = applied.objection.is_none() || !stops(action, &plan.observation);
+            agreed && (moved.problem.is_none() || action.step == Step::Start)
+        };
+        let observed = &plan.observation.observed;
+        let actions = possible(&plan.actions, &obstacles, &applied.tried, observed, is_allowed);
+        // Otherwise the error of the run explains them all.
+        if moved.problem.is_none() && applied.objection.is_none() {
+            applied.blocked = find_blocked(plan, &obstacles, &applied.tried);
+        }
+        for action in &plan.actions {
+            if (action.makes() || action.step == Step::Signal) && obstacles.waits_for_files(action)
+            {
+                let name = &action.compose_service;
+                report.notes.push(format!("{name} waits for files that cannot move yet"));
+            }
+        }
+        report.error = moved.problem.clone().or(report.error.take());
+        Todo { actions, unmoved: &moved.unmoved, turns: &checks.turns }
+    }
+}
+
+/// Runs `pre_script` if a running container would stop in order to follow git. Returns its objection.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or git cannot compare the files.
+pub(super) fn ask_pre_script(
+    scope: RunScope<'_>,
+    scripts: &Scripts<'_>,
+    plan: &Plan<'_>,
+    checks: &Checks,
+    applied: &Applied,
+) -> Result<Option<Problem>, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let unmoved = checks.expected_unmoved(scope, target)?;
+    let obstacles = checks.obstacles(plan, &unmoved);
+    let actions =
+        possible(&plan.actions, &obstacles, &applied.tried, &observation.observed, |_| true);
+    let stops_any = actions.iter().any(|a| !target.restores(&a.key()) && stops(a, observation));
+    if scope.is_rollback || !stops_any {
+        return Ok(None);
+    }
+    scripts.before(&target.stacks, &actions)
+}
+
+/// Lists the compose services whose action was not `tried` and is not possible, with the obstacle.
+pub(super) fn find_blocked(plan: &Plan<'_>, obstacles: &Obstacles<'_>, tried: &[Action]) -> Doomed {
+    let able = possible(&plan.actions, obstacles, tried, &plan.observation.observed, |_| true);
+    let able: BTreeSet<ServiceKey> = able.iter().chain(tried).map(Action::key).collect();
+    let mut blocked = Doomed::new();
+    for action in &plan.actions {
+        if action.step != Step::Nothing && !able.contains(&action.key()) {
+            blocked.insert(action.key(), obstacle_of(plan, obstacles, action));
+        }
+    }
+    blocked
+}
+
+/// Rewrites the actions of `blocked` compose services so that the report shows their obstacles.
+pub(super) fn mark_blocked(actions: &mut [Action], blocked: &Doomed) {
+    for action in actions {
+        if let Some(problem) = blocked.get(&action.key()) {
+            crate::decide::plan::blocked(
+                action,
+                &format!("{}: {}", problem.cause, problem.message),
+            );
+        }
+    }
+}
+
+/// The obstacle of an action itself, or else a note that it waits for something else.
+fn obstacle_of(plan: &Plan<'_>, obstacles: &Obstacles<'_>, action: &Action) -> Problem {
+    let key = action.key();
+    let unset = obstacles.unset.filter(|unset| unset.refused.contains(&key));
+    let own = [
+        plan.image_problem(action),
+        obstacles.doomed.get(&key),
+        obstacles.delayed.get(&key),
+        unset.map(|unset| &unset.problem),
+    ];
+    if let Some(problem) = own.into_iter().flatten().next() {
+        return problem.clone();
+    }
+    let awaited = if obstacles.waits_for_files(action) {
+        "files that cannot move yet"
+    } else {
+        "what cannot be made now"
+    };
+    let message = format!("{} waits for {awaited}", key.service);
+    Problem::engine(Cause::NotReached, message, "the next run looks again")
+}

@@ -1,0 +1,119 @@
+//! The reasons in a record for which compose services stay on the current release: a hold, a
+//! quarantine, or a renamed project that nobody has accepted. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use chrono::DateTime;
+
+use super::scope::RunScope;
+use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait, Waits};
+use crate::decide::quarantine;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::source::target::short;
+use crate::reconcile::stack::Stacks;
+use crate::state::{Quarantine, Record};
+
+/// Lists the compose services that wait. Without `images`, all that might be quarantined do.
+pub(super) fn from_record(
+    scope: RunScope<'_>,
+    record: &Record,
+    stacks: &Stacks,
+    desired: &Desired,
+    images: Option<&BTreeMap<String, ImageFact>>,
+) -> BTreeMap<ServiceKey, Wait> {
+    let mut waits = BTreeMap::new();
+    if let Some(hold) = &record.hold {
+        let (name, since) = (scope.name(), hold.since.format("%Y-%m-%d %H:%M UTC"));
+        let wait = Wait::Hold(format!(
+            "held on release {} since {since}; `renew retry {name}` lets it follow git again",
+            hold.release
+        ));
+        for (project, recorded) in &record.projects {
+            for name in recorded.services.keys() {
+                waits.insert(ServiceKey::new(project, name), wait.clone());
+            }
+        }
+        for stack in &desired.stacks {
+            for name in stack.services.keys() {
+                waits.insert(ServiceKey::new(&stack.project, name), wait.clone());
+            }
+        }
+    } else if !record.quarantine.is_empty() {
+        let failed = failed_targets(scope, record, stacks);
+        waits = quarantine::waits(&failed, desired, images, scope.now());
+    }
+    for renamed in &stacks.renamed {
+        if scope.is_rollback || record.accepted.contains(&renamed.fingerprint()) {
+            continue;
+        }
+        let wait = Wait::Window(format!("project {} may take its place", renamed.to));
+        for name in &renamed.services {
+            waits.entry(ServiceKey::new(&renamed.from, name)).or_insert(wait.clone());
+        }
+    }
+    waits
+}
+
+/// The error of every run of `service` for as long as a failed target keeps a compose service waiting.
+pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
+    let retry = format!("`renew retry {service}` tries it again now");
+    if let Some((key, wait)) =
+        waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Quarantine(_)))
+    {
+        let message =
+            format!("the target of {} is not tried again: it {}", key.service, wait.description());
+        let resolution = format!("push another one; {retry}");
+        return Some(Problem::engine(Cause::Quarantined, message, resolution));
+    }
+    let (key, wait) = waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Retry(_)))?;
+    let message = format!("{} is {}", key.service, wait.description());
+    Some(Problem::engine(Cause::RetriedLater, message, retry))
+}
+
+/// The quarantine with its definitions as the installed compose reads them, so that an upgrade of
+/// compose does not lift it.
+fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quarantine::AllFailed {
+    let mut all = quarantine::AllFailed::new();
+    for (project, services) in &record.quarantine {
+        for (name, entries) in services {
+            let key = ServiceKey::new(project, name);
+            let failed = all.entry(key.clone()).or_default();
+            for entry in entries {
+                // The preflight sees this cause, so there is no need to wait for the back-off.
+                let is_due = entry.checked_locally && !scope.is_rollback;
+                failed.push(quarantine::QuarantinedTarget {
+                    target: quarantine::ServiceTarget {
+                        definition: stacks.reading(&key, &entry.target),
+                        files: entry.target.files.clone(),
+                        env: entry.target.env_sha256.clone(),
+                        image_id: Some(entry.target.image_id.clone()).filter(|id| !id.is_empty()),
+                        digests: entry.target.image_digests.clone(),
+                        absent: entry.absent,
+                    },
+                    with: entry.with.clone(),
+                    until: entry
+                        .until
+                        .map(|until| if is_due { DateTime::UNIX_EPOCH } else { until }),
+                    description: describe(entry),
+                });
+            }
+        }
+    }
+    all
+}
+
+/// Describes an entry of the quarantine to the operator.
+fn describe(entry: &Quarantine) -> String {
+    let since = entry.since.format("%Y-%m-%d %H:%M UTC");
+    let commit = short(&entry.commit);
+    match (&entry.with, entry.until) {
+        (Some(ServiceKey { service: other, .. }), _) => {
+            format!("undone with {other} since {since} ({commit}); it comes back with it")
+        }
+        (None, Some(until)) => {
+            let until = until.format("%Y-%m-%d %H:%M UTC");
+            format!("tried again from {until} on ({commit}): {}", entry.message)
+        }
+        (None, None) => format!("failed at {since} ({commit}): {}", entry.message),
+    }
+}
