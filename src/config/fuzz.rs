@@ -1,4 +1,4 @@
-//! The parsers of renew.json, for `tests/fuzz`: it may lie in a repository, where whoever can push writes it.
+//! Fuzz targets for renew.json, which may lie in a repository where anyone who can push writes it.
 
 use std::path::{Component, Path};
 use std::time::Duration;
@@ -74,8 +74,8 @@ fn is_below(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(_)))
 }
 
-/// Every value is where it is said to be, every complaint names a place of the text, and nothing that is
-/// deployed lies outside of the repository.
+/// Every value is where it is said to be, every complaint names a place of the text, and nothing
+/// that is deployed lies outside of the repository.
 fn renew_json(input: &[u8]) -> Option<u64> {
     let source = text(input.strip_prefix(b"\xef\xbb\xbf").unwrap_or(input));
     if let Ok(root) = json::parse(&source) {

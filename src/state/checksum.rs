@@ -51,7 +51,7 @@ mod tests {
         let whole = seal(TEXT.into());
         assert!(is_intact(&whole) && is_intact(TEXT.as_bytes()), "as written, and without a seal");
         let plain: Value = serde_json::from_str(TEXT).unwrap();
-        // In the words before the hash a change takes the seal off, and what is left is right or no JSON.
+        // A change before the hash removes the seal; the rest is then intact or not JSON.
         let harmless = |text: &[u8]| match serde_json::from_slice::<Value>(text) {
             Ok(value) => value["commit"] == plain["commit"] && value["format"] == plain["format"],
             Err(_) => true,

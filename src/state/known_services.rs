@@ -39,7 +39,7 @@ pub struct FormerServices {
 }
 
 /// Compares the `entries` of the configuration at `path` with its stored names. A new service with
-/// the compose files of a removed one counts as renamed. Without a readable file nothing is removed.
+/// the compose files of a removed one counts as renamed. An unreadable file names none.
 #[must_use]
 pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) -> FormerServices {
     let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
