@@ -19,7 +19,13 @@ use crate::fuzz::{Parser, seen, text};
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "renew-json",
-        sources: &["config/last_good.rs", "config/mod.rs", "config/read.rs", "config/json.rs"],
+        sources: &[
+            "config/last_good.rs",
+            "config/mod.rs",
+            "config/read.rs",
+            "config/service.rs",
+            "config/json.rs",
+        ],
         words: &[
             "\"defaults\"",
             "\"services\"",
