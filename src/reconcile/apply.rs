@@ -2,7 +2,7 @@
 
 mod batch;
 mod compose_up;
-pub mod from_worktree;
+mod from_worktree;
 mod leftovers;
 pub mod networks;
 pub mod order;
@@ -33,7 +33,7 @@ pub use work::{Apply, Tree};
 type Wave<'a> = BTreeMap<&'a str, Option<&'a Action>>;
 
 impl Apply<'_> {
-    /// Carries out the actions stack by stack, and verifies earlier changes that are still unproven.
+    /// Carries out the actions stack by stack, and verifies earlier changes that are unproven.
     /// Skips the dependents of a service that is not good. Returns the removals that are left for a
     /// later run.
     ///
@@ -140,21 +140,21 @@ fn run_stack(mut work: StackWork<'_>, verdicts: &mut Verdicts) -> Result<(), Pro
 /// changes of an interrupted or failed run, running one-shots that others wait for, and starting
 /// services that others need healthy.
 fn acting_and_watched(work: &StackWork<'_>, verdicts: &Verdicts) -> BTreeSet<String> {
-    let sight = work.apply.sight;
+    let observation = work.apply.observation;
     let dependencies: BTreeSet<String> =
         work.acting.keys().flat_map(|name| reachable(name, &work.depends_on)).collect();
     let mut names: BTreeSet<String> = work.acting.keys().map(|name| (*name).to_owned()).collect();
     for (name, declared) in work.services {
         let key = work.key(name);
-        let mut containers = sight.observed.containers.iter();
+        let mut containers = observation.observed.containers.iter();
         let must_complete = dependencies.contains(name)
             && work.is_awaited(name)
             && declared.lifetime == Lifetime::OneShot
             && containers.any(|c| c.belongs_to(&key) && c.state == ContainerState::Running);
         let must_get_healthy = work.apply.sequence == Sequence::Forward
             && work.is_needed_healthy(name)
-            && sight.is_starting(&key);
-        let is_watched = must_complete || must_get_healthy || sight.unproven.contains(&key);
+            && observation.is_starting(&key);
+        let is_watched = must_complete || must_get_healthy || observation.unproven.contains(&key);
         if is_watched && !verdicts.contains_key(&key) {
             names.insert(name.clone());
         }
@@ -186,8 +186,8 @@ fn run_wave(work: &StackWork<'_>, wave: &Wave<'_>) -> Result<BTreeMap<String, Ve
                 by_compose.insert(name, (action, Existing::Replace));
             }
             Err(problem) => {
-                let Apply { host, stacks, sight, top, .. } = work.apply;
-                let preflight = Preflight::new(host, stacks, sight, work.actions, top);
+                let Apply { clients, stacks, observation, top, .. } = work.apply;
+                let preflight = Preflight::new(clients, stacks, observation, work.actions, top);
                 bad.insert(name, preflight.explain(action, problem));
             }
             Ok(()) => {}
@@ -198,7 +198,7 @@ fn run_wave(work: &StackWork<'_>, wave: &Wave<'_>) -> Result<BTreeMap<String, Ve
         Err(problem) => return Ok(all_bad(wave, &problem)),
         Ok(complaints) => complaints,
     };
-    let containers = match work.apply.host.engine()?.containers(work.stack.project()) {
+    let containers = match work.apply.clients.engine()?.containers(work.stack.project()) {
         Ok(containers) => containers,
         Err(error) => return Ok(all_bad(wave, &error.into())),
     };
@@ -212,7 +212,7 @@ fn run_wave(work: &StackWork<'_>, wave: &Wave<'_>) -> Result<BTreeMap<String, Ve
     for (name, action) in wave.iter().filter(|(name, _)| !bad.contains_key(**name)) {
         subjects.extend(subject(work, name, *action, &containers_of(&containers, name)));
     }
-    let verified = match verify(work.apply.host, &subjects, work.apply.service.verify.timeout) {
+    let verified = match verify(work.apply.clients, &subjects, work.apply.service.verify.timeout) {
         Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
         Err(problem) => return Ok(all_bad(wave, &problem)),
         Ok(verified) => verified,
@@ -230,7 +230,7 @@ fn announce(service: &str, action: &Action) {
 }
 
 fn start(work: &StackWork<'_>, action: &Action) -> Result<(), Problem> {
-    let engine = work.apply.host.engine()?;
+    let engine = work.apply.clients.engine()?;
     for id in action.containers.iter().map(|id| ContainerId(id.clone())) {
         if action.restarts() {
             let grace = work.stack.model().longest_stop(&[&action.compose_service]);
@@ -252,7 +252,7 @@ fn subject(
     // The engine does not forget the restarts of a container that is restarted by hand.
     let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
     let key = work.key(name);
-    let ran_before = work.apply.sight.of(&key).filter(|container| {
+    let ran_before = work.apply.observation.of(&key).filter(|container| {
         matches!(container.state, State::Running | State::Restarting)
             && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
     });

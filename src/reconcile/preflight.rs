@@ -26,8 +26,8 @@ use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
 use lookup::Candidate;
 
-pub use claims::{Claim, claimed, held, keeps, may_get, needed};
-pub use lookup::{Doomed, Preflight};
+pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
+pub use lookup::{Blocked, Preflight};
 pub use networks::is_own;
 
 impl Preflight<'_> {
@@ -35,25 +35,25 @@ impl Preflight<'_> {
     ///
     /// # Errors
     /// When the engine does not answer.
-    pub fn doomed(&self) -> Result<Doomed, Problem> {
-        let mut doomed = Doomed::new();
+    pub fn blocked(&self) -> Result<Blocked, Problem> {
+        let mut blocked = Blocked::new();
         for candidate in self.candidates() {
             if let Some(problem) = self.first_obstacle(&candidate)? {
-                doomed.insert(candidate.key, problem);
+                blocked.insert(candidate.key, problem);
             }
         }
         // A service that needs the container of a blocked service is blocked too.
         loop {
-            let before = doomed.len();
+            let before = blocked.len();
             for candidate in self.candidates() {
-                if !doomed.contains_key(&candidate.key)
-                    && let Some(problem) = parents::check(self, &candidate, &doomed)?
+                if !blocked.contains_key(&candidate.key)
+                    && let Some(problem) = parents::check(self, &candidate, &blocked)?
                 {
-                    doomed.insert(candidate.key, problem);
+                    blocked.insert(candidate.key, problem);
                 }
             }
-            if doomed.len() == before {
-                return Ok(doomed);
+            if blocked.len() == before {
+                return Ok(blocked);
             }
         }
     }
@@ -61,8 +61,8 @@ impl Preflight<'_> {
     /// Runs the checks, the cheapest first, until one fails.
     fn first_obstacle(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
         let obstacle = paths::check(self, candidate)
-            .or_else(|| drivers::check(self.host, candidate))
-            .or_else(|| images::check_presence(self.sight, candidate));
+            .or_else(|| drivers::check(self.clients, candidate))
+            .or_else(|| images::check_presence(self.observation, candidate));
         if obstacle.is_some() {
             return Ok(obstacle);
         }
@@ -125,7 +125,7 @@ impl Preflight<'_> {
             missing.push(format!("network {name}"));
         }
         for name in candidate.model().external("volumes", candidate.declared) {
-            if !self.host.engine()?.has_volume(&name)? {
+            if !self.clients.engine()?.has_volume(&name)? {
                 missing.push(format!("volume {name}"));
             }
         }

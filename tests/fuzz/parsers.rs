@@ -64,7 +64,6 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/resolve/env_file.rs",
             "reconcile/resolve/export/filtered.rs",
             "reconcile/resolve/export/lay_out.rs",
-            "reconcile/apply/compose_up.rs",
             "reconcile/takeover/origin.rs",
             "reconcile/handover/partners.rs",
             "reconcile/images/pull.rs",

@@ -71,7 +71,7 @@ fn create_each<'n>(
     wanted: &Wanted<'n, '_>,
     complaints: &mut Complaints<'n>,
 ) -> Result<(), Problem> {
-    let containers = work.apply.host.engine()?.containers(work.stack.project())?;
+    let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     for unit in units {
         let is_complete = unit.iter().all(|name| {
             let Some((action, existing)) = wanted.get(name) else { return true };

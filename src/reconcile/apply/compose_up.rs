@@ -30,7 +30,7 @@ const RETRY_PAUSES: [Duration; 5] = [
 /// Chooses how compose treats existing containers. Compose detects a changed image by itself and
 /// keeps the other containers; only the plan knows of changed definitions and files.
 pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
-    let past = work.apply.sight.record.service(&action.key());
+    let past = work.apply.observation.record.service(&action.key());
     let declared = work.services.get(&action.compose_service);
     let only_image = match (past, declared) {
         (Some(past), Some(declared)) => {
@@ -63,18 +63,18 @@ pub(super) fn up(
 ) -> Result<String, Problem> {
     let record = work.apply.state.running(work.apply.service.name.as_str());
     let deadline = work.apply.service.timeouts.up + work.stack.model().longest_stop(names);
-    let waits = (work.apply.host.clock, &work.apply.host.cancel);
-    let _turn = match work.apply.state.lock_project(work.stack.project(), deadline, waits) {
+    let waits = (work.apply.clients.clock, &work.apply.clients.cancel);
+    let _lock = match work.apply.state.lock_project(work.stack.project(), deadline, waits) {
         // Containers must be healed even if the state directory cannot be written.
         Err(problem) if problem.cause == Cause::Lock => {
             log::warn!("{problem}");
             None
         }
-        turn => Some(turn?),
+        lock => Some(lock?),
     };
     stop_first(work, names);
     for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
-        leftovers::sweep(work.apply.host, work.stack.project())?;
+        leftovers::sweep(work.apply.clients, work.stack.project())?;
         make_room(work, names)?;
         let up = Up { scope, services: names, existing, deadline, record: &record };
         let done = from_worktree::up(work, &up)?;
@@ -92,7 +92,7 @@ pub(super) fn up(
         match pause {
             Some(pause) if is_transient || in_the_way && *pause == RETRY_PAUSES[0] => {
                 log::info!("compose was disturbed, trying once more: {complaint}");
-                work.apply.host.clock.sleep(*pause);
+                work.apply.clients.clock.sleep(*pause);
             }
             _ => return Ok(complaint),
         }
@@ -115,9 +115,10 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
             continue;
         }
         let grace = work.stack.model().longest_stop(&[name]);
-        for container in work.apply.sight.of(&work.key(name)).filter(|c| c.state == State::Running)
+        for container in
+            work.apply.observation.of(&work.key(name)).filter(|c| c.state == State::Running)
         {
-            let engine = work.apply.host.engine();
+            let engine = work.apply.clients.engine();
             let stopped = engine.and_then(|engine| Ok(engine.stop(&container.id, grace)?));
             if let Err(problem) = stopped {
                 log::debug!("cannot stop {} beforehand: {problem}", container.name);
@@ -130,7 +131,7 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
 /// takes over. They are replaced later in this run, because of a swap or a dependency. A container
 /// frees its name by taking the temporary name that compose uses during a recreate.
 fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
-    let engine = work.apply.host.engine()?;
+    let engine = work.apply.clients.engine()?;
     let model = work.stack.model();
     for Turn { taker, giver, stays, .. } in work.apply.turns {
         let is_named = taker.project == work.stack.project() && names.contains(&&*taker.service);
@@ -138,8 +139,8 @@ fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
             continue;
         }
         let Some(wanted) = model.service(&taker.service) else { continue };
-        let own: Vec<&Container> = work.apply.sight.of(taker).collect();
-        for old in work.apply.sight.of(giver) {
+        let own: Vec<&Container> = work.apply.observation.of(taker).collect();
+        for old in work.apply.observation.of(giver) {
             let claims = claimed(old, &own, model, wanted);
             // The container may have been replaced by now.
             let Some(current) = engine.inspect(&old.id)?.filter(|_| !claims.is_empty()) else {
@@ -167,9 +168,9 @@ pub(super) fn check_result(
     containers: &[&Container],
 ) -> Option<Problem> {
     let name = &action.compose_service;
-    let before: BTreeSet<String> = work.apply.sight.ids_of(&action.key());
+    let before: BTreeSet<String> = work.apply.observation.ids_of(&action.key());
     let image = action.image.declared.as_ref();
-    let wanted = image.and_then(|image| work.apply.sight.observed.images.get(image));
+    let wanted = image.and_then(|image| work.apply.observation.observed.images.get(image));
     let wanted = wanted.and_then(|image| image.local_id.as_deref());
     let replicas = work.services.get(name).map_or(1, |declared| declared.replicas as usize);
     let has_old = containers.iter().any(|container| match existing {

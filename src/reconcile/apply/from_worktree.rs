@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-pub use super::work::Tree;
-use super::work::{Apply, StackWork};
+use super::work::{Apply, StackWork, Tree};
 use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::State;
 use crate::git;
@@ -31,7 +30,7 @@ use crate::sys::fs::{Stamp, read_own, real};
 pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Problem> {
     let stack = work.stack;
     refuse_private(stack.model(), names.iter().copied(), work.apply.state)?;
-    let model = model_for(work.apply.host, stack, names)?;
+    let model = model_for(work.apply.clients, stack, names)?;
     if model == stack.resolved.model
         && let Some(scope) = worktree_scope(work.apply, stack, names)
     {
@@ -42,8 +41,8 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
 
 /// Returns the planned model. If a network or volume that only other services need is missing or
 /// foreign, narrows the model to `names`: compose would try to create it or insist on it, and fail.
-fn model_for(host: &Clients<'_>, stack: &Stack, names: &[&str]) -> Result<Value, Problem> {
-    let engine = host.engine()?;
+fn model_for(clients: &Clients<'_>, stack: &Stack, names: &[&str]) -> Result<Value, Problem> {
+    let engine = clients.engine()?;
     let (model, narrow) = (stack.model(), stack.model().narrowed_to(names));
     let left_out = |section: &str| -> Vec<&String> {
         let all = stack.resolved.model[section].as_object().into_iter().flatten();
@@ -154,7 +153,7 @@ fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
     let inputs: Vec<PathBuf> = tracked.chain(untracked).map(|path| real(&path)).collect();
     let mut written: Vec<PathBuf> =
         apply.stacks.list.iter().flat_map(|stack| writable(stack.model())).collect();
-    for mount in apply.sight.containers.iter().flat_map(|container| &container.mounts) {
+    for mount in apply.observation.containers.iter().flat_map(|container| &container.mounts) {
         if mount.writable && mount.kind == "bind" {
             written.push(real(Path::new(&mount.source)));
         }
@@ -179,7 +178,7 @@ fn reads_as_planned(apply: &Apply<'_>, scope: &Scope, stack: &Stack, names: &[&s
 }
 
 fn read_model(apply: &Apply<'_>, scope: &Scope) -> Result<Value, Problem> {
-    let compose = apply.host.compose()?;
+    let compose = apply.clients.compose()?;
     let (text, _) = compose.config(scope, DEADLINE)?;
     // Invalid JSON becomes `null`, which matches no plan.
     let mut model: Value = serde_json::from_slice(&text).unwrap_or_default();
@@ -213,12 +212,12 @@ fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
 /// Includes the dependencies, as an `up` by hand does, if compose would leave their containers
 /// alone. Otherwise uses `--no-deps`.
 fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
-    let compose = work.apply.host.compose()?;
+    let compose = work.apply.clients.compose()?;
     let dependencies = work.stack.model().below(up.services);
     if dependencies.is_empty() {
         return compose.up(up);
     }
-    let containers = work.apply.host.engine()?.containers(work.stack.project())?;
+    let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     let (mut own, mut others) = (Vec::new(), Vec::new());
     for container in &containers {
         if up.services.contains(&container.compose_service.as_str()) {
@@ -256,7 +255,7 @@ fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Don
         .iter()
         .all(|name| !work.is_created_together(name) && model.is_simply_started(name))
     {
-        let engine = work.apply.host.engine()?;
+        let engine = work.apply.clients.engine()?;
         let containers = engine.containers(work.stack.project())?;
         let mut stopped = containers.iter().filter(|c| {
             up.services.contains(&c.compose_service.as_str()) && c.state != State::Running
@@ -265,7 +264,7 @@ fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Don
             return Ok(created);
         }
     }
-    work.apply.host.compose()?.up(&Up { existing: Existing::Keep, ..*up })
+    work.apply.clients.compose()?.up(&Up { existing: Existing::Keep, ..*up })
 }
 
 #[cfg(test)]

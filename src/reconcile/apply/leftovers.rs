@@ -16,19 +16,19 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
-pub(super) fn sweep(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
-    let start = host.clock.monotonic();
+pub(super) fn sweep(clients: &Clients<'_>, project: &str) -> Result<(), Problem> {
+    let start = clients.clock.monotonic();
     loop {
-        let containers = host.engine()?.containers(project)?;
-        let out_of_time = host.clock.monotonic() - start >= WAIT_MAX || host.cancel.is_set();
+        let containers = clients.engine()?.containers(project)?;
+        let out_of_time = clients.clock.monotonic() - start >= WAIT_MAX || clients.cancel.is_set();
         let removing = containers.iter().any(|container| container.state == State::Removing);
         if out_of_time || !removing {
-            let all_known = clear(host.engine()?, &containers)?;
+            let all_known = clear(clients.engine()?, &containers)?;
             if all_known || out_of_time {
                 return Ok(());
             }
         }
-        host.clock.sleep(Duration::from_millis(100));
+        clients.clock.sleep(Duration::from_millis(100));
     }
 }
 

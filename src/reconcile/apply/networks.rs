@@ -60,11 +60,11 @@ impl Apply<'_> {
             }
             let mut leaving: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
             for key in &acting {
-                leaving.insert(&key.service, self.sight.of(key).collect());
+                leaving.insert(&key.service, self.observation.of(key).collect());
             }
             let mut networks = Vec::new();
-            for (name, real) in changed_networks(desired, &self.sight.record) {
-                if let Some(network) = self.host.engine()?.network(real)? {
+            for (name, real) in changed_networks(desired, &self.observation.record) {
+                if let Some(network) = self.clients.engine()?.network(real)? {
                     check_removable(&network, &desired.project, &leaving)?;
                     networks.push(network);
                 }
@@ -77,14 +77,14 @@ impl Apply<'_> {
                 for container in leaving.get(name.as_str()).into_iter().flatten() {
                     if networks.iter().any(|network| network.containers.contains_key(&container.id))
                     {
-                        self.host.engine()?.stop(&container.id, grace)?;
+                        self.clients.engine()?.stop(&container.id, grace)?;
                     }
                 }
             }
             for network in networks {
                 let service = self.service.name.as_str();
                 log::info!("{service}: removing network {} to recreate it", network.name);
-                self.host.engine()?.remove_network(&network.id)?;
+                self.clients.engine()?.remove_network(&network.id)?;
             }
         }
         Ok(gone)
@@ -96,14 +96,14 @@ impl Apply<'_> {
 pub(super) fn remove_after_rename(apply: &Apply<'_>, removed: &[&Action]) {
     let projects: BTreeSet<&String> = removed.iter().map(|action| &action.project).collect();
     for project in projects.into_iter().filter(|project| apply.stacks.had_another_name(project)) {
-        if let Err(problem) = remove_if_project_empty(apply.host, project) {
+        if let Err(problem) = remove_if_project_empty(apply.clients, project) {
             log::debug!("a network of {project} stays: {problem}");
         }
     }
 }
 
-fn remove_if_project_empty(host: &Clients<'_>, project: &str) -> Result<(), Problem> {
-    let engine = host.engine()?;
+fn remove_if_project_empty(clients: &Clients<'_>, project: &str) -> Result<(), Problem> {
+    let engine = clients.engine()?;
     if !engine.containers(project)?.is_empty() {
         return Ok(());
     }
@@ -116,7 +116,7 @@ fn remove_if_project_empty(host: &Clients<'_>, project: &str) -> Result<(), Prob
 /// Returns true if a start failed because the network is gone, and recreating the container would
 /// change nothing else. `docker network prune` removes networks with only stopped containers.
 pub(super) fn lost_its_network(work: &StackWork<'_>, action: &Action, failure: &Problem) -> bool {
-    let past = work.apply.sight.record.service(&action.key());
+    let past = work.apply.observation.record.service(&action.key());
     let declared = work.services.get(&action.compose_service);
     let same = past.zip(declared).is_some_and(|(past, declared)| {
         past.definition_sha256 == declared.definition && past.files == declared.files

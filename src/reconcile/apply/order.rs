@@ -11,7 +11,7 @@ use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::Blocked;
 
 /// Returns the dependencies within a stack. A dependent is created together with the parent whose
 /// namespace or volumes it shares: compose knows their order, and the outage is shortest. The
@@ -73,15 +73,15 @@ fn after_one_shots(
 /// Blocks the replacement of a running service while a dependency that it needs healthy is
 /// unhealthy and has no action. The new container would not start, and the change would be blamed.
 #[must_use]
-pub fn in_need(
+pub fn blocked_by_unhealthy(
     actions: &[&Action],
     depends_on: &BTreeMap<String, Dependencies>,
-    sight: &Observation,
-) -> Doomed {
-    let mut doomed = Doomed::new();
+    observation: &Observation,
+) -> Blocked {
+    let mut blocked = Blocked::new();
     for action in actions.iter().filter(|action| action.follows()) {
         let (key, name) = (action.key(), &action.compose_service);
-        if running(sight, &key).next().is_none() {
+        if running(observation, &key).next().is_none() {
             continue;
         }
         let dependencies = depends_on.get(&action.project).and_then(|all| all.get(name));
@@ -91,18 +91,21 @@ pub fn in_need(
                 && !actions
                     .iter()
                     .any(|other| other.belongs_to(&needed) && other.step != Step::Nothing)
-                && running(sight, &needed).any(|c| StatusText::Unhealthy.is_in(&c.status))
+                && running(observation, &needed).any(|c| StatusText::Unhealthy.is_in(&c.status))
             {
                 let message = format!("{name} waits for {dependency}, whose health check fails");
                 let resolution = format!("fix {dependency} (see its logs); the next run continues");
-                doomed.insert(key, Problem::engine(Cause::NotReached, message, resolution));
+                blocked.insert(key, Problem::engine(Cause::NotReached, message, resolution));
                 break;
             }
         }
     }
-    doomed
+    blocked
 }
 
-fn running<'o>(sight: &'o Observation, key: &'o ServiceKey) -> impl Iterator<Item = &'o Container> {
-    sight.of(key).filter(|container| container.state == State::Running)
+fn running<'o>(
+    observation: &'o Observation,
+    key: &'o ServiceKey,
+) -> impl Iterator<Item = &'o Container> {
+    observation.of(key).filter(|container| container.state == State::Running)
 }

@@ -26,8 +26,8 @@ pub(super) fn is_in_the_way(apply: &Apply<'_>, leaving: &Action, actions: &[Acti
     }
     for taker in actions.iter().filter(|action| action.makes()).map(Action::key) {
         let Some((stack, declared)) = declared(&apply.stacks.list, &taker) else { continue };
-        let own: Vec<&Container> = apply.sight.of(&taker).collect();
-        for container in &apply.sight.containers {
+        let own: Vec<&Container> = apply.observation.of(&taker).collect();
+        for container in &apply.observation.containers {
             if leaving.containers.contains(&container.id.0)
                 && !claimed(container, &own, stack.model(), declared).is_empty()
             {
@@ -58,7 +58,7 @@ fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> {
             apply.service.name.as_str(),
             action.detail
         );
-        let engine = apply.host.engine()?;
+        let engine = apply.clients.engine()?;
         let id = ContainerId(id.clone());
         gone_is_fine(engine.stop(&id, grace))?;
         gone_is_fine(engine.remove_by_force(&id))?;

@@ -15,7 +15,7 @@ pub(super) fn send(work: &StackWork<'_>, action: &Action) -> Result<(), Problem>
     let Some(FilesAction::Signal(name)) = declared.map(|declared| &declared.policy.files) else {
         return Ok(());
     };
-    let engine = work.apply.host.engine()?;
+    let engine = work.apply.clients.engine()?;
     for id in &action.containers {
         let id = ContainerId(id.clone());
         if !engine.inspect(&id)?.is_some_and(|container| send_directly(&container, name)) {

@@ -20,7 +20,7 @@ use crate::state::StateDir;
 /// Carries out the plan of one service.
 pub struct Apply<'a> {
     /// The engine, compose and the clock.
-    pub host: &'a Clients<'a>,
+    pub clients: &'a Clients<'a>,
     /// The service of the configuration.
     pub service: &'a Service,
     /// The stacks of the service.
@@ -28,7 +28,7 @@ pub struct Apply<'a> {
     /// The state that the stacks declare.
     pub desired: &'a Desired,
     /// The containers and images before the change.
-    pub sight: &'a Observation,
+    pub observation: &'a Observation,
     /// The state directory, which keeps the applied model and the record of a running compose.
     pub state: &'a StateDir,
     /// The repository.

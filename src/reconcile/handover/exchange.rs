@@ -6,7 +6,7 @@ use crate::decide::handover::{HandOver, Side};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::{Claim, Doomed, keeps, needed};
+use crate::reconcile::preflight::{Blocked, Claim, keeps, needed};
 use crate::reconcile::stack::{Stack, declared};
 
 /// What a service is about to do in this pass.
@@ -125,8 +125,8 @@ impl Exchange {
 
     /// Who of a service keeps what it has, since whoever is to have it cannot be made; and why.
     #[must_use]
-    pub fn kept(&self, own: &str) -> Doomed {
-        let mut kept = Doomed::new();
+    pub fn kept(&self, own: &str) -> Blocked {
+        let mut kept = Blocked::new();
         if let Some(Unknown { service, claim, giver }) = &self.unknown {
             let who = format!("{service} names it too, and does not resolve");
             let message = format!("{} keeps {claim}: {who}", giver.service);
@@ -142,7 +142,7 @@ impl Exchange {
 
     /// The same where another run of the taker is in the way.
     #[must_use]
-    pub fn kept_from(&self, own: &str, taker: &str, busy: &Problem) -> Doomed {
+    pub fn kept_from(&self, own: &str, taker: &str, busy: &Problem) -> Blocked {
         let given =
             self.happen().filter(|one| one.giver.service == own && one.taker.service == taker);
         let keeps = |one: &HandOver<Claim>| {

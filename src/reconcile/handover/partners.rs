@@ -13,7 +13,7 @@ use crate::decide::handover::{HandOver, Side, agree};
 use crate::docker::engine::{Container, ContainerId};
 use crate::problem::Problem;
 use crate::reconcile::context::{Context, Declared};
-use crate::reconcile::preflight::{Claim, Doomed, held};
+use crate::reconcile::preflight::{Blocked, Claim, claims_of};
 use crate::reconcile::stack::{Stack, Stacks};
 
 /// What changes hands between a service, which is about to do this, and others; `target` is what git
@@ -28,7 +28,7 @@ pub fn exchange(
     outlook: Outlook,
     target: &[Stack],
     outlook_of: impl Fn(&Service) -> Outlook,
-    unable: impl FnOnce(&[ContainerId]) -> Result<Doomed, Problem>,
+    unable: impl FnOnce(&[ContainerId]) -> Result<Blocked, Problem>,
 ) -> Result<Exchange, Problem> {
     let host = cx.clients.engine()?;
     let containers = host.all_compose_containers()?;
@@ -37,7 +37,7 @@ pub fn exchange(
     let given: Vec<(&Container, Claim)> = owned
         .iter()
         .filter(|(owner, _)| owner == own)
-        .flat_map(|(_, one)| held(one).into_iter().map(|claim| (*one, claim)))
+        .flat_map(|(_, one)| claims_of(one).into_iter().map(|claim| (*one, claim)))
         .filter(|(one, claim)| outlook.gives_up(one, claim))
         .collect();
     let mut things = wanted(own, target, &owned);

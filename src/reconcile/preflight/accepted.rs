@@ -14,11 +14,11 @@ pub fn refuses(
     actions: &[Action],
     stacks: &Stacks,
     desired: &Desired,
-    sight: &Observation,
+    observation: &Observation,
 ) -> bool {
-    let memory = stacks.memory(&sight.record);
+    let memory = stacks.memory(&observation.record);
     actions.iter().any(|action| action.reason == Reason::Refused)
-        || withholds(actions, desired, &memory, &sight.observed)
+        || withholds(actions, desired, &memory, &observation.observed)
 }
 
 /// Returns the acceptances whose danger still exists after a run. The others were used up, or no
@@ -28,12 +28,12 @@ pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
-    sight: &Observation,
+    observation: &Observation,
 ) -> BTreeSet<String> {
     if record.accepted.is_empty() || stacks.fallen_back.is_some() {
         return record.accepted.clone();
     }
-    let found = dangers(desired, &stacks.memory(record), &sight.observed);
+    let found = dangers(desired, &stacks.memory(record), &observation.observed);
     let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }

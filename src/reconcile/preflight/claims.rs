@@ -69,7 +69,7 @@ impl fmt::Display for Claim {
 /// Lists the resources of a container that another service might want. Leaves out a name chosen by
 /// compose, addresses chosen by the engine, and addresses in the networks of its own project.
 #[must_use]
-pub fn held(container: &Container) -> Vec<Claim> {
+pub fn claims_of(container: &Container) -> Vec<Claim> {
     let Container { name, project, compose_service, networks, ports, .. } = container;
     let mut claims = Vec::new();
     if !name.starts_with(&format!("{project}-{compose_service}-")) {

@@ -17,12 +17,12 @@ use crate::sys;
 const NVIDIA_HOOK: &str = "nvidia-container-runtime-hook";
 
 /// Reports the first runtime, CDI device or GPU driver that the engine lacks.
-pub(super) fn check(host: &Clients<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
+pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
     let (name, declared) = (candidate.name(), candidate.declared);
     if ["runtime", "devices", "deploy", "gpus"].into_iter().all(|key| declared[key].is_null()) {
         return None;
     }
-    let info = host.info()?;
+    let info = clients.info()?;
     if let Some(runtime) = declared["runtime"].as_str().filter(|name| lacks(info, name)) {
         let all: Vec<&str> = info.runtimes.iter().map(String::as_str).collect();
         return Some(Problem::engine(

@@ -13,8 +13,8 @@ pub(super) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let ServiceKey { project, service: name } = &candidate.key;
-    let is_known = preflight.sight.of(&candidate.key).next().is_some()
-        || preflight.sight.record.service(&candidate.key).is_some();
+    let is_known = preflight.observation.of(&candidate.key).next().is_some()
+        || preflight.observation.record.service(&candidate.key).is_some();
     let data = writes(candidate.model(), candidate.declared);
     if is_known || data.is_empty() {
         return Ok(None);

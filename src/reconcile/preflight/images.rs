@@ -9,12 +9,15 @@ use crate::reconcile::observe::Observation;
 use crate::sys;
 
 /// Reports an invalid image name, or a missing image that will not be pulled.
-pub(super) fn check_presence(sight: &Observation, candidate: &Candidate<'_>) -> Option<Problem> {
+pub(super) fn check_presence(
+    observation: &Observation,
+    candidate: &Candidate<'_>,
+) -> Option<Problem> {
     let image = candidate.action.image.declared.as_deref()?;
     if let Err(problem) = parse(image) {
         return Some(problem);
     }
-    if sight.observed.images.get(image)?.local_id.is_some() || candidate.action.pull {
+    if observation.observed.images.get(image)?.local_id.is_some() || candidate.action.pull {
         return None;
     }
     let policy = candidate.declared["pull_policy"].as_str();
@@ -38,10 +41,10 @@ pub(super) fn check_platform(
     if candidate.declared["platform"].is_string() {
         return Ok(None);
     }
-    let (Ok(reference), Some(info)) = (Reference::parse(image), preflight.host.info()) else {
+    let (Ok(reference), Some(info)) = (Reference::parse(image), preflight.clients.info()) else {
         return Ok(None);
     };
-    let Some(local) = preflight.host.engine()?.image(&reference)? else { return Ok(None) };
+    let Some(local) = preflight.clients.engine()?.image(&reference)? else { return Ok(None) };
     let Some(made_for) = local.architecture.filter(|made| !runs(&info.platform, made)) else {
         return Ok(None);
     };

@@ -18,13 +18,13 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 
 /// Compose services whose containers cannot be created now, each with its obstacle.
-pub type Doomed = BTreeMap<ServiceKey, Problem>;
+pub type Blocked = BTreeMap<ServiceKey, Problem>;
 
 /// The preflight of one plan.
 pub struct Preflight<'a> {
-    pub(super) host: &'a Clients<'a>,
+    pub(super) clients: &'a Clients<'a>,
     pub(super) stacks: &'a Stacks,
-    pub(super) sight: &'a Observation,
+    pub(super) observation: &'a Observation,
     pub(super) actions: &'a [Action],
     /// The root of the working tree.
     pub(super) top: &'a Path,
@@ -40,14 +40,24 @@ impl<'a> Preflight<'a> {
     /// Prepares the checks of `actions`. `top` is the root of the working tree.
     #[must_use]
     pub fn new(
-        host: &'a Clients<'a>,
+        clients: &'a Clients<'a>,
         stacks: &'a Stacks,
-        sight: &'a Observation,
+        observation: &'a Observation,
         actions: &'a [Action],
         top: &'a Path,
     ) -> Preflight<'a> {
         let (running, networks) = (OnceCell::new(), OnceCell::new());
-        Preflight { host, stacks, sight, actions, top, running, networks, among: None, given: &[] }
+        Preflight {
+            clients,
+            stacks,
+            observation,
+            actions,
+            top,
+            running,
+            networks,
+            among: None,
+            given: &[],
+        }
     }
 
     /// Takes the other services of a pass into account. The actions belong to the service `name`.
@@ -78,7 +88,7 @@ impl<'a> Preflight<'a> {
     /// Returns all running containers of the host.
     pub(super) fn running(&self) -> Result<&[Container], Problem> {
         if self.running.get().is_none() {
-            let found = self.host.engine()?.running_containers()?;
+            let found = self.clients.engine()?.running_containers()?;
             let _ = self.running.set(found);
         }
         Ok(self.running.get().map(Vec::as_slice).unwrap_or_default())
@@ -87,7 +97,7 @@ impl<'a> Preflight<'a> {
     /// Returns all networks of the host.
     pub(super) fn networks(&self) -> Result<&[NetworkInspected], Problem> {
         if self.networks.get().is_none() {
-            let found = self.host.engine()?.networks()?;
+            let found = self.clients.engine()?.networks()?;
             let _ = self.networks.set(found);
         }
         Ok(self.networks.get().map(Vec::as_slice).unwrap_or_default())

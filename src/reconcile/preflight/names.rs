@@ -15,11 +15,11 @@ pub(super) fn check(
     let wanted = match candidate.declared["container_name"].as_str() {
         Some(fixed) => plain(fixed),
         // Compose chooses the numbers of further containers itself.
-        None if preflight.sight.of(&candidate.key).next().is_some() => return Ok(None),
+        None if preflight.observation.of(&candidate.key).next().is_some() => return Ok(None),
         None => format!("{}-{}-1", candidate.key.project, candidate.key.service),
     };
     let id = ContainerId(wanted.clone());
-    let Some(found) = preflight.host.engine()?.inspect(&id)? else { return Ok(None) };
+    let Some(found) = preflight.clients.engine()?.inspect(&id)? else { return Ok(None) };
     let stays = found.name == wanted && !preflight.is_leaving(&found.id);
     let claim = Claim::Name(wanted.clone());
     if !stays || candidate.owns(&found.labels) || preflight.gives_up(&found.labels, &claim) {

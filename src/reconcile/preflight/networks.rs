@@ -24,7 +24,7 @@ pub(super) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     // A swarm node sees a network of the swarm only after its first use on that node.
-    let may_come = || preflight.host.info().is_some_and(|info| info.in_a_swarm);
+    let may_come = || preflight.clients.info().is_some_and(|info| info.in_a_swarm);
     if let Some(name) = named_in_mode(candidate.declared)
         && preflight.network(&name)?.is_none()
         && !may_come()
@@ -57,7 +57,7 @@ pub(super) fn check_volumes(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     for name in candidate.model().external("volumes", candidate.declared) {
-        if !preflight.host.engine()?.has_volume(&name)? {
+        if !preflight.clients.engine()?.has_volume(&name)? {
             return Ok(absent(preflight, candidate, "volume", &name));
         }
     }

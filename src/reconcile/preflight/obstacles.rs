@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Doomed;
+use super::Blocked;
 use super::unset::Unset;
 use crate::decide::plan::{
     Action, ContainerState, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits,
@@ -19,13 +19,13 @@ pub struct Obstacles<'a> {
     /// Images that are not available.
     pub failed: &'a Failed,
     /// Compose services that failed the preflight.
-    pub doomed: &'a Doomed,
+    pub blocked: &'a Blocked,
     /// Compose services that failed earlier and wait for their back-off.
-    pub delayed: &'a Doomed,
+    pub delayed: &'a Blocked,
     /// Changes with a variable that nothing sets.
     pub unset: Option<&'a Unset>,
     /// Files that did not move.
-    pub held: &'a Unmoved,
+    pub unmoved: &'a Unmoved,
     /// The state that the stacks declare.
     pub desired: &'a Desired,
     /// The record of the service.
@@ -48,9 +48,9 @@ impl Obstacles<'_> {
             _ if action.starts_again() => true,
             Step::Signal => !self.waits_for_files(action),
             Step::Recreate | Step::Start | Step::Remove => {
-                let doomed = self.doomed.contains_key(&action.key());
+                let blocked = self.blocked.contains_key(&action.key());
                 let unset = self.unset.is_some_and(|unset| unset.refused.contains(&action.key()));
-                !lost && !doomed && !unset && !self.waits_for_files(action)
+                !lost && !blocked && !unset && !self.waits_for_files(action)
             }
         }
     }
@@ -71,7 +71,7 @@ impl Obstacles<'_> {
             return false;
         }
         let declared = self.desired.service(&action.key());
-        let Some(declared) = declared.filter(|declared| self.held.touches_any(&declared.files))
+        let Some(declared) = declared.filter(|declared| self.unmoved.touches_any(&declared.files))
         else {
             return false;
         };
@@ -79,7 +79,7 @@ impl Obstacles<'_> {
         match action.step {
             Step::Recreate if action.follows() => true,
             Step::Start | Step::Recreate => {
-                let mut paths = declared.files.keys().filter(|path| self.held.touches(path));
+                let mut paths = declared.files.keys().filter(|path| self.unmoved.touches(path));
                 !paths.all(|path| past.is_some_and(|past| past.files.contains_key(path)))
             }
             Step::Signal => true,
@@ -88,11 +88,11 @@ impl Obstacles<'_> {
     }
 
     /// Returns true if the action has to wait for a one-shot that cannot run, or would stop a
-    /// container while a dependency is down and `blocked`.
+    /// container while a dependency is down and `stuck`.
     fn waits_for_dependency(
         &self,
         action: &Action,
-        blocked: &BTreeSet<ServiceKey>,
+        stuck: &BTreeSet<ServiceKey>,
         observed: &Observed,
     ) -> bool {
         // The new container would run without its dependency, and the change would be blamed.
@@ -106,7 +106,7 @@ impl Obstacles<'_> {
             // A one-shot that failed has not completed, although it has no action now.
             let wait = self.restored.and_then(|waits| waits.get(&dependency));
             let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)));
-            is_needed && blocked.contains(&dependency) || must_complete && stops && has_failed
+            is_needed && stuck.contains(&dependency) || must_complete && stops && has_failed
         })
     }
 }
@@ -122,13 +122,13 @@ pub fn possible(
 ) -> Vec<Action> {
     let done = |action: &Action| find(tried, &action.key()).is_some();
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
-    let blocked: BTreeSet<ServiceKey> =
+    let stuck: BTreeSet<ServiceKey> =
         acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
     let mut todo = together(planned, obstacles.desired, observed, |action: &Action| {
-        let waits = action.makes() && obstacles.waits_for_dependency(action, &blocked, observed);
+        let waits = action.makes() && obstacles.waits_for_dependency(action, &stuck, observed);
         // An orphan may be the blocked service under its old name.
         let stays = action.reason == Reason::Orphan
-            && blocked.iter().any(|key| key.project == action.project);
+            && stuck.iter().any(|key| key.project == action.project);
         done(action) || obstacles.allow(action) && !waits && !stays && may(action)
     });
     todo.retain(|action| !done(action));
@@ -173,12 +173,12 @@ fn as_a_whole(
 pub fn before_pull(
     planned: &[Action],
     depends_on: &BTreeMap<String, Dependencies>,
-    held: &Unmoved,
+    unmoved: &Unmoved,
     desired: &Desired,
 ) -> Vec<Action> {
     let acting = planned.iter().filter(|action| action.step != Step::Nothing);
     let (ready, waiting): (Vec<&Action>, Vec<&Action>) =
-        acting.partition(|action| can_start_early(action, held, desired));
+        acting.partition(|action| can_start_early(action, unmoved, desired));
     let waiting: BTreeSet<ServiceKey> = waiting.into_iter().map(Action::key).collect();
     let mut early = Vec::new();
     for action in ready {
@@ -193,12 +193,12 @@ pub fn before_pull(
     early
 }
 
-fn can_start_early(action: &Action, held: &Unmoved, desired: &Desired) -> bool {
+fn can_start_early(action: &Action, unmoved: &Unmoved, desired: &Desired) -> bool {
     if action.step != Step::Start || action.pull {
         return false;
     }
     let mut declared = desired.stacks.iter().filter_map(|stack| stack.service(&action.key()));
-    let mounts_unmoved = declared.any(|declared| held.touches_any(&declared.files));
+    let mounts_unmoved = declared.any(|declared| unmoved.touches_any(&declared.files));
     // A renamed project moves as a whole.
     let is_renamed = desired.renamed.iter().any(|renamed| renamed.to == action.project);
     action.starts_again() || !mounts_unmoved && !is_renamed

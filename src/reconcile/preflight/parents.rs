@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::lookup::{Candidate, Doomed, Preflight};
+use super::lookup::{Blocked, Candidate, Preflight};
 use super::providers;
 use crate::decide::plan::{Parent, Shared, Step, is_name_of};
 use crate::docker::engine::{ContainerId, State};
@@ -36,11 +36,11 @@ enum Defect {
 pub(super) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
-    doomed: &Doomed,
+    blocked: &Blocked,
 ) -> Result<Option<Problem>, Problem> {
     for need in needs(candidate.declared) {
         let Need { parent, relation, field, .. } = &need;
-        if will_start(preflight, parent, doomed) {
+        if will_start(preflight, parent, blocked) {
             continue;
         }
         let Some(defect) = defect(preflight, &need)? else { continue };
@@ -72,7 +72,7 @@ pub(super) fn unavailable(
 ) -> Result<Vec<String>, Problem> {
     let mut lacking = Vec::new();
     for need in needs(candidate.declared) {
-        if !will_start(preflight, &need.parent, &Doomed::new())
+        if !will_start(preflight, &need.parent, &Blocked::new())
             && defect(preflight, &need)?.is_some()
         {
             lacking.push(format!("container {}", need.parent));
@@ -82,17 +82,17 @@ pub(super) fn unavailable(
 }
 
 /// Returns true if this run creates or starts a container with this name.
-fn will_start(preflight: &Preflight<'_>, container: &str, doomed: &Doomed) -> bool {
+fn will_start(preflight: &Preflight<'_>, container: &str, blocked: &Blocked) -> bool {
     preflight.actions.iter().filter_map(|action| preflight.candidate(action)).any(|other| {
         let fixed_name = other.declared["container_name"].as_str().map(plain);
         matches!(other.action.step, Step::Start | Step::Recreate)
-            && !doomed.contains_key(&other.key)
+            && !blocked.contains_key(&other.key)
             && is_name_of(container, &other.key, fixed_name.as_deref())
     })
 }
 
 fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Problem> {
-    let found = preflight.host.engine()?.inspect(&ContainerId(need.parent.clone()))?;
+    let found = preflight.clients.engine()?.inspect(&ContainerId(need.parent.clone()))?;
     let Some(found) = found.filter(|found| !preflight.is_leaving(&found.id)) else {
         return Ok(Some(Defect::Missing));
     };

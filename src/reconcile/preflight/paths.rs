@@ -78,7 +78,7 @@ fn docker_creates(preflight: &Preflight<'_>, candidate: &Candidate<'_>, options:
         Some(creates) => creates,
         None if options.is_null() => !needs_the_source(&candidate.stack.resolved.compose_version),
         None => {
-            let compose = preflight.host.compose();
+            let compose = preflight.clients.compose();
             !compose.and_then(|compose| compose.leaves_out_no_host_path()).unwrap_or(false)
         }
     }

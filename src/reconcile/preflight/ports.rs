@@ -40,7 +40,7 @@ pub(super) fn check(
 /// Counts the containers to create. Each needs its own port.
 fn count_new(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> usize {
     let stay = match candidate.action.step {
-        Step::Start => preflight.sight.of(&candidate.key).count(),
+        Step::Start => preflight.observation.of(&candidate.key).count(),
         _ => 0,
     };
     let wanted = candidate.model().replicas(candidate.declared);
@@ -69,7 +69,7 @@ fn find_holder(
         return Ok(None);
     }
     // The ports of this host say nothing about a remote engine.
-    let is_local = preflight.host.info().is_some_and(|info| info.name == sys::env::hostname());
+    let is_local = preflight.clients.info().is_some_and(|info| info.name == sys::env::hostname());
     let Some(holder) = sys::ports::holder(port).filter(|_| is_local) else { return Ok(None) };
     // The engine lists no ports for containers in the host network. Of those, only the candidate's
     // own are certain to be gone in time.

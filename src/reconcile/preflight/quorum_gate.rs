@@ -34,7 +34,7 @@ pub enum OwnUrl {
 
 /// The gate of one run.
 pub struct QuorumGate<'a> {
-    host: &'a Clients<'a>,
+    clients: &'a Clients<'a>,
     service: &'a Service,
     answered: RefCell<Option<String>>,
     judgement: RefCell<Option<Judgement>>,
@@ -45,15 +45,15 @@ pub struct QuorumGate<'a> {
 impl<'a> QuorumGate<'a> {
     /// Creates a gate that has not been asked. `answered` is a `local_url` known to have answered.
     #[must_use]
-    pub fn new(host: &'a Clients<'a>, service: &'a Service, answered: Option<String>) -> Self {
+    pub fn new(clients: &'a Clients<'a>, service: &'a Service, answered: Option<String>) -> Self {
         let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
         let (own_url_silent, decision) = (Cell::new(false), Cell::new(Gate::Unasked));
-        QuorumGate { host, service, answered, judgement, own_url_silent, decision }
+        QuorumGate { clients, service, answered, judgement, own_url_silent, decision }
     }
 
     /// Returns the gate's latest decision.
     #[must_use]
-    pub fn said(&self) -> Gate {
+    pub fn decision(&self) -> Gate {
         self.decision.get()
     }
 
@@ -77,15 +77,15 @@ impl<'a> QuorumGate<'a> {
     ///
     /// # Errors
     /// When renew is asked to stop, the engine does not answer, or TLS cannot be set up.
-    pub fn check(&self, actions: &mut [Action], sight: &Observation) -> Result<(), Problem> {
+    pub fn check(&self, actions: &mut [Action], observation: &Observation) -> Result<(), Problem> {
         if self.service.health.peers_required == 0 {
             return Ok(());
         }
-        if !actions.iter().any(|action| stops(action, sight)) {
+        if !actions.iter().any(|action| stops(action, observation)) {
             return Ok(());
         }
         if self.judgement.borrow().is_none() {
-            let stopping = self.stopping(actions, sight)?;
+            let stopping = self.stopping(actions, observation)?;
             let judgement = self.ask(&stopping)?;
             log::debug!("{}: gate: {judgement}", self.service.name.as_str());
             self.judgement.replace(Some(judgement));
@@ -103,7 +103,7 @@ impl<'a> QuorumGate<'a> {
             None => return Ok(()),
         };
         self.decision.set(Gate::Refused);
-        for action in actions.iter_mut().filter(|action| stops(action, sight)) {
+        for action in actions.iter_mut().filter(|action| stops(action, observation)) {
             let wanted = format!("wanted: {} ({})", action.step.name(), action.reason.name());
             action.detail = format!("quorum: {refused}; {wanted}");
             action.step = Step::Nothing;
@@ -122,10 +122,14 @@ impl<'a> QuorumGate<'a> {
     }
 
     /// Lists the containers that would be stopped, each with its health.
-    fn stopping(&self, actions: &[Action], sight: &Observation) -> Result<Vec<Stopping>, Problem> {
-        let engine = self.host.engine()?;
+    fn stopping(
+        &self,
+        actions: &[Action],
+        observation: &Observation,
+    ) -> Result<Vec<Stopping>, Problem> {
+        let engine = self.clients.engine()?;
         let mut stopping = Vec::new();
-        for container in &sight.containers {
+        for container in &observation.containers {
             if !actions.iter().any(|action| touches(action, container)) {
                 continue;
             }
@@ -134,7 +138,7 @@ impl<'a> QuorumGate<'a> {
                 _ => None,
             };
             let works = match (&container.state, health.map(|health| health.status)) {
-                (State::Running, _) if is_cut_off(container, sight) => {
+                (State::Running, _) if is_cut_off(container, observation) => {
                     Works::No("cut off from its network".to_owned())
                 }
                 (State::Running, None | Some(HealthStatus::Healthy)) => Works::Yes,
@@ -203,7 +207,7 @@ impl<'a> QuorumGate<'a> {
         // A URL that was silent before the change proves nothing by staying silent.
         let silent = self.own_url_silent.get() || self.decision.get() == Gate::Bypassed;
         let known = self.answered().is_some() && !silent;
-        let end = self.host.clock.monotonic() + patience;
+        let end = self.clients.clock.monotonic() + patience;
         self.with_prober(|prober| {
             loop {
                 let reply = prober.local(&target, UrlHistory::NeverAnswered, health.timeout)?;
@@ -214,14 +218,14 @@ impl<'a> QuorumGate<'a> {
                 if !known {
                     return Ok(OwnUrl::Unknown);
                 }
-                if self.host.clock.monotonic() >= end {
+                if self.clients.clock.monotonic() >= end {
                     let waited_s = patience.as_secs();
                     let message = format!(
                         "{target} answered before the change and not within {waited_s} s after it"
                     );
                     return Ok(OwnUrl::Silent(message));
                 }
-                self.host.clock.sleep(ASK_EVERY);
+                self.clients.clock.sleep(ASK_EVERY);
             }
         })
     }
@@ -247,8 +251,8 @@ impl<'a> QuorumGate<'a> {
         ask(&Prober {
             http: &http,
             names: &names,
-            clock: self.host.clock,
-            cancel: &self.host.cancel,
+            clock: self.clients.clock,
+            cancel: &self.clients.cancel,
             identity: &identity,
         })
     }
@@ -256,8 +260,11 @@ impl<'a> QuorumGate<'a> {
 
 /// Returns true if an action would stop a running container that still has its network.
 #[must_use]
-pub fn stops(action: &Action, sight: &Observation) -> bool {
-    sight.containers.iter().any(|c| runs(c) && touches(action, c) && !is_cut_off(c, sight))
+pub fn stops(action: &Action, observation: &Observation) -> bool {
+    observation
+        .containers
+        .iter()
+        .any(|c| runs(c) && touches(action, c) && !is_cut_off(c, observation))
 }
 
 /// Returns true if carrying out the action stops the container.
@@ -274,9 +281,9 @@ fn touches(action: &Action, container: &Container) -> bool {
 }
 
 /// Returns true if a container lost the network namespace that it shares, or all its own networks.
-fn is_cut_off(container: &Container, sight: &Observation) -> bool {
+fn is_cut_off(container: &Container, observation: &Observation) -> bool {
     let is_connected = container.networks.iter().any(|network| network.is_connected);
-    let mut facts = sight.observed.containers.iter().filter(|fact| fact.id == container.id.0);
+    let mut facts = observation.observed.containers.iter().filter(|fact| fact.id == container.id.0);
     facts.any(|fact| {
         fact.joins.iter().any(|join| join.shared == Shared::Network && join.state != Joined::Holds)
             || !fact.lost_networks.is_empty() && !is_connected

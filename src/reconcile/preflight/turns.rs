@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Claim, Doomed, claimed, keeps, may_get};
+use super::{Blocked, Claim, claimed, keeps, may_get};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
@@ -52,7 +52,7 @@ impl Turn {
 pub fn turns(
     stacks: &[Stack],
     target: &[Stack],
-    sight: &Observation,
+    observation: &Observation,
     actions: &[Action],
 ) -> Vec<Turn> {
     let mut turns = Vec::new();
@@ -64,11 +64,11 @@ pub fn turns(
         }
         let wanted = declared(if taker_waits { target } else { stacks }, &taker);
         let Some((stack, wanted)) = wanted else { continue };
-        let own: Vec<&Container> = sight.of(&taker).collect();
+        let own: Vec<&Container> = observation.of(&taker).collect();
         let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
         for giver in others.filter(|giver| *giver != taker) {
             let Some((giver_stack, definition)) = declared(stacks, &giver) else { continue };
-            let given = sight
+            let given = observation
                 .of(&giver)
                 .flat_map(|container| claimed(container, &own, stack.model(), wanted))
                 .find(|claim| !keeps(giver_stack.model(), definition, claim));
@@ -79,7 +79,7 @@ pub fn turns(
             }
         }
         if !taker_waits && !target.is_empty() {
-            let data = new_data(&taker, (stack, wanted), sight);
+            let data = new_data(&taker, stack, wanted, observation);
             turns.extend(still_written(&taker, &data, target, actions));
         }
     }
@@ -90,15 +90,16 @@ pub fn turns(
 /// that service. The record counts too: a taker without a container may have shared the data.
 pub fn new_data(
     taker: &ServiceKey,
-    (stack, wanted): (&Stack, &Value),
-    sight: &Observation,
+    stack: &Stack,
+    wanted: &Value,
+    observation: &Observation,
 ) -> Vec<(ServiceKey, Claim)> {
-    let past = sight.record.service(taker);
+    let past = observation.record.service(taker);
     let wrote = past.map(|past| writes(Model::new(&past.definition), &past.definition["service"]));
     let wrote = wrote.unwrap_or_default();
-    let own: Vec<&Container> = sight.of(taker).collect();
+    let own: Vec<&Container> = observation.of(taker).collect();
     let mut found = Vec::new();
-    for other in &sight.containers {
+    for other in &observation.containers {
         if matches!(other.state, State::Exited | State::Created) || other.key() == *taker {
             continue;
         }
@@ -147,8 +148,8 @@ fn still_written(
 /// Blocks the other half of each handover that is `stuck`. A giver keeps the resource until its
 /// taker can be created, and a taker waits until the resource is given up.
 #[must_use]
-pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Doomed {
-    let mut waits = Doomed::new();
+pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
+    let mut waits = Blocked::new();
     loop {
         let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
         let next = turns.iter().find_map(|turn| {

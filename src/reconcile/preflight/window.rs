@@ -17,13 +17,13 @@ use crate::sys::zone;
 /// # Errors
 /// When the engine does not answer.
 pub fn changes(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     service: &Service,
     stacks: &Stacks,
     record: &Record,
 ) -> Result<(Changes, Option<Problem>), Problem> {
-    match in_windows(&service.windows, host.clock.now()) {
-        (Changes::Deferred(_), _) if is_first(host, stacks, record)? => {
+    match in_windows(&service.windows, clients.clock.now()) {
+        (Changes::Deferred(_), _) if is_first(clients, stacks, record)? => {
             Ok((Changes::Allowed, None))
         }
         known => Ok(known),
@@ -48,12 +48,12 @@ fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Proble
     (changes, None)
 }
 
-fn is_first(host: &Clients<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
+fn is_first(clients: &Clients<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
     if !record.projects.is_empty() {
         return Ok(false);
     }
     for project in stacks.projects() {
-        if !host.engine()?.containers(&project)?.is_empty() {
+        if !clients.engine()?.containers(&project)?.is_empty() {
             return Ok(false);
         }
     }

@@ -6,7 +6,7 @@ use crate::decide::plan::{Action, ServiceKey};
 use crate::docker::engine::{ContainerId, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::Blocked;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::history::ContainerEvidence;
 
@@ -20,7 +20,7 @@ pub(super) struct Applied {
     /// Removals that were left for a later run, because something failed.
     pub postponed: Vec<Action>,
     /// Compose services whose action was not possible, with the obstacle of each.
-    pub blocked: Doomed,
+    pub blocked: Blocked,
     /// The objection of `pre_script`, which kept all running containers as they are.
     pub objection: Option<Problem>,
     /// The verdict on each compose service that was verified.

@@ -11,7 +11,7 @@ use crate::key_text::KeyText;
 use crate::problem::{Owner, Problem, Retry, Trouble};
 use crate::reconcile::images::Failed;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::Blocked;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Delay, Delays, Record};
 use crate::sys::sha256::sha256;
@@ -53,8 +53,8 @@ pub(super) fn delayed_services(
     record: &Record,
     actions: &[Action],
     blocked: &BTreeSet<ServiceKey>,
-) -> Doomed {
-    let mut delayed = Doomed::new();
+) -> Blocked {
+    let mut delayed = Blocked::new();
     if scope.is_rollback || record.delays.is_empty() {
         return delayed;
     }
@@ -80,7 +80,7 @@ pub(super) fn notes(
     scope: RunScope<'_>,
     record: &Record,
     images: &Failed,
-    services: &Doomed,
+    services: &Blocked,
 ) -> Vec<String> {
     let images = images.keys().filter_map(|image| record.delays.find("", image));
     let services = services.keys().filter_map(|key| record.delays.find(&key.project, &key.service));

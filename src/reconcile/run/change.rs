@@ -11,8 +11,7 @@ use super::todo::Todo;
 use super::{evidence, release};
 use crate::decide::plan::{Action, Sequence, ServiceKey};
 use crate::problem::Problem;
-use crate::reconcile::apply::Apply;
-use crate::reconcile::apply::from_worktree::Tree;
+use crate::reconcile::apply::{Apply, Tree};
 use crate::reconcile::images::retain::{self, Holders};
 use crate::reconcile::observe::engine_outage::Witness;
 use crate::reconcile::record::attempt;
@@ -161,11 +160,11 @@ fn run_waves(
 
 fn applier<'a>(scope: RunScope<'a>, plan: &'a Plan<'_>, todo: &Todo<'a>) -> Apply<'a> {
     Apply {
-        host: scope.cx.clients,
+        clients: scope.cx.clients,
         service: scope.service,
         stacks: plan.target.effective_stacks(),
         desired: plan.target.effective(),
-        sight: &plan.observation,
+        observation: &plan.observation,
         state: &scope.cx.state,
         git: scope.cx.git,
         top: scope.top().to_path_buf(),

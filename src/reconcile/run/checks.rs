@@ -10,13 +10,13 @@ use super::target::Target;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::apply::order::in_need;
+use crate::reconcile::apply::order::blocked_by_unhealthy;
 use crate::reconcile::preflight::accepted::refuses;
 use crate::reconcile::preflight::exposure::not_accepted;
 use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::preflight::turns::{self, Turn};
 use crate::reconcile::preflight::unset::{Unset, refuse};
-use crate::reconcile::preflight::{Doomed, Preflight};
+use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
@@ -29,9 +29,9 @@ pub(super) struct Checks {
     /// Changes that use a variable which nothing sets.
     pub unset: Option<Unset>,
     /// Compose services that are known to fail if they are created now.
-    pub impossible: Doomed,
+    pub impossible: Blocked,
     /// Compose services that are in back-off, or that keep something for one that waits.
-    pub delayed: Doomed,
+    pub delayed: Blocked,
     /// The handovers within the plan.
     pub turns: Vec<Turn>,
     /// True if the gate or the data guard refuses a part of the plan.
@@ -50,7 +50,7 @@ impl Checks {
         plan: &Plan<'_>,
         record: &Record,
         tried: &[Action],
-        mut impossible: Doomed,
+        mut impossible: Blocked,
         report: &mut ServiceReport,
     ) -> Checks {
         let Plan { target, observation, .. } = plan;
@@ -107,10 +107,10 @@ impl Checks {
     pub fn obstacles<'a>(&'a self, plan: &'a Plan<'_>, unmoved: &'a Unmoved) -> Obstacles<'a> {
         Obstacles {
             failed: &plan.unavailable,
-            doomed: &self.impossible,
+            blocked: &self.impossible,
             delayed: &self.delayed,
             unset: self.unset.as_ref(),
-            held: unmoved,
+            unmoved,
             desired: plan.target.effective(),
             record: &plan.observation.record,
             depends_on: plan.target.stacks.depends_on(),
@@ -128,7 +128,7 @@ pub(super) fn impossible(
     plan: &Plan<'_>,
     actions: &[Action],
     leaving: &[ContainerId],
-) -> Result<Doomed, Problem> {
+) -> Result<Blocked, Problem> {
     let Plan { target, observation, .. } = plan;
     let preflight = Preflight::new(
         scope.cx.clients,
@@ -137,10 +137,10 @@ pub(super) fn impossible(
         actions,
         scope.top(),
     );
-    let mut impossible = preflight.among(scope.cx, scope.name()).given(leaving).doomed()?;
+    let mut impossible = preflight.among(scope.cx, scope.name()).given(leaving).blocked()?;
     if !scope.is_rollback {
         let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
-        impossible.extend(in_need(&forward, &target.stacks.depends_on(), observation));
+        impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
     }
     Ok(impossible)
 }

@@ -12,7 +12,7 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
 use crate::reconcile::handover::partners;
-use crate::reconcile::preflight::{Doomed, Preflight};
+use crate::reconcile::preflight::{Blocked, Preflight};
 
 /// Time that a run waits for its own lock if it is part of a handover.
 pub(super) const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ pub(super) fn negotiate(
     plan: &Plan<'_>,
     tried: &[Action],
     outlook_of: OutlookOf,
-) -> Result<Doomed, Problem> {
+) -> Result<Blocked, Problem> {
     let (name, lineup) = (scope.name(), &scope.cx.lineup);
     let remaining = plan.remaining(tried);
     let exchange = exchange(scope, plan, &remaining, outlook_of)?;
@@ -83,7 +83,7 @@ pub(super) fn predict(
     scope: RunScope<'_>,
     plan: &Plan<'_>,
     outlook_of: OutlookOf,
-) -> Result<Doomed, Problem> {
+) -> Result<Blocked, Problem> {
     let name = scope.name();
     if scope.cx.supposes.get() {
         return checks::impossible(

@@ -87,7 +87,7 @@ fn preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Problem> 
         cx.foresee(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
     report.notes.extend(notes(scope, &plan, &checks));
-    report.gate = plan.gate.said();
+    report.gate = plan.gate.decision();
     report.actions = plan.actions;
     Ok((report, plan.target.effective_stacks().list.clone()))
 }

@@ -94,7 +94,9 @@ fn involves_others(plan: &Plan<'_>, action: &Action) -> bool {
     let key = action.key();
     let definition = declared(&target.effective_stacks().list, &key);
     networks::changes(&target.desired, &observation.record, &action.project)
-        || definition.is_some_and(|definition| !new_data(&key, definition, observation).is_empty())
+        || definition.is_some_and(|(stack, definition)| {
+            !new_data(&key, stack, definition, observation).is_empty()
+        })
 }
 
 /// Records the pulls whose time limits the next one: `pull_policy` has a period, or the pull did not

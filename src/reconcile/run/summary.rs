@@ -59,7 +59,7 @@ pub(super) fn finish(
         report.error = Some(problem);
     }
     report.result = Some(outcome);
-    report.gate = plan.gate.said();
+    report.gate = plan.gate.decision();
     report.actions = plan.actions;
     todo::mark_blocked(&mut report.actions, &applied.blocked);
     report.tried = applied.tried;

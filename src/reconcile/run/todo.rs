@@ -11,7 +11,7 @@ use super::scope::RunScope;
 use super::scripts::Scripts;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::turns::Turn;
@@ -86,10 +86,14 @@ pub(super) fn ask_pre_script(
 }
 
 /// Lists the compose services whose action was not `tried` and is not possible, with the obstacle.
-pub(super) fn find_blocked(plan: &Plan<'_>, obstacles: &Obstacles<'_>, tried: &[Action]) -> Doomed {
+pub(super) fn find_blocked(
+    plan: &Plan<'_>,
+    obstacles: &Obstacles<'_>,
+    tried: &[Action],
+) -> Blocked {
     let able = possible(&plan.actions, obstacles, tried, &plan.observation.observed, |_| true);
     let able: BTreeSet<ServiceKey> = able.iter().chain(tried).map(Action::key).collect();
-    let mut blocked = Doomed::new();
+    let mut blocked = Blocked::new();
     for action in &plan.actions {
         if action.step != Step::Nothing && !able.contains(&action.key()) {
             blocked.insert(action.key(), obstacle_of(plan, obstacles, action));
@@ -99,7 +103,7 @@ pub(super) fn find_blocked(plan: &Plan<'_>, obstacles: &Obstacles<'_>, tried: &[
 }
 
 /// Rewrites the actions of `blocked` compose services so that the report shows their obstacles.
-pub(super) fn mark_blocked(actions: &mut [Action], blocked: &Doomed) {
+pub(super) fn mark_blocked(actions: &mut [Action], blocked: &Blocked) {
     for action in actions {
         if let Some(problem) = blocked.get(&action.key()) {
             crate::decide::plan::blocked(
@@ -116,7 +120,7 @@ fn obstacle_of(plan: &Plan<'_>, obstacles: &Obstacles<'_>, action: &Action) -> P
     let unset = obstacles.unset.filter(|unset| unset.refused.contains(&key));
     let own = [
         plan.image_problem(action),
-        obstacles.doomed.get(&key),
+        obstacles.blocked.get(&key),
         obstacles.delayed.get(&key),
         unset.map(|unset| &unset.problem),
     ];

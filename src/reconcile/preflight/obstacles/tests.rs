@@ -10,7 +10,7 @@ use crate::decide::plan::{
 use crate::decide::waves::{Condition, Dependencies};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::Failed;
-use crate::reconcile::preflight::Doomed;
+use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::{ProjectRecord, Record, ServiceRecord};
@@ -65,7 +65,7 @@ fn desired(names: &[&str]) -> Desired {
     Desired { stacks: vec![stack], ..Desired::default() }
 }
 
-fn held(names: &[&str]) -> Unmoved {
+fn unmoved(names: &[&str]) -> Unmoved {
     Unmoved(names.iter().map(|name| (*name).to_owned()).collect())
 }
 
@@ -87,9 +87,9 @@ fn what_is_possible() {
     let projects = BTreeMap::from([("p".to_owned(), project)]);
     let record = Record { projects, ..Record::default() };
     let (none, lost) = (Failed::new(), failed("a"));
-    let doomed = Doomed::from([(ServiceKey::new("p", "doomed"), problem.clone())]);
-    let delayed = Doomed::from([(ServiceKey::new("p", "delayed"), problem)]);
-    let (free, both) = (held(&[]), held(&["a", "b"]));
+    let blocked = Blocked::from([(ServiceKey::new("p", "blocked"), problem.clone())]);
+    let delayed = Blocked::from([(ServiceKey::new("p", "delayed"), problem)]);
+    let (free, both) = (unmoved(&[]), unmoved(&["a", "b"]));
     let (recreate, start) = (action("b", Step::Recreate), action("b", Step::Start));
     let cases = [
         (recreate.clone(), &none, None, &free, true),
@@ -99,8 +99,8 @@ fn what_is_possible() {
         (recreate.clone(), &none, Some(&unset), &free, false),
         (action("a", Step::Recreate), &none, Some(&unset), &free, true),
         (again("a"), &lost, Some(&unset), &both, true),
-        (action("doomed", Step::Recreate), &none, None, &free, false),
-        (again("doomed"), &none, None, &free, true),
+        (action("blocked", Step::Recreate), &none, None, &free, false),
+        (again("blocked"), &none, None, &free, true),
         (again("delayed"), &none, None, &free, false),
         (action("delayed", Step::Recreate), &none, None, &free, false),
         (action("delayed", Step::Remove), &none, None, &free, true),
@@ -113,21 +113,26 @@ fn what_is_possible() {
         (unhealthy("b"), &none, None, &both, true),
         (unhealthy("a"), &none, None, &both, false),
     ];
-    for (action, failed, unset, held, expected) in cases {
-        let (desired, record, doomed, delayed) = (&desired, &record, &doomed, &delayed);
+    for (action, failed, unset, unmoved, expected) in cases {
+        let (desired, record, blocked, delayed) = (&desired, &record, &blocked, &delayed);
         let depends_on = BTreeMap::new();
         let obstacles = Obstacles {
             failed,
-            doomed,
+            blocked,
             delayed,
             unset,
-            held,
+            unmoved,
             desired,
             record,
             depends_on,
             restored: None,
         };
-        assert_eq!(obstacles.allow(&action), expected, "{action:?} {} {held:?}", unset.is_some());
+        assert_eq!(
+            obstacles.allow(&action),
+            expected,
+            "{action:?} {} {unmoved:?}",
+            unset.is_some()
+        );
     }
 }
 
@@ -141,19 +146,19 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     .into();
     let recreate = |name: &str| action(name, Step::Recreate);
     let (none, desired, record, free) =
-        (Failed::new(), Desired::default(), Record::default(), held(&[]));
-    let doomed =
-        Doomed::from([(ServiceKey::new("p", "job"), Problem::engine(Cause::PortTaken, "", ""))]);
-    let after = |planned: &[Action], doomed: &Doomed, tried: &[Action]| {
-        let (failed, unset, held, delayed) = (&none, None, &free, &Doomed::new());
+        (Failed::new(), Desired::default(), Record::default(), unmoved(&[]));
+    let blocked =
+        Blocked::from([(ServiceKey::new("p", "job"), Problem::engine(Cause::PortTaken, "", ""))]);
+    let after = |planned: &[Action], blocked: &Blocked, tried: &[Action]| {
+        let (failed, unset, unmoved, delayed) = (&none, None, &free, &Blocked::new());
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);
         let (desired, record) = (&desired, &record);
         let obstacles = Obstacles {
             failed,
-            doomed,
+            blocked,
             delayed,
             unset,
-            held,
+            unmoved,
             desired,
             record,
             depends_on,
@@ -162,17 +167,17 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
         names(&possible(planned, &obstacles, tried, &Observed::default(), |_| true))
     };
     let all = [recreate("job"), recreate("mail"), recreate("web"), recreate("db")];
-    assert_eq!(after(&all, &Doomed::new(), &[]), "job mail web db");
-    assert_eq!(after(&all, &doomed, &[]), "mail db");
-    assert_eq!(after(&all, &doomed, &[recreate("job")]), "mail web db");
-    assert_eq!(after(&[recreate("job"), again("web")], &doomed, &[]), "web");
-    assert_eq!(after(&[action("job", Step::Nothing), recreate("web")], &doomed, &[]), "web");
+    assert_eq!(after(&all, &Blocked::new(), &[]), "job mail web db");
+    assert_eq!(after(&all, &blocked, &[]), "mail db");
+    assert_eq!(after(&all, &blocked, &[recreate("job")]), "mail web db");
+    assert_eq!(after(&[recreate("job"), again("web")], &blocked, &[]), "web");
+    assert_eq!(after(&[action("job", Step::Nothing), recreate("web")], &blocked, &[]), "web");
     // An orphan may be the blocked service under its old name.
     let remove = |reason| Action { reason, ..action("old", Step::Remove) };
     let rename = |reason| [action("job", Step::Start), remove(reason)];
-    assert_eq!(after(&rename(Reason::Orphan), &doomed, &[]), "");
-    assert_eq!(after(&rename(Reason::Orphan), &Doomed::new(), &[]), "job old");
-    assert_eq!(after(&rename(Reason::Config), &doomed, &[]), "old");
+    assert_eq!(after(&rename(Reason::Orphan), &blocked, &[]), "");
+    assert_eq!(after(&rename(Reason::Orphan), &Blocked::new(), &[]), "job old");
+    assert_eq!(after(&rename(Reason::Config), &blocked, &[]), "old");
 }
 
 #[test]
@@ -184,16 +189,16 @@ fn what_needs_no_pull_does_not_wait_for_one() {
         [("a".to_owned(), on("d")), ("b".to_owned(), on("d")), ("c".to_owned(), on("x"))].into();
     let depends_on = BTreeMap::from([("p".to_owned(), depends_on)]);
     let desired = desired(&["a", "b", "c", "d"]);
-    let early = |held: &Unmoved| names(&before_pull(&planned, &depends_on, held, &desired));
-    assert_eq!(early(&held(&[])), "a c");
-    assert_eq!(early(&held(&["a", "c"])), "a");
+    let early = |unmoved: &Unmoved| names(&before_pull(&planned, &depends_on, unmoved, &desired));
+    assert_eq!(early(&unmoved(&[])), "a c");
+    assert_eq!(early(&unmoved(&["a", "c"])), "a");
 }
 
 #[test]
 fn a_plan_is_matched_by_name_after_the_pulls() {
     let planned = [pulling("a", Step::Recreate), pulling("b", Step::Recreate), again("c")];
     let nothing = |name: &str| Action { detail: String::new(), ..action(name, Step::Nothing) };
-    let said = |actions: &[Action]| {
+    let steps = |actions: &[Action]| {
         let one = |a: &Action| format!("{}{}", a.step.name(), if a.pull { "+pull" } else { "" });
         actions.iter().map(one).collect::<Vec<_>>().join(" ")
     };
@@ -202,9 +207,9 @@ fn a_plan_is_matched_by_name_after_the_pulls() {
         vec![nothing("0"), nothing("a"), action("b", Step::Recreate), nothing("c"), again("d")];
     let result = replanned(&planned, fresh.clone(), &Failed::new(), &[]);
     assert_eq!(names(&result), "0 a b c d");
-    assert_eq!(said(&result), "none none recreate+pull none start");
+    assert_eq!(steps(&result), "none none recreate+pull none start");
     let result = replanned(&planned, fresh, &failed("a"), &[again("c")]);
-    assert_eq!(said(&result), "none recreate+pull recreate+pull start start");
+    assert_eq!(steps(&result), "none recreate+pull recreate+pull start start");
     assert_eq!(names(&replanned(&planned, Vec::new(), &failed("a"), &[])), "", "it is gone");
 }
 
