@@ -322,9 +322,7 @@ impl Daemon<'_> {
         self.systemd.set_status(&self.config, &failing, self.reloader.rejected_since.is_some());
         // One stuck worker delays only its service. If all are stuck, systemd should restart renew.
         let now = self.clock.monotonic();
-        if self.systemd.ping_due_in(now) == Some(Duration::ZERO) && !self.shared.all_stuck() {
-            self.systemd.ping(now);
-        }
+        self.systemd.ping(now, || !self.shared.all_stuck());
     }
 }
 

@@ -5,19 +5,30 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::sys::notify::SystemdNotifier;
 
+/// The pause before a stuck daemon is checked again. Without one the main loop would spin.
+const RECHECK_AFTER: Duration = Duration::from_secs(1);
+
 /// The connection to systemd. It sends nothing if systemd did not start the daemon.
 pub struct Systemd {
     notifier: SystemdNotifier,
     /// The status line that was sent last.
     status: String,
-    /// The time of the last watchdog ping, on the monotonic clock.
-    pinged_at: Option<Duration>,
+    /// The time between two pings; `None` without a watchdog.
+    interval: Option<Duration>,
+    /// The time of the next ping, on the monotonic clock.
+    ping_at: Duration,
 }
 
 impl Systemd {
     /// Finds systemd through the environment.
     pub fn find() -> Systemd {
-        Systemd { notifier: SystemdNotifier::find(), status: String::new(), pinged_at: None }
+        let notifier = SystemdNotifier::find();
+        Systemd {
+            interval: notifier.watchdog(),
+            notifier,
+            status: String::new(),
+            ping_at: Duration::ZERO,
+        }
     }
 
     /// Reports that the daemon has started.
@@ -52,15 +63,18 @@ impl Systemd {
 
     /// The time until the next ping is due; `None` without a watchdog.
     pub fn ping_due_in(&self, now: Duration) -> Option<Duration> {
-        let interval = self.notifier.watchdog()?;
-        let elapsed = self.pinged_at.map_or(interval, |at| now.saturating_sub(at));
-        Some(interval.saturating_sub(elapsed))
+        self.interval.map(|_| self.ping_at.saturating_sub(now))
     }
 
-    /// Pings the watchdog.
-    pub fn ping(&mut self, now: Duration) {
-        self.notifier.send("WATCHDOG=1");
-        self.pinged_at = Some(now);
+    /// Pings the watchdog if that is due and the daemon `is_alive`.
+    pub fn ping(&mut self, now: Duration, is_alive: impl FnOnce() -> bool) {
+        let Some(interval) = self.interval.filter(|_| self.ping_at <= now) else { return };
+        if is_alive() {
+            self.notifier.send("WATCHDOG=1");
+            self.ping_at = now + interval;
+        } else {
+            self.ping_at = now + RECHECK_AFTER;
+        }
     }
 }
 
@@ -69,5 +83,25 @@ pub fn count_services(config: &Config) -> String {
     match config.here().count() {
         1 => "1 service".to_owned(),
         count => format!("{count} services"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, RECHECK_AFTER, Systemd, SystemdNotifier};
+
+    #[test]
+    fn a_withheld_ping_lets_the_main_loop_sleep() {
+        let (interval, now) = (Some(Duration::from_secs(30)), Duration::from_secs(100));
+        let mut systemd = Systemd {
+            notifier: SystemdNotifier::default(),
+            status: String::new(),
+            interval,
+            ping_at: now,
+        };
+        systemd.ping(now, || false);
+        assert_eq!(systemd.ping_due_in(now), Some(RECHECK_AFTER));
+        systemd.ping(now + RECHECK_AFTER, || true);
+        assert_eq!(systemd.ping_due_in(now + RECHECK_AFTER), interval);
     }
 }
