@@ -8,6 +8,8 @@
 mod graph;
 #[path = "tidy/imports.rs"]
 mod imports;
+#[path = "tidy/plain.rs"]
+mod plain;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -60,7 +62,7 @@ fn module_of(path: &Path) -> String {
 
 /// The part of a file that ships: everything before its inline test module.
 fn product(text: &str) -> &str {
-    text.split("#[cfg(test)]\nmod ").next().unwrap_or(text)
+    text.split("#[cfg(test)]\nmod tests {").next().unwrap_or(text)
 }
 
 fn complain(problems: &[String]) {

@@ -10,7 +10,7 @@ use chrono::{DateTime, Datelike, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, 
 use chrono::{Days, NaiveDate, Weekday};
 
 use super::schedule::Schedule;
-use super::schedule::wall::{Clock, instant_at};
+use super::schedule::wall::{WallClock, instant_at};
 
 const DAYS: &[&str] = &["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const DAY_MIN: u32 = 24 * 60;
@@ -44,7 +44,7 @@ pub enum Opening {
 
 /// The state of the windows at `now` in `zone`. An empty list is always open.
 pub fn opening<Z: TimeZone>(windows: &[Window], now: DateTime<Utc>, zone: &Z) -> Opening {
-    let clock = Clock { zone };
+    let clock = WallClock { zone };
     if windows.is_empty() || is_open(windows, now, &clock) {
         return Opening::Open;
     }
@@ -59,7 +59,7 @@ pub fn is_reached<Z: TimeZone>(
     now: DateTime<Utc>,
     zone: &Z,
 ) -> bool {
-    let clock = Clock { zone };
+    let clock = WallClock { zone };
     let last = now.checked_add_days(Days::new(WEEK_DAYS)).unwrap_or(now);
     let (mut fires, mut after) = (0, now);
     while after < last || fires < FIRES_MIN {
@@ -73,7 +73,7 @@ pub fn is_reached<Z: TimeZone>(
     windows.is_empty()
 }
 
-fn is_open<Z: TimeZone>(windows: &[Window], at: DateTime<Utc>, clock: &Clock<'_, Z>) -> bool {
+fn is_open<Z: TimeZone>(windows: &[Window], at: DateTime<Utc>, clock: &WallClock<'_, Z>) -> bool {
     let Some(shown) = clock.wall(at) else { return false };
     windows.iter().any(|window| window.contains(shown))
         || makes_up(windows, at, clock) == Some(true)
@@ -83,7 +83,7 @@ fn is_open<Z: TimeZone>(windows: &[Window], at: DateTime<Utc>, clock: &Clock<'_,
 fn makes_up<Z: TimeZone>(
     windows: &[Window],
     at: DateTime<Utc>,
-    clock: &Clock<'_, Z>,
+    clock: &WallClock<'_, Z>,
 ) -> Option<bool> {
     let change = clock.change_between(at.checked_sub_days(Days::new(1))?, at)?;
     let (from, to) = (change.wall_before()?, change.wall_after()?);
@@ -96,7 +96,7 @@ fn makes_up<Z: TimeZone>(
 fn next_opening<Z: TimeZone>(
     windows: &[Window],
     now: DateTime<Utc>,
-    clock: &Clock<'_, Z>,
+    clock: &WallClock<'_, Z>,
 ) -> Option<DateTime<Utc>> {
     let horizon = now.checked_add_days(Days::new(WEEK_DAYS + 1))?;
     let offsets = [clock.offset(now), clock.offset(horizon)];

@@ -43,7 +43,12 @@ struct SteadyOffset {
 impl<'z, Z: TimeZone> Moment<'z, Z> {
     /// Looks up the offsets of `zone` around `after`.
     pub fn new(after: DateTime<Utc>, zone: &'z Z) -> Self {
-        Moment { after, zone, steady: steady(after, &Clock { zone }), answers: Answers::default() }
+        Moment {
+            after,
+            zone,
+            steady: steady(after, &WallClock { zone }),
+            answers: Answers::default(),
+        }
     }
 
     /// The instant itself.
@@ -54,7 +59,7 @@ impl<'z, Z: TimeZone> Moment<'z, Z> {
 
     /// The first time `cron` fires strictly after this moment on the clocks of its zone.
     pub(super) fn next_of(&self, cron: &Cron) -> Option<DateTime<Utc>> {
-        let clock = Clock { zone: self.zone };
+        let clock = WallClock { zone: self.zone };
         let next = match (self.steady, cron.pace()) {
             (Some(steady), _) => {
                 let next = cron.next_wall(steady.wall, &self.answers)?;
@@ -76,7 +81,7 @@ impl<'z, Z: TimeZone> Moment<'z, Z> {
     }
 }
 
-fn steady<Z: TimeZone>(after: DateTime<Utc>, clock: &Clock<'_, Z>) -> Option<SteadyOffset> {
+fn steady<Z: TimeZone>(after: DateTime<Utc>, clock: &WallClock<'_, Z>) -> Option<SteadyOffset> {
     let until = after.checked_add_signed(DAY)?;
     let offset = clock.offset(after.checked_sub_signed(DAY)?);
     match offset == clock.offset(until) {
@@ -90,7 +95,7 @@ fn steady<Z: TimeZone>(after: DateTime<Utc>, clock: &Clock<'_, Z>) -> Option<Ste
 fn next_following<Z: TimeZone>(
     cron: &Cron,
     after: DateTime<Utc>,
-    clock: &Clock<'_, Z>,
+    clock: &WallClock<'_, Z>,
 ) -> Option<DateTime<Utc>> {
     let next = cron.next_wall(clock.wall(after)?, &Answers::default())?;
     match clock.change_between(after, after.checked_add_signed(DAY)?) {
@@ -109,7 +114,7 @@ fn first_shown<Z: TimeZone>(
     cron: &Cron,
     next: NaiveDateTime,
     from: DateTime<Utc>,
-    clock: &Clock<'_, Z>,
+    clock: &WallClock<'_, Z>,
 ) -> Option<DateTime<Utc>> {
     let (mut next, mut from) = (next, from);
     for _ in 0..GAPS_MAX {
@@ -146,12 +151,12 @@ impl Change {
 }
 
 /// The wall clock of a zone.
-pub(in crate::decide) struct Clock<'a, Z> {
+pub(in crate::decide) struct WallClock<'a, Z> {
     /// The time zone.
     pub zone: &'a Z,
 }
 
-impl<Z: TimeZone> Clock<'_, Z> {
+impl<Z: TimeZone> WallClock<'_, Z> {
     /// Seconds east of UTC.
     pub fn offset(&self, at: DateTime<Utc>) -> i32 {
         self.zone.offset_from_utc_datetime(&at.naive_utc()).fix().local_minus_utc()
