@@ -11,7 +11,7 @@ use super::{load, logging, output};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, Message, RunJob, Setup};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, Order, ProcessCache, Synced};
+use crate::reconcile::{self, PassRequest, ProcessCache, Synced};
 use crate::sys::clock::SystemClock;
 use crate::sys::temp::sweep_shared;
 use crate::sys::zone;
@@ -115,7 +115,7 @@ fn work(job: &RunJob, clock: &SystemClock, cache: &Arc<ProcessCache>) -> JobResu
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
     let services = job.config.service(&job.service).into_iter().collect();
     let moved = Arc::clone(&job.moved);
-    let order = Order { config: &job.config, services, restart: job.restart, moved };
+    let order = PassRequest { config: &job.config, services, restart: job.restart, moved };
     match reconcile::sync(&clients, &order) {
         Synced::Done(report) => JobResult::Done(report),
         Synced::ConfigMoved(_) => JobResult::ConfigMoved,

@@ -14,7 +14,7 @@ use super::{logging, render};
 use crate::config::{self, Config, ConfigFile, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::{self, Clients, Commits, Order, Report, Restart, Synced};
+use crate::reconcile::{self, Clients, Commits, PassRequest, Report, Restart, Synced};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
@@ -298,9 +298,9 @@ fn unknown(config: &Config, args: &SyncArgs) -> Option<Problem> {
 }
 
 /// The order for the services of this host: the named ones, or all.
-pub fn order<'c>(config: &'c Config, args: &SyncArgs, restart: Restart) -> Order<'c> {
+pub fn order<'c>(config: &'c Config, args: &SyncArgs, restart: Restart) -> PassRequest<'c> {
     let services = config.here().filter(|service| named(service, args)).collect();
-    Order { config, services, restart, moved: Arc::default() }
+    PassRequest { config, services, restart, moved: Arc::default() }
 }
 
 fn named(service: &Service, args: &SyncArgs) -> bool {

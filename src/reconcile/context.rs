@@ -1,8 +1,8 @@
 //! Everything that the runs of one pass share: clients, state, target, working tree, and their
 //! knowledge of each other. Runs nothing.
 
-pub mod lineup;
 pub mod providers;
+pub mod run_queue;
 pub mod shared_projects;
 
 use std::cell::{Cell, RefCell};
@@ -20,9 +20,9 @@ use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::stack::Stack;
 use crate::state::StateDir;
 use crate::sys;
-use lineup::Lineup;
-use providers::Makers;
-use shared_projects::Siblings;
+use providers::Providers;
+use run_queue::RunQueue;
+use shared_projects::SharedProjects;
 
 /// What a service declares, or else the text of its files.
 pub type Declared = Rc<Result<Vec<Stack>, String>>;
@@ -40,13 +40,13 @@ pub struct Context<'a> {
     /// Resolves stacks of it.
     pub resolver: Resolver<'a>,
     /// What the services know of each other.
-    pub siblings: Siblings,
+    pub shared_projects: SharedProjects,
     /// What the services make for each other.
-    makers: Makers,
+    providers: Providers,
     /// Who runs when.
-    pub lineup: Lineup,
+    pub queue: RunQueue,
     /// Whether a service is only asked what it would do if all others gave way.
-    pub supposes: Cell<bool>,
+    pub previews_partner: Cell<bool>,
     /// What other services declare, where one had to know, or the text of what does not resolve.
     pub declared: RefCell<BTreeMap<String, Declared>>,
     /// The configuration of this pass.
@@ -59,20 +59,20 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     /// Creates the context of a pass towards the target of `worktree`.
     pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>) -> Context<'a> {
-        let Worktree { clients, config, state, git, keeper, aim, .. } = worktree;
-        let temp = keeper.map_or_else(sys::trust::temp_dir, |_| state.temp());
+        let Worktree { clients, config, state, git, repository, choice, .. } = worktree;
+        let temp = repository.map_or_else(sys::trust::temp_dir, |_| state.temp());
         let skip = config.state_dir.clone();
-        let aimed = (&aim.target, aim.listing.clone(), &config.services[..]);
+        let aimed = (&choice.target, choice.listing.clone(), &config.services[..]);
         Context {
             clients,
             state: state.clone(),
             git,
-            target: &aim.target,
-            resolver: Resolver::new(git, keeper, aimed, compose, temp, skip),
-            siblings: Siblings::default(),
-            makers: Makers::default(),
-            lineup: Lineup::default(),
-            supposes: Cell::new(false),
+            target: &choice.target,
+            resolver: Resolver::new(git, repository, aimed, compose, temp, skip),
+            shared_projects: SharedProjects::default(),
+            providers: Providers::default(),
+            queue: RunQueue::default(),
+            previews_partner: Cell::new(false),
             declared: RefCell::default(),
             config,
             worktree,
@@ -83,14 +83,14 @@ impl<'a> Context<'a> {
     /// From where to where it goes.
     pub fn commits(&self) -> Commits {
         let [current, target] =
-            [&self.worktree.aim.standing.head, self.target].map(|c| c.id.clone());
+            [&self.worktree.choice.position.head, self.target].map(|c| c.id.clone());
         Commits { current, target }
     }
 
     /// A report with what went wrong so far for the pass as a whole.
-    pub fn report(&self, unreached: Option<Problem>) -> Report {
+    pub fn report(&self, fetch_error: Option<Problem>) -> Report {
         let mut problems: Vec<_> =
-            unreached.into_iter().chain(self.worktree.aim.refused.clone()).collect();
+            fetch_error.into_iter().chain(self.worktree.choice.refused.clone()).collect();
         problems.dedup();
         Report { commit: Some(self.commits()), problems, ..Report::default() }
     }
@@ -103,7 +103,7 @@ impl<'a> Context<'a> {
     }
 
     /// Enters containers that a plan would replace.
-    pub fn foresee(&self, replaced: impl IntoIterator<Item = String>) {
+    pub fn add_replaced(&self, replaced: impl IntoIterator<Item = String>) {
         self.replaced.borrow_mut().extend(replaced);
     }
 

@@ -45,7 +45,7 @@ pub use images::disk_space::bytes;
 pub use observe::incidents::{Finding, Happened, inquire};
 pub use operator::accept::{Accepted, accept};
 pub use operator::{retry, rollback};
-pub use pass::{Order, Restart, Synced, plan, sync};
+pub use pass::{PassRequest, Restart, Synced, plan, sync};
 pub use report::{Commits, Gate, Outcome, Report, STEP_LOG, ServiceReport};
 pub use run::pause::in_words as pause_in_words;
 pub use source::target::{incoming_config, short};

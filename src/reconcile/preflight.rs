@@ -104,7 +104,7 @@ impl Preflight<'_> {
         let Some((cx, own)) = self.among else { return Ok(None) };
         for candidate in self.candidates() {
             for resource in self.missing_resources(&candidate)? {
-                if let Some((other, true)) = cx.maker(own, &resource) {
+                if let Some((other, true)) = cx.provider(own, &resource) {
                     return Ok(Some(other));
                 }
             }

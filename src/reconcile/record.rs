@@ -341,7 +341,7 @@ pub fn made_from(
         image: declared.image.clone(),
         definition_sha256: declared.definition.clone(),
         definition: stack.model().definition(value),
-        files: held.in_force(&declared.files, past.map(|past| &past.files)),
+        files: held.files_on_disk(&declared.files, past.map(|past| &past.files)),
         whole: stack.resolved.behind.is_some()
             && (held.0.is_empty() || past.is_none_or(|past| past.whole)),
         env_sha256: declared.env.clone(),

@@ -28,7 +28,7 @@ use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::{Model, parse, variables};
-use crate::reconcile::source::repository::Keeper;
+use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir};
 use crate::sys::sha256::sha256;
@@ -48,7 +48,7 @@ type Answer = Result<(Vec<u8>, String), Problem>;
 /// Resolves stacks of one target commit.
 pub struct Resolver<'a> {
     git: &'a Git<'a>,
-    keeper: Option<Keeper<'a>>,
+    repository: Option<Repository<'a>>,
     target: &'a Commit,
     pub(super) compose: &'a Compose<'a>,
     temp: PathBuf,
@@ -61,18 +61,29 @@ pub struct Resolver<'a> {
 
 impl<'a> Resolver<'a> {
     /// A resolver for `target`, which has what `listing` says, if that is known, and `services`. Temporary
-    /// files go below `temp`; `skip` is the state directory. With a keeper, damage met on the way is mended.
+    /// files go below `temp`; `skip` is the state directory. With a repository, damage met on the way is mended.
     #[must_use]
     pub fn new(
         git: &'a Git<'a>,
-        keeper: Option<Keeper<'a>>,
+        repository: Option<Repository<'a>>,
         (target, listing, services): (&'a Commit, Option<Rc<Listing>>, &'a [Service]),
         compose: &'a Compose<'a>,
         temp: PathBuf,
         skip: PathBuf,
     ) -> Resolver<'a> {
         let (export, version) = (OnceCell::new(), OnceCell::new());
-        Resolver { git, keeper, target, compose, temp, skip, export, listing, services, version }
+        Resolver {
+            git,
+            repository,
+            target,
+            compose,
+            temp,
+            skip,
+            export,
+            listing,
+            services,
+            version,
+        }
     }
 
     /// The repository.
@@ -166,7 +177,7 @@ impl<'a> Resolver<'a> {
         let behind = export.behind(&mounted);
         let mounted: BTreeSet<&String> = mounted.iter().chain(behind.values().flatten()).collect();
         export.brings(self.git, opened.tracked.iter())?;
-        let remote = self.keeper.map(|keeper| keeper.remote);
+        let remote = self.repository.map(|repository| repository.remote);
         let large = export.brings_mounted(self.git, remote, mounted.iter().copied())?;
         let named = self.named(export, spec, env, &opened);
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
@@ -217,8 +228,8 @@ impl<'a> Resolver<'a> {
             let wanted = Wanted::by(self.services, &git.top().join(git.base()));
             Export::make(git, self.target, self.listing.clone(), wanted, &self.temp, &self.skip)
         };
-        let export = match &self.keeper {
-            Some(keeper) => keeper.reading(make)?,
+        let export = match &self.repository {
+            Some(repository) => repository.read_with_repair(make)?,
             None => make(self.git)?,
         };
         Ok(self.export.get_or_init(|| export))

@@ -47,7 +47,7 @@ use scripts::Scripts;
 use target::Target;
 use todo::Todo;
 
-pub use preview::{foresee, resolve_only};
+pub use preview::{preview, resolve_only};
 
 /// Time that the compose process of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -140,12 +140,12 @@ fn lock_and_run(cx: &Context<'_>, service: &Service) -> Result<ServiceReport, Pr
     let done = scope.load_record().and_then(|record| reconcile(scope, &lock, record));
     let report = done.unwrap_or_else(|problem| ServiceReport::stopped(name, problem));
     let report = report.without_secrets();
-    if cx.lineup.is_put_off(name) {
+    if cx.queue.is_postponed(name) {
         return Ok(report);
     }
     history::write(cx, &lock, &report, began);
     // A stop waits until the other service of a handover has had its run.
-    if !cx.lineup.has_called() {
+    if !cx.queue.has_queued_partner() {
         cx.clients.stop.changed();
     }
     Ok(report)
@@ -155,7 +155,7 @@ fn lock_and_run(cx: &Context<'_>, service: &Service) -> Result<ServiceReport, Pr
 fn take_lock(cx: &Context<'_>, service: &Service) -> Result<ServiceLock, Problem> {
     let name = service.name.as_str();
     let timeout =
-        if cx.lineup.has_partner(name) { handover::PARTNER_TIMEOUT } else { Duration::ZERO };
+        if cx.queue.has_partner(name) { handover::PARTNER_TIMEOUT } else { Duration::ZERO };
     match cx.state.lock_within(name, timeout, (cx.clients.clock, &cx.clients.cancel)) {
         Ok(lock) => {
             skipped::clear(&cx.state, &lock);

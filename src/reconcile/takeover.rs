@@ -53,7 +53,7 @@ pub fn meet(
         if strangers.is_empty() {
             continue;
         }
-        let held = cx.worktree.held(service.name.as_str(), stacks.paths())?;
+        let held = cx.worktree.unmoved(service.name.as_str(), stacks.paths())?;
         let target = (stack.clone(), declared.clone());
         let target = Origin::new(cx, target, &cx.target.id, &strangers)?;
         let mut sight = FirstSight { cx, service, stacks, held, target, others: Vec::new() };

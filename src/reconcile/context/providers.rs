@@ -11,7 +11,7 @@ use crate::sys::env;
 
 /// What is known in one pass.
 #[derive(Debug, Default)]
-pub struct Makers {
+pub struct Providers {
     /// By service, what it makes: as `network NAME`, `volume NAME` and `container NAME`, by the engine's
     /// names.
     makes: RefCell<BTreeMap<String, BTreeSet<String>>>,
@@ -20,16 +20,20 @@ pub struct Makers {
 impl Context<'_> {
     /// The other service of this host that makes something, and whether its turn in this pass is still to
     /// come.
-    pub fn maker(&self, name: &str, what: &str) -> Option<(String, bool)> {
+    pub fn provider(&self, name: &str, what: &str) -> Option<(String, bool)> {
         let here = [env::hostname()];
         let others = self.services().iter().filter(|other| other.name.as_str() != name);
         let maker = others.filter(|other| other.runs_on(&here)).find(|other| {
-            let known =
-                self.makers.makes.borrow().get(other.name.as_str()).map(|all| all.contains(what));
+            let known = self
+                .providers
+                .makes
+                .borrow()
+                .get(other.name.as_str())
+                .map(|all| all.contains(what));
             known.unwrap_or_else(|| self.made_by_service(other).contains(what))
         })?;
         let maker = maker.name.to_string();
-        let comes = self.lineup.is_to_come(&maker) && !self.lineup.is_impatient(name);
+        let comes = self.queue.is_pending(&maker) && !self.queue.is_deadlocked(name);
         Some((maker, comes))
     }
 
@@ -41,7 +45,7 @@ impl Context<'_> {
         let made = stacks.map(|stacks| stacks.list.iter().flat_map(all).collect());
         // What does not resolve makes nothing now.
         let made: BTreeSet<String> = made.unwrap_or_default();
-        self.makers.makes.borrow_mut().insert(other.name.to_string(), made.clone());
+        self.providers.makes.borrow_mut().insert(other.name.to_string(), made.clone());
         made
     }
 }

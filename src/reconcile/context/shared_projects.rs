@@ -18,13 +18,13 @@ pub type Names = BTreeMap<String, BTreeSet<String>>;
 
 /// What was learned in one pass.
 #[derive(Debug, Default)]
-pub struct Siblings {
+pub struct SharedProjects {
     owners: RefCell<BTreeMap<ServiceKey, String>>,
     names: RefCell<BTreeMap<String, Result<Names, String>>>,
     removed: RefCell<BTreeSet<ServiceKey>>,
 }
 
-impl Siblings {
+impl SharedProjects {
     /// Whether a service of this pass declares it as active.
     #[must_use]
     pub fn is_claimed(&self, key: &ServiceKey) -> bool {
@@ -47,7 +47,7 @@ impl Context<'_> {
     /// configuration.
     pub fn claim(&self, service: &Service, stacks: &Stacks) -> Result<(), Problem> {
         let name = service.name.as_str();
-        self.siblings.names.borrow_mut().insert(name.to_owned(), names(stacks));
+        self.shared_projects.names.borrow_mut().insert(name.to_owned(), names(stacks));
         let mut mine = BTreeSet::new();
         for key in declared(stacks) {
             let owner = match mine.contains(&key) {
@@ -60,7 +60,7 @@ impl Context<'_> {
             }
             mine.insert(key);
         }
-        self.siblings
+        self.shared_projects
             .owners
             .borrow_mut()
             .extend(mine.into_iter().map(|key| (key, name.to_owned())));
@@ -70,13 +70,15 @@ impl Context<'_> {
     /// The other service that a compose service is left to: it claimed it in this pass, or ran it
     /// before and still declares it.
     fn owner(&self, name: &str, key: &ServiceKey) -> Option<String> {
-        if let Some(owner) = self.siblings.owners.borrow().get(key) {
+        if let Some(owner) = self.shared_projects.owners.borrow().get(key) {
             return Some(owner.clone());
         }
         let ownership = self.worktree.ownership();
-        let before = ownership.keepers(key).iter().take_while(|keeper| *keeper != name);
-        let services =
-            before.filter_map(|keeper| self.services().iter().find(|s| s.name.as_str() == keeper));
+        let before =
+            ownership.recorded_owners(key).iter().take_while(|repository| *repository != name);
+        let services = before.filter_map(|repository| {
+            self.services().iter().find(|s| s.name.as_str() == repository)
+        });
         let declares = |other: &&Service| {
             let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
             stacks.is_ok_and(|stacks| declared(&stacks).any(|one| one == *key))
@@ -119,7 +121,7 @@ impl Context<'_> {
 
     fn declared_by(&self, other: &Service, lock: Option<&ServiceLock>) -> Result<Names, String> {
         let name = other.name.as_str();
-        if let Some(known) = self.siblings.names.borrow().get(name) {
+        if let Some(known) = self.shared_projects.names.borrow().get(name) {
             return known.clone();
         }
         // Who runs on this host keeps its own, and would find itself busy with our lock.
@@ -136,7 +138,7 @@ impl Context<'_> {
             }
             Err(problem) => Err(format!("{name} does not resolve ({})", problem.cause)),
         };
-        self.siblings.names.borrow_mut().insert(name.to_owned(), found.clone());
+        self.shared_projects.names.borrow_mut().insert(name.to_owned(), found.clone());
         found
     }
 }

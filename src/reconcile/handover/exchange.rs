@@ -113,7 +113,7 @@ impl Exchange {
 
     /// Those of the takers who have to fetch an image for it.
     #[must_use]
-    pub fn fetchers(&self, own: &str) -> BTreeSet<String> {
+    pub fn pulling_takers(&self, own: &str) -> BTreeSet<String> {
         self.takers(own).intersection(&self.fetching).cloned().collect()
     }
 
@@ -125,7 +125,7 @@ impl Exchange {
 
     /// Who of a service keeps what it has, since whoever is to have it cannot be made; and why.
     #[must_use]
-    pub fn kept(&self, own: &str) -> Blocked {
+    pub fn blocked_givers(&self, own: &str) -> Blocked {
         let mut kept = Blocked::new();
         if let Some(Unknown { service, claim, giver }) = &self.unknown {
             let who = format!("{service} names it too, and does not resolve");
@@ -142,7 +142,7 @@ impl Exchange {
 
     /// The same where another run of the taker is in the way.
     #[must_use]
-    pub fn kept_from(&self, own: &str, taker: &str, busy: &Problem) -> Blocked {
+    pub fn blocked_by_busy_taker(&self, own: &str, taker: &str, busy: &Problem) -> Blocked {
         let given =
             self.happen().filter(|one| one.giver.service == own && one.taker.service == taker);
         let keeps = |one: &HandOver<Claim>| {

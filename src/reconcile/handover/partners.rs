@@ -57,7 +57,7 @@ pub fn exchange(
             by_id.get(container).is_some_and(|one| outlook.gives_up(one, &over.thing))
         };
         let giver =
-            outlooks.get(&over.giver.service).filter(|_| !cx.lineup.has_run(&over.giver.service));
+            outlooks.get(&over.giver.service).filter(|_| !cx.queue.has_run(&over.giver.service));
         over.is_given = giver.is_some_and(gives_up);
     }
     // What nobody gives up, several are to write.
@@ -108,7 +108,7 @@ fn able(
 ) -> BTreeSet<Side> {
     let takes = |one: &&HandOver<Claim>| {
         let outlook =
-            outlooks.get(&one.taker.service).filter(|_| !cx.lineup.has_run(&one.taker.service));
+            outlooks.get(&one.taker.service).filter(|_| !cx.queue.has_run(&one.taker.service));
         outlook.is_some_and(|outlook| outlook.takes(&one.taker.key, &one.thing))
     };
     let all: Vec<&HandOver<Claim>> = things.iter().map(|one| &one.over).collect();
@@ -125,7 +125,7 @@ fn able(
 ///
 /// # Errors
 /// When the engine does not answer.
-pub fn of_others(cx: &Context<'_>, own: &str) -> Result<Vec<ContainerId>, Problem> {
+pub fn containers_of_others(cx: &Context<'_>, own: &str) -> Result<Vec<ContainerId>, Problem> {
     let mut all = cx.clients.engine()?.all_compose_containers()?;
     all.retain(|one| owner(cx, own, one).is_some_and(|owner| owner != own));
     Ok(all.into_iter().map(|one| one.id).collect())
@@ -133,7 +133,7 @@ pub fn of_others(cx: &Context<'_>, own: &str) -> Result<Vec<ContainerId>, Proble
 
 /// Whether there are other services on this host.
 #[must_use]
-pub fn has_others(cx: &Context<'_>, own: &str) -> bool {
+pub fn has_other_services(cx: &Context<'_>, own: &str) -> bool {
     others(cx, own).next().is_some()
 }
 
@@ -146,7 +146,7 @@ fn others<'p>(cx: &'p Context<'_>, own: &'p str) -> impl Iterator<Item = &'p Ser
 fn owner(cx: &Context<'_>, own: &str, container: &Container) -> Option<String> {
     let key = container.key();
     let ownership = cx.worktree.ownership();
-    let keepers = ownership.keepers(&key);
+    let keepers = ownership.recorded_owners(&key);
     keepers.iter().find(|name| *name == own).or(keepers.first()).cloned()
 }
 
@@ -183,10 +183,10 @@ fn outlooks(
     let sides = things.iter().flat_map(|one| [&one.over.giver.service, &one.over.taker.service]);
     let names: BTreeSet<&String> = sides.collect();
     let others = others(cx, own).filter(|other| names.contains(&other.name.to_string()));
-    cx.supposes.set(true);
+    cx.previews_partner.set(true);
     let mut all: BTreeMap<String, Outlook> =
         others.map(|other| (other.name.to_string(), outlook_of(other))).collect();
-    cx.supposes.set(false);
+    cx.previews_partner.set(false);
     all.insert(own.to_owned(), outlook);
     all
 }

@@ -5,7 +5,7 @@ use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::pass::{Order, foreseeing};
+use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::containment::not_allowed;
@@ -39,12 +39,12 @@ impl Accepted {
 /// When no plan can be made, or the state cannot be written.
 pub fn accept(
     host: &Clients<'_>,
-    order: &Order<'_>,
+    order: &PassRequest<'_>,
     service: &Service,
 ) -> Result<Accepted, Problem> {
     let _run = secrets::SecretScope::open();
-    let accepted = foreseeing(host, order, |cx, unreached| {
-        for problem in cx.report(unreached).problems {
+    let accepted = with_preview_context(host, order, |cx, fetch_error| {
+        for problem in cx.report(fetch_error).problems {
             // The next run works towards the same older commit, or refuses what is not this.
             log::warn!("{problem}");
         }

@@ -96,7 +96,7 @@ fn awaited(cx: &Context<'_>, record: &Record) -> Result<Option<String>, Problem>
     let ownership = cx.worktree.ownership();
     let is_awaited = |project: &String, name: &String| {
         declared.get(project).is_some_and(|names| names.contains(name))
-            && ownership.keepers(&ServiceKey::new(project, name)).is_empty()
+            && ownership.recorded_owners(&ServiceKey::new(project, name)).is_empty()
     };
     let mut all = record
         .projects

@@ -32,6 +32,6 @@ pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<
         return Some(ResourceProvider { name: format!("project {}", stack.project()), is_in_time });
     }
     let (cx, own) = preflight.among?;
-    let (other, is_in_time) = cx.maker(own, &resource)?;
+    let (other, is_in_time) = cx.provider(own, &resource)?;
     Some(ResourceProvider { name: format!("service {other}"), is_in_time })
 }

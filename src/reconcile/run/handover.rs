@@ -50,26 +50,26 @@ pub(super) fn negotiate(
     tried: &[Action],
     outlook_of: OutlookOf,
 ) -> Result<Blocked, Problem> {
-    let (name, lineup) = (scope.name(), &scope.cx.lineup);
+    let (name, queue) = (scope.name(), &scope.cx.queue);
     let remaining = plan.remaining(tried);
     let exchange = exchange(scope, plan, &remaining, outlook_of)?;
     // A giver goes before its taker, but a taker that has to pull does that first.
-    let first = exchange.givers(name).into_iter().chain(exchange.fetchers(name));
-    let first: Vec<String> = first.filter(|other| !lineup.has_run(other)).collect();
+    let first = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
+    let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
     // A run that has done something must report it, so it cannot be postponed.
-    if !first.is_empty() && tried.is_empty() && !lineup.is_impatient(name) {
+    if !first.is_empty() && tried.is_empty() && !queue.is_deadlocked(name) {
         log::debug!("{name} comes after {first:?}: something changes hands between them");
         for other in &first {
-            lineup.call(name, other);
+            queue.run_partner_next(name, other);
         }
         return Err(postpone(scope));
     }
     let mut impossible = checks::impossible(scope, plan, &remaining, &[])?;
-    impossible.extend(exchange.kept(name));
+    impossible.extend(exchange.blocked_givers(name));
     for taker in exchange.takers(name) {
         match still_busy(scope.cx, &taker) {
-            Some(busy) => impossible.extend(exchange.kept_from(name, &taker, &busy)),
-            None => lineup.call(name, &taker),
+            Some(busy) => impossible.extend(exchange.blocked_by_busy_taker(name, &taker, &busy)),
+            None => queue.run_partner_next(name, &taker),
         }
     }
     Ok(impossible)
@@ -85,17 +85,17 @@ pub(super) fn predict(
     outlook_of: OutlookOf,
 ) -> Result<Blocked, Problem> {
     let name = scope.name();
-    if scope.cx.supposes.get() {
+    if scope.cx.previews_partner.get() {
         return checks::impossible(
             scope,
             plan,
             &plan.actions,
-            &partners::of_others(scope.cx, name)?,
+            &partners::containers_of_others(scope.cx, name)?,
         );
     }
     let exchange = exchange(scope, plan, &plan.actions, outlook_of)?;
     let mut impossible = checks::impossible(scope, plan, &plan.actions, &exchange.given_to(name))?;
-    impossible.extend(exchange.kept(name));
+    impossible.extend(exchange.blocked_givers(name));
     Ok(impossible)
 }
 
@@ -108,7 +108,7 @@ fn exchange(
 ) -> Result<Exchange, Problem> {
     let (cx, name) = (scope.cx, scope.name());
     let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
-    if !changes || scope.is_rollback || !partners::has_others(cx, name) {
+    if !changes || scope.is_rollback || !partners::has_other_services(cx, name) {
         return Ok(Exchange::default());
     }
     let own =
@@ -125,7 +125,7 @@ fn exchange(
 
 /// Moves the run to a later place in this pass. The returned problem ends the run and is never shown.
 fn postpone(scope: RunScope<'_>) -> Problem {
-    scope.cx.lineup.put_off(scope.name());
+    scope.cx.queue.postpone(scope.name());
     Problem::interrupted()
 }
 

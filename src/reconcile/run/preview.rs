@@ -21,10 +21,10 @@ use crate::secrets;
 use crate::state::Record;
 
 /// Returns the report of what a run would do, and the images that it would pull.
-pub fn foresee(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<String>) {
+pub fn preview(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<String>) {
     let _secrets = secrets::SecretScope::open();
     secrets::know(of_service(service));
-    let report = match preview(RunScope::preview(cx, service)) {
+    let report = match try_preview(RunScope::preview(cx, service)) {
         Ok((report, _)) => report,
         Err(problem) => ServiceReport::stopped(service.name.as_str(), problem),
     };
@@ -34,7 +34,7 @@ pub fn foresee(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<Strin
 
 /// Predicts the run of a service for a partner in a handover.
 pub(super) fn outlook(cx: &Context<'_>, service: &Service) -> Outlook {
-    match preview(RunScope::preview(cx, service)) {
+    match try_preview(RunScope::preview(cx, service)) {
         Ok((report, made)) => Outlook { actions: report.actions, made },
         Err(problem) => {
             log::debug!("{}: {problem}", service.name.as_str());
@@ -53,7 +53,7 @@ pub fn resolve_only(scope: RunScope<'_>) -> Result<(Target, Record), Problem> {
 }
 
 /// Returns the report of a dry run, and the stacks from which it would create containers.
-fn preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Problem> {
+fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Problem> {
     let RunScope { cx, service, .. } = scope;
     if let Some(report) = pause::paused(cx, service)? {
         return Ok((report, Vec::new()));
@@ -63,13 +63,13 @@ fn preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Problem> 
     let observation = target.observe(scope, &record)?;
     let mut plan = Plan::new(scope, target, observation, &record)?;
 
-    let for_partner = cx.supposes.get();
+    let for_partner = cx.previews_partner.get();
     let skipped = backoff::skipped_images(scope, &record, &plan.actions, &plan.observation);
     plan.unavailable = lacking(cx.clients, &plan.actions, cx.disk_floor_bytes(), !for_partner);
     plan.unavailable.extend(skipped.all);
     plan.not_requested = skipped.in_backoff;
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;
-    plan.actions.retain(|action| for_partner || cx.siblings.is_first_to_remove(action));
+    plan.actions.retain(|action| for_partner || cx.shared_projects.is_first_to_remove(action));
 
     let impossible = handover::predict(scope, &plan, outlook)?;
     let checks = Checks::new(scope, &plan, &record, &[], impossible, &mut report);
@@ -84,7 +84,7 @@ fn preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Problem> 
     report.add_error(checks::denied_privileges(&plan.target, &record, &plan.actions));
     if !for_partner {
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
-        cx.foresee(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
+        cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
     report.notes.extend(notes(scope, &plan, &checks));
     report.gate = plan.gate.decision();
@@ -107,6 +107,6 @@ fn notes(scope: RunScope<'_>, plan: &Plan<'_>, checks: &Checks) -> Vec<String> {
     }
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
     let moving = if checks.may_move { &checks.moving } else { &Moving::Nothing };
-    notes.extend(worktree.foresee_files(scope.service, &stacks.used_paths(scope.top()), moving));
+    notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
     notes
 }

@@ -95,8 +95,8 @@ pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan<'_>) -> Seen {
 }
 
 fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
-    scope.cx.worktree.ownership().keepers(key).iter().any(|owner| owner != scope.name())
-        || scope.cx.siblings.is_claimed(key)
+    scope.cx.worktree.ownership().recorded_owners(key).iter().any(|owner| owner != scope.name())
+        || scope.cx.shared_projects.is_claimed(key)
 }
 
 fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {

@@ -189,7 +189,7 @@ impl Target {
 
     /// Finds the files of the stacks that are not yet as the target commit has them.
     pub(super) fn unmoved(&self, scope: RunScope<'_>) -> Result<Unmoved, Problem> {
-        scope.cx.worktree.held(scope.name(), self.stacks.paths())
+        scope.cx.worktree.unmoved(scope.name(), self.stacks.paths())
     }
 
     /// All direct and indirect dependencies of a compose service, also in other stacks.

@@ -51,7 +51,7 @@ impl Ownership {
 
     /// The services whose record has a compose service, in the order of the configuration.
     #[must_use]
-    pub fn keepers(&self, compose_service: &ServiceKey) -> &[String] {
+    pub fn recorded_owners(&self, compose_service: &ServiceKey) -> &[String] {
         self.kept.get(compose_service).map_or(&[], Vec::as_slice)
     }
 

@@ -1,5 +1,5 @@
 //! Git work of a sync: one renew at a time, past locks of a git that was killed, and past damage that
-//! the remote can make good. A plan has no keeper: it leaves all as it is.
+//! the remote can make good. A plan has no repository: it leaves all as it is.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::sys::lock::{Lock, LockError};
 
 /// Keeps the repository of a pass fit for work.
 #[derive(Clone, Copy)]
-pub struct Keeper<'a> {
+pub struct Repository<'a> {
     /// The repository.
     pub git: &'a Git<'a>,
     /// Tells how old a lock is.
@@ -35,7 +35,7 @@ pub struct Keeper<'a> {
 /// How long the git of a killed run may take to end after TERM: it removes its locks then.
 const LEFTOVER_PATIENCE: Duration = Duration::from_secs(10);
 
-impl Keeper<'_> {
+impl Repository<'_> {
     /// Takes the lock of the repository, which lies in its git directory and belongs to its owner. A
     /// git that a killed run left is ended, and what it left is removed or taken up.
     ///
@@ -52,7 +52,7 @@ impl Keeper<'_> {
         }
         if git::partial_checkout::exists(self.git) {
             // Where that fails, what is in the way is told once something is to move.
-            if let Err(problem) = self.work(&lock, git::partial_checkout::recover) {
+            if let Err(problem) = self.with_repair(&lock, git::partial_checkout::recover) {
                 log::debug!("{problem}");
             }
         }
@@ -80,7 +80,7 @@ impl Keeper<'_> {
     ///
     /// # Errors
     /// What the work says once neither a stale lock nor damage that can be mended stops it.
-    pub fn work<T>(
+    pub fn with_repair<T>(
         &self,
         _held: &Lock,
         mut work: impl FnMut(&Git<'_>) -> Result<T, Problem>,
@@ -93,13 +93,15 @@ impl Keeper<'_> {
     /// Does some work that only reads. The lock is taken if there is damage to mend.
     ///
     /// # Errors
-    /// As [`Keeper::work`].
-    pub fn reading<T>(
+    /// As [`Repository::work`].
+    pub fn read_with_repair<T>(
         &self,
         mut work: impl FnMut(&Git<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         match work(self.git) {
-            Err(problem) if problem.cause == Cause::GitCorrupt => self.work(&self.lock()?, work),
+            Err(problem) if problem.cause == Cause::GitCorrupt => {
+                self.with_repair(&self.lock()?, work)
+            }
             outcome => outcome,
         }
     }
@@ -122,7 +124,7 @@ impl Keeper<'_> {
 
 /// Damage as a plan tells it: the next sync mends what the remote still has.
 #[must_use]
-pub fn foretold(problem: Problem) -> Problem {
+pub fn with_repair_hint(problem: Problem) -> Problem {
     if problem.cause != Cause::GitCorrupt {
         return problem;
     }

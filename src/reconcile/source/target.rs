@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::repository::Keeper;
+use super::repository::Repository;
 use super::validate::{Listed, sound};
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
@@ -18,9 +18,9 @@ use crate::sys::lock::Lock;
 pub use super::open::{open, open_for_plan, open_or_clone};
 
 /// The commit that a pass works towards, and how the tree differs from it.
-pub struct Aim {
+pub struct TargetChoice {
     /// Where the tree stands before.
-    pub standing: TreePosition,
+    pub position: TreePosition,
     /// The commit.
     pub target: Commit,
     /// The differences, when they are known.
@@ -30,27 +30,27 @@ pub struct Aim {
     /// What the commit has, if it had to be looked at.
     pub listing: Listed,
     /// What to stay on if this cannot be reached.
-    ground: Option<Commit>,
+    fallback: Option<Commit>,
 }
 
-impl Aim {
+impl TargetChoice {
     /// To stay on what may be deployed already, and why.
     ///
     /// # Errors
     /// The reason itself, when there is no such commit.
-    pub fn stay(&self, refused: Problem) -> Result<Aim, Problem> {
-        Aim::staying(&self.standing, self.ground.as_ref(), refused)
+    pub fn stay(&self, refused: Problem) -> Result<TargetChoice, Problem> {
+        TargetChoice::staying(&self.position, self.fallback.as_ref(), refused)
     }
 
     fn staying(
-        standing: &TreePosition,
-        ground: Option<&Commit>,
+        position: &TreePosition,
+        fallback: Option<&Commit>,
         refused: Problem,
-    ) -> Result<Aim, Problem> {
-        let Some(target) = ground.cloned() else { return Err(refused) };
-        let (standing, ground) = (standing.clone(), ground.cloned());
+    ) -> Result<TargetChoice, Problem> {
+        let Some(target) = fallback.cloned() else { return Err(refused) };
+        let (position, fallback) = (position.clone(), fallback.cloned());
         let (differences, listing, refused) = (None, None, Some(refused));
-        Ok(Aim { standing, target, differences, refused, listing, ground })
+        Ok(TargetChoice { position, target, differences, refused, listing, fallback })
     }
 }
 
@@ -58,24 +58,25 @@ impl Aim {
 ///
 /// # Errors
 /// When it cannot be told where the tree stands, another branch is checked out, we are asked to
-/// stop; or as [`aim`].
-pub fn arrive(
+/// stop; or as [`choice`].
+pub fn fetch_and_choose(
     host: &Clients<'_>,
     config: &Config,
     state: &StateDir,
-    keeper: &Keeper<'_>,
+    repository: &Repository<'_>,
     lock: &Lock,
-) -> Result<(Aim, Option<Problem>), Problem> {
+) -> Result<(TargetChoice, Option<Problem>), Problem> {
     let repo = &config.repo;
     let (remote, branch) = (&repo.remote, &repo.branch);
-    let stands = || keeper.work(lock, |git| git::position::read(git, remote, branch));
-    let settled = settled(config, state, keeper.git);
+    let stands = || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
+    let settled = settled(config, state, repository.git);
     let was_settled = settled.is_some();
-    let mut standing = settled.map_or_else(stands, Ok)?;
-    let known = standing.upstream.as_ref();
+    let mut position = settled.map_or_else(stands, Ok)?;
+    let known = position.upstream.as_ref();
     let shared = host.fetched_meanwhile(config);
     let is_shared = shared.is_some();
-    let fetch = || keeper.work(lock, |git| git::fetch::if_changed(git, remote, branch, known));
+    let fetch =
+        || repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known));
     let news = shared.map_or_else(fetch, |outcome| outcome.map(|()| FetchOutcome::Fetched));
     if host.cancel.is_set() {
         return Err(Problem::interrupted());
@@ -84,33 +85,34 @@ pub fn arrive(
         host.note_fetch(config, news.as_ref().map(|_| ()).map_err(Problem::clone));
     }
     if news == Ok(FetchOutcome::Fetched) {
-        standing = stands()?;
+        position = stands()?;
     }
-    check_branch(keeper.git, &standing, branch)?;
-    let wanted = standing.upstream.as_ref().unwrap_or(&standing.head);
+    check_branch(repository.git, &position, branch)?;
+    let wanted = position.upstream.as_ref().unwrap_or(&position.head);
     // From where it stands a settled tree differs nowhere.
-    let nowhere = (was_settled && *wanted == standing.head).then(Vec::new);
-    let aim = keeper
-        .work(lock, |git| aim(config, state, git, &standing, wanted.clone(), nowhere.clone()))?;
+    let nowhere = (was_settled && *wanted == position.head).then(Vec::new);
+    let choice = repository.with_repair(lock, |git| {
+        choose(config, state, git, &position, wanted.clone(), nowhere.clone())
+    })?;
     // Where the tree stands in the end, for the next look: unkept, that costs a git process more.
-    let Commit { id, tree } = &aim.target;
+    let Commit { id, tree } = &choice.target;
     // What is kept is known to be sound.
-    let is_whole = aim.listing.as_ref().is_none_or(|listing| listing.is_whole());
-    let is_sound = is_whole && (aim.refused.is_none() || aim.target != *wanted);
-    if is_sound && let Err(problem) = commits::save_head(state, lock, &standing.head.id, (id, tree))
+    let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
+    let is_sound = is_whole && (choice.refused.is_none() || choice.target != *wanted);
+    if is_sound && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
     {
         log::debug!("{problem}");
     }
-    Ok((aim, news.err()))
+    Ok((choice, news.err()))
 }
 
 /// Writes down that a commit passed the rules, once the tree follows it. Once there were rules, they may
 /// come back.
-pub fn accepted(config: &Config, state: &StateDir, lock: &Lock, aim: &Aim) {
+pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &TargetChoice) {
     let follows_rules = has_rules(config) || commits::accepted(state).is_some();
     if follows_rules
-        && aim.refused.is_none()
-        && let Err(problem) = commits::save_accepted(state, lock, &aim.target.id)
+        && choice.refused.is_none()
+        && let Err(problem) = commits::save_accepted(state, lock, &choice.target.id)
     {
         log::warn!("{problem}");
     }
@@ -135,10 +137,10 @@ fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosit
 ///
 /// # Errors
 /// When git fails, or another branch, or none, is checked out.
-pub fn standing(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem> {
-    let standing = git::position::read(git, &config.repo.remote, &config.repo.branch)?;
-    check_branch(git, &standing, &config.repo.branch)?;
-    Ok(standing)
+pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem> {
+    let position = git::position::read(git, &config.repo.remote, &config.repo.branch)?;
+    check_branch(git, &position, &config.repo.branch)?;
+    Ok(position)
 }
 
 /// The wanted commit, unless it may not be deployed or something untracked is in its way: then the
@@ -147,45 +149,45 @@ pub fn standing(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem>
 ///
 /// # Errors
 /// When git fails, or the commit is refused and there is none that was accepted before.
-pub fn aim(
+pub fn choose(
     config: &Config,
     state: &StateDir,
     git: &Git<'_>,
-    standing: &TreePosition,
+    position: &TreePosition,
     wanted: Commit,
     known: Option<Vec<Move>>,
-) -> Result<Aim, Problem> {
+) -> Result<TargetChoice, Problem> {
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
-    let ground = ground(config, state, git, standing, accepted.as_deref())?;
+    let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
     if has_rules(config)
         && accepted.as_ref() != Some(&wanted.id)
         && let Err(problem) = may_deploy(config, git, &wanted, accepted.as_deref())
     {
-        return Aim::staying(standing, ground.as_ref(), problem);
+        return TargetChoice::staying(position, fallback.as_ref(), problem);
     }
     let listing = match sound(config, state, git, &wanted) {
         Err(problem) if problem.cause.owner() == Owner::Commit => {
-            return Aim::staying(standing, ground.as_ref(), problem);
+            return TargetChoice::staying(position, fallback.as_ref(), problem);
         }
         listed => listed?,
     };
     let differences = match known.map_or_else(|| git::differences::list(git, &wanted), Ok) {
         Err(problem) if problem.cause == Cause::Unmerged => {
-            return Aim::staying(standing, ground.as_ref(), problem);
+            return TargetChoice::staying(position, fallback.as_ref(), problem);
         }
         found => found?,
     };
     let moving: Vec<&Move> = differences.iter().collect();
     match git::in_the_way::check(git, &moving, &wanted) {
-        Ok(()) => Ok(Aim {
-            standing: standing.clone(),
+        Ok(()) => Ok(TargetChoice {
+            position: position.clone(),
             target: wanted,
             differences: Some(Rc::new(differences)),
             refused: None,
             listing,
-            ground,
+            fallback,
         }),
-        Err(problem) => Aim::staying(standing, ground.as_ref(), problem),
+        Err(problem) => TargetChoice::staying(position, fallback.as_ref(), problem),
     }
 }
 
@@ -196,14 +198,14 @@ fn has_rules(config: &Config) -> bool {
 
 /// The commit to stay on. Under rules not what happens to be checked out: a person, or a new clone, put
 /// it there and vouches for nothing, unless it was deployed before there were rules.
-fn ground(
+fn fallback_commit(
     config: &Config,
     state: &StateDir,
     git: &Git<'_>,
-    standing: &TreePosition,
+    position: &TreePosition,
     accepted: Option<&str>,
 ) -> Result<Option<Commit>, Problem> {
-    let head = &standing.head;
+    let head = &position.head;
     let deployed = |name: &str| state.record(name).is_ok_and(|record| record.commit == head.id);
     let vouched = || {
         config.services.iter().any(|service| deployed(service.name.as_str()))
@@ -253,10 +255,10 @@ pub fn incoming_config(host: &Clients<'_>, config: &Config) -> Result<Option<Vec
     };
     let state = StateDir::at(&config.state_dir);
     state.check()?;
-    let standing = git::position::read(&git, &config.repo.remote, &config.repo.branch)?;
-    let aim = aim(config, &state, &looked.git, &standing, looked.target.clone(), None)?;
+    let position = git::position::read(&git, &config.repo.remote, &config.repo.branch)?;
+    let choice = choose(config, &state, &looked.git, &position, looked.target.clone(), None)?;
     let path = path.to_string_lossy().into_owned();
-    let Some(incoming) = looked.git.content_at(&aim.target.id, &path)? else { return Ok(None) };
+    let Some(incoming) = looked.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
     Ok((incoming != present && git::tracked::list(&git)?.has(Path::new(&path))).then_some(incoming))
 }
@@ -269,11 +271,11 @@ pub fn config_path(config: &Config, git: &Git<'_>) -> Option<PathBuf> {
 }
 
 /// A tree with another branch checked out is somebody's work.
-fn check_branch(git: &Git<'_>, standing: &TreePosition, branch: &str) -> Result<(), Problem> {
-    if standing.branch == format!("refs/heads/{branch}") {
+fn check_branch(git: &Git<'_>, position: &TreePosition, branch: &str) -> Result<(), Problem> {
+    if position.branch == format!("refs/heads/{branch}") {
         return Ok(());
     }
-    let now = standing.branch.strip_prefix("refs/heads/").unwrap_or("no branch");
+    let now = position.branch.strip_prefix("refs/heads/").unwrap_or("no branch");
     Err(Problem::setup(
         Cause::OtherBranch,
         format!("{} has {now} checked out, not {branch}", git.top().display()),

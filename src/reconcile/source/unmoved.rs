@@ -26,7 +26,7 @@ impl Unmoved {
 
     /// What a container that is made now really mounts: of a held path the content it had.
     #[must_use]
-    pub fn in_force(
+    pub fn files_on_disk(
         &self,
         declared: &BTreeMap<String, String>,
         past: Option<&BTreeMap<String, String>>,
@@ -63,8 +63,8 @@ mod tests {
         let held = Unmoved(["a".to_owned(), "new".to_owned()].into());
         let declared = files(&[("a", "2"), ("b", "2"), ("new", "2")]);
         let past = files(&[("a", "1"), ("b", "1")]);
-        assert_eq!(held.in_force(&declared, Some(&past)), files(&[("a", "1"), ("b", "2")]));
-        assert_eq!(held.in_force(&declared, None), files(&[("b", "2")]));
-        assert_eq!(Unmoved::default().in_force(&declared, None), declared);
+        assert_eq!(held.files_on_disk(&declared, Some(&past)), files(&[("a", "1"), ("b", "2")]));
+        assert_eq!(held.files_on_disk(&declared, None), files(&[("b", "2")]));
+        assert_eq!(Unmoved::default().files_on_disk(&declared, None), declared);
     }
 }

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::rc::Rc;
 
 use super::path_owners::{Ownership, meets};
-use super::repository::Keeper;
-use super::target::{self, Aim, short};
+use super::repository::Repository;
+use super::target::{self, TargetChoice, short};
 use super::unmoved::Unmoved;
 use crate::config::{Config, Service};
 use crate::git::{self, Git, Move, Moves, SavedWork, TreePosition};
@@ -50,9 +50,9 @@ pub struct Worktree<'a> {
     /// The repository.
     pub git: &'a Git<'a>,
     /// Locks and repairs the repository. A plan has none and moves nothing.
-    pub keeper: Option<Keeper<'a>>,
+    pub repository: Option<Repository<'a>>,
     /// The target commit, and the position of the tree when the pass began.
-    pub aim: &'a Aim,
+    pub choice: &'a TargetChoice,
     position: RefCell<TreePosition>,
     ownership: RefCell<Ownership>,
     differences: RefCell<Option<Rc<Vec<Move>>>>,
@@ -65,8 +65,8 @@ impl<'a> Worktree<'a> {
         config: &'a Config,
         state: &'a StateDir,
         git: &'a Git<'a>,
-        keeper: Option<Keeper<'a>>,
-        aim: &'a Aim,
+        repository: Option<Repository<'a>>,
+        choice: &'a TargetChoice,
     ) -> Worktree<'a> {
         let in_repo = target::config_path(config, git);
         let ownership =
@@ -76,11 +76,11 @@ impl<'a> Worktree<'a> {
             config,
             state,
             git,
-            keeper,
-            aim,
-            position: RefCell::new(aim.standing.clone()),
+            repository,
+            choice,
+            position: RefCell::new(choice.position.clone()),
             ownership: RefCell::new(ownership),
-            differences: RefCell::new(aim.differences.clone()),
+            differences: RefCell::new(choice.differences.clone()),
         }
     }
 
@@ -109,7 +109,7 @@ impl<'a> Worktree<'a> {
         if self.only_observes() && !config_moves {
             return Ok(false);
         }
-        let behind = self.position.borrow().head != self.aim.target;
+        let behind = self.position.borrow().head != self.choice.target;
         if behind || !moving.is_empty() {
             let put_aside = self.move_tree(self.git, &moving, &held)?;
             self.tell_aside(lock, self.git, put_aside, None);
@@ -127,7 +127,7 @@ impl<'a> Worktree<'a> {
     ///
     /// # Errors
     /// When git fails.
-    pub fn held(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
+    pub fn unmoved(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
         self.ownership.borrow_mut().add(service, paths);
         let ownership = self.ownership.borrow();
         let uses =
@@ -161,18 +161,19 @@ impl<'a> Worktree<'a> {
         if moving.is_empty() && large.is_empty() {
             return Ok(());
         }
-        let Some(keeper) = &self.keeper else { return Ok(()) };
-        let lock = keeper.lock()?;
+        let Some(repository) = &self.repository else { return Ok(()) };
+        let lock = repository.lock()?;
         // Files and containers change together.
         if !self.clients.stop.may_change() {
             return Err(Problem::interrupted());
         }
         if !moving.is_empty() {
-            let put_aside = keeper.work(&lock, |git| self.move_tree(git, &moving, &held))?;
+            let put_aside =
+                repository.with_repair(&lock, |git| self.move_tree(git, &moving, &held))?;
             self.tell_aside(&lock, self.git, put_aside, Some(used));
         }
         if !large.is_empty() {
-            keeper.work(&lock, |git| git::lfs::fill_pointers(git, large))?;
+            repository.with_repair(&lock, |git| git::lfs::fill_pointers(git, large))?;
         }
         Ok(())
     }
@@ -194,7 +195,7 @@ impl<'a> Worktree<'a> {
         paths: &BTreeSet<String>,
         commit: &str,
     ) -> Result<(), Problem> {
-        let Some(keeper) = &self.keeper else { return Ok(()) };
+        let Some(repository) = &self.repository else { return Ok(()) };
         let Some(target) = self.git.commit(commit)? else {
             return Err(Problem::setup(
                 Cause::CommitGone,
@@ -218,19 +219,19 @@ impl<'a> Worktree<'a> {
         if moving.is_empty() {
             return Ok(());
         }
-        let lock = keeper.lock()?;
-        let standing = self.position();
+        let lock = repository.lock()?;
+        let position = self.position();
         let save_as = self.save_as();
         let count = moving.len();
         let moves = Moves {
-            from: &standing,
+            from: &position,
             target: &target,
             moving,
             staying: Vec::new(),
             save_as: &save_as,
         };
         *self.differences.borrow_mut() = None;
-        let put_aside = keeper.work(&lock, |git| git::checkout::go_back(git, &moves))?;
+        let put_aside = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
         self.tell_aside(&lock, self.git, put_aside, None);
         let paths = if count == 1 { "path" } else { "paths" };
         log::info!("moved {count} {paths} back to {}", short(commit));
@@ -241,9 +242,10 @@ impl<'a> Worktree<'a> {
 
     /// After a checkout of this pass that was cut off the tree is looked at anew.
     fn take_up_checkout(&self) -> Result<(), Problem> {
-        if let Some(keeper) = self.keeper.filter(|keeper| git::partial_checkout::exists(keeper.git))
+        if let Some(repository) =
+            self.repository.filter(|repository| git::partial_checkout::exists(repository.git))
         {
-            drop(keeper.lock()?);
+            drop(repository.lock()?);
             *self.differences.borrow_mut() = None;
         }
         Ok(())
@@ -268,12 +270,12 @@ impl<'a> Worktree<'a> {
         *self.differences.borrow_mut() = None;
         let save_as = self.save_as();
         let count = moving.len();
-        let standing = self.position();
+        let position = self.position();
         let put_aside = git::checkout::follow(
             git,
             &Moves {
-                from: &standing,
-                target: &self.aim.target,
+                from: &position,
+                target: &self.choice.target,
                 moving: moving.to_vec(),
                 staying: held.to_vec(),
                 save_as: &save_as,
@@ -281,16 +283,17 @@ impl<'a> Worktree<'a> {
         )?;
         if count > 0 {
             let paths = if count == 1 { "path" } else { "paths" };
-            log::info!("moved {count} {paths} to {}", short(&self.aim.target.id));
+            log::info!("moved {count} {paths} to {}", short(&self.choice.target.id));
         } else {
             // Only the branch moved: what differed still does, or it is looked at again.
             let taught: Option<Vec<Move>> =
                 held.iter().map(|change| change.after_index_update()).collect();
             *self.differences.borrow_mut() = taught.map(Rc::new);
         }
-        let mut standing = self.position.borrow_mut();
-        if standing.head != self.aim.target {
-            standing.before = Some(std::mem::replace(&mut standing.head, self.aim.target.clone()));
+        let mut position = self.position.borrow_mut();
+        if position.head != self.choice.target {
+            position.before =
+                Some(std::mem::replace(&mut position.head, self.choice.target.clone()));
         }
         Ok(put_aside)
     }
@@ -300,7 +303,7 @@ impl<'a> Worktree<'a> {
         if let Some(known) = self.differences.borrow().as_ref() {
             return Ok(Rc::clone(known));
         }
-        let found = Rc::new(git::differences::list(self.git, &self.aim.target)?);
+        let found = Rc::new(git::differences::list(self.git, &self.choice.target)?);
         *self.differences.borrow_mut() = Some(Rc::clone(&found));
         Ok(found)
     }

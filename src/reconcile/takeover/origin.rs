@@ -120,7 +120,7 @@ impl Origin {
         let compose = cx.clients.compose()?;
         let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
         let aimed = (commit, None, cx.services());
-        let resolver = Resolver::new(cx.git, cx.worktree.keeper, aimed, &compose, temp, skip);
+        let resolver = Resolver::new(cx.git, cx.worktree.repository, aimed, &compose, temp, skip);
         resolver.learn(&stack.resolved);
         let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
         let stack = Stack { spec: stack.spec.clone(), resolved, in_force: BTreeSet::new() };

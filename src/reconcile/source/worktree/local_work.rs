@@ -15,7 +15,7 @@ use crate::sys::lock::Lock;
 impl Worktree<'_> {
     /// What a sync would put aside of that which no service uses.
     #[must_use]
-    pub fn foresee_branch(&self) -> Vec<String> {
+    pub fn unowned_local_work_notes(&self) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         if self.only_observes() {
             return Vec::new();
@@ -26,7 +26,7 @@ impl Worktree<'_> {
 
     /// What a sync would put aside when it moves the files of a service.
     #[must_use]
-    pub fn foresee_files(
+    pub fn local_work_notes(
         &self,
         service: &Service,
         used: &UsedPaths,
@@ -42,10 +42,10 @@ impl Worktree<'_> {
     }
 
     fn foretell_aside(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
-        let standing = self.position.borrow();
+        let position = self.position.borrow();
         let moves = Moves {
-            from: &standing,
-            target: &self.aim.target,
+            from: &position,
+            target: &self.choice.target,
             moving,
             staying: Vec::new(),
             save_as: "",

@@ -8,13 +8,13 @@ use crate::config::Service;
 
 /// What is known in one pass.
 #[derive(Debug, Default)]
-pub struct Lineup {
+pub struct RunQueue {
     /// The services of this pass that have not run.
     to_come: RefCell<BTreeSet<String>>,
     /// Those that have.
     ran: RefCell<BTreeSet<String>>,
     /// Who was put off behind others, and who is not again: they wait for each other.
-    put_off: RefCell<BTreeSet<String>>,
+    postponed: RefCell<BTreeSet<String>>,
     impatient: RefCell<BTreeSet<String>>,
     /// Between whom something changes hands: each waits for a run of the other that is under way.
     partners: RefCell<BTreeSet<String>>,
@@ -62,16 +62,16 @@ fn in_turn<T>(count: usize, mut run: impl FnMut(usize, bool) -> (Turn<T>, Vec<us
     done.into_values().collect()
 }
 
-impl Lineup {
+impl RunQueue {
     /// Runs services in their order, each after those that it needs, and whoever of `others` is called.
     /// The results are in the order of the services, up to where `run` has none.
-    pub fn take<T>(
+    pub fn run_all<T>(
         &self,
         services: &[&Service],
         others: &[&Service],
         mut run: impl FnMut(&Service) -> Option<T>,
     ) -> Vec<T> {
-        self.expect(services);
+        self.set_pending(services);
         let all: Vec<&Service> = services.iter().chain(others).copied().collect();
         in_turn(services.len(), |index, waits_no_more| {
             let service = all[index];
@@ -85,7 +85,7 @@ impl Lineup {
                 called.filter_map(|name| all.iter().position(|one| one.name.as_str() == name));
             let turn = match result {
                 None => Turn::End,
-                Some(_) if self.put_off.borrow_mut().remove(name) => Turn::Later,
+                Some(_) if self.postponed.borrow_mut().remove(name) => Turn::Later,
                 Some(result) => {
                     self.to_come.borrow_mut().remove(name);
                     self.ran.borrow_mut().insert(name.to_owned());
@@ -97,30 +97,30 @@ impl Lineup {
     }
 
     /// Enters the services of a pass.
-    pub fn expect(&self, services: &[&Service]) {
+    pub fn set_pending(&self, services: &[&Service]) {
         self.to_come.replace(services.iter().map(|one| one.name.to_string()).collect());
     }
 
     /// Puts the run of a service off behind that of another.
-    pub fn put_off(&self, name: &str) {
-        self.put_off.borrow_mut().insert(name.to_owned());
+    pub fn postpone(&self, name: &str) {
+        self.postponed.borrow_mut().insert(name.to_owned());
     }
 
     /// Whether a run was put off: nothing came of it.
     #[must_use]
-    pub fn is_put_off(&self, name: &str) -> bool {
-        self.put_off.borrow().contains(name)
+    pub fn is_postponed(&self, name: &str) -> bool {
+        self.postponed.borrow().contains(name)
     }
 
     /// Lets the partner of a service have its turn next, unless it has had one.
-    pub fn call(&self, name: &str, partner: &str) {
+    pub fn run_partner_next(&self, name: &str, partner: &str) {
         self.called.borrow_mut().push(partner.to_owned());
         self.partners.borrow_mut().extend([name.to_owned(), partner.to_owned()]);
     }
 
     /// Whether the run that is under way has let somebody else have the next turn.
     #[must_use]
-    pub fn has_called(&self) -> bool {
+    pub fn has_queued_partner(&self) -> bool {
         !self.called.borrow().is_empty()
     }
 
@@ -132,7 +132,7 @@ impl Lineup {
 
     /// Whether a service of this pass has its turn still before it.
     #[must_use]
-    pub fn is_to_come(&self, name: &str) -> bool {
+    pub fn is_pending(&self, name: &str) -> bool {
         self.to_come.borrow().contains(name)
     }
 
@@ -144,7 +144,7 @@ impl Lineup {
 
     /// Whether a service was put off and could not be again: whom it waits for waits for it.
     #[must_use]
-    pub fn is_impatient(&self, name: &str) -> bool {
+    pub fn is_deadlocked(&self, name: &str) -> bool {
         self.impatient.borrow().contains(name)
     }
 }
