@@ -15,7 +15,7 @@ use crate::git::{Commit, Git};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::report::{Commits, Report};
-use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::stack::Stack;
 use crate::state::StateDir;
@@ -62,13 +62,17 @@ impl<'a> Context<'a> {
         let Worktree { clients, config, state, git, repository, choice, .. } = worktree;
         let temp = repository.map_or_else(sys::trust::temp_dir, |_| state.temp());
         let skip = config.state_dir.clone();
-        let aimed = (&choice.target, choice.listing.clone(), &config.services[..]);
+        let revision = Revision {
+            commit: &choice.target,
+            listing: choice.listing.clone(),
+            services: &config.services,
+        };
         Context {
             clients,
             state: state.clone(),
             git,
             target: &choice.target,
-            resolver: Resolver::new(git, repository, aimed, compose, temp, skip),
+            resolver: Resolver::new(git, repository, revision, compose, temp, skip),
             shared_projects: SharedProjects::default(),
             providers: Providers::default(),
             queue: RunQueue::default(),

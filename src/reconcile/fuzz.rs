@@ -1,10 +1,8 @@
-//! The readers of compose files, of compose's models and of links, for `tests/fuzz`: whoever can push wrote
-//! them. Runs no compose.
+//! Fuzz targets for compose files, models and links, all of which anybody with push access
+//! controls. Used by `tests/fuzz`. Never runs compose.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-
-use serde_json::Value;
 
 use crate::decide::plan::Policy;
 use crate::decide::waves::waves;
@@ -17,7 +15,7 @@ use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::variables::{for_compose, hidden};
 use crate::reconcile::model::{Model, difference, mounts, parse};
 use crate::reconcile::resolve::export::links::Links;
-use crate::reconcile::resolve::export::selection::Wanted;
+use crate::reconcile::resolve::export::selection::Selection;
 use crate::reconcile::resolve::profiles;
 use crate::reconcile::resolve::referenced_files::{Variables, mounted, named_files};
 use crate::reconcile::resolve::unset_variables::unset_variables;
@@ -72,8 +70,8 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
 ];
 
-/// What is read of a model as a whole and of each service. No path that git is asked for leaves the tree, and
-/// who depends on whom comes in some order.
+/// Reads a model and each of its services. Checks that no path for git leaves the tree, and that
+/// the waves cover all services.
 fn model(input: &[u8]) -> Option<u64> {
     let value = parse::read(input, str::to_owned).ok()?;
     let (model, top) = (Model::new(&value), Path::new("/srv/shop"));
@@ -84,13 +82,14 @@ fn model(input: &[u8]) -> Option<u64> {
     let names: BTreeSet<String> = model.services().map(|(name, _)| name.clone()).collect();
     let order = waves(&names, &model.depends_on());
     assert_eq!(order.iter().map(BTreeSet::len).sum::<usize>(), names.len(), "each has its turn");
-    let of_service = |(name, service): (&String, &Value)| {
+    let mut services = Vec::new();
+    for (name, service) in model.services() {
         let desired = model.desired(name, service, Policy::default(), &BTreeMap::new(), top);
         let ports: Vec<u16> = published(service).collect();
         let networks = (model.networks_of(name), model.external("networks", service));
-        (desired, ports, networks, fixes_an_address(model, name), model.longest_stop(&[name]))
-    };
-    let services: Vec<_> = model.services().map(of_service).collect();
+        let has_fixed_address = fixes_an_address(model, name);
+        services.push((desired, ports, networks, has_fixed_address, model.longest_stop(&[name])));
+    }
     let (given, variables) = for_compose(&value);
     assert_eq!(variables.len(), hidden(&value).count(), "each value goes to compose by itself");
     let first: Vec<&str> = names.iter().take(2).map(String::as_str).collect();
@@ -103,46 +102,50 @@ fn model(input: &[u8]) -> Option<u64> {
     seen(&(all, order, services, variables, whole))
 }
 
-/// A compose file that is its own env file, and what compose says of its variables.
+/// Reads the input as a compose file, as its env file, and as the warnings of compose.
 fn compose_file(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let variables: Variables = assignments(&text).into_iter().map(|a| (a.key, a.value)).collect();
     let here = Path::new("/srv/shop");
     let files = named_files(&text, &[here], &variables);
     assert!(files.iter().all(|path| path.is_absolute()), "{files:?}");
-    let mut wanted = Wanted::default();
-    wanted.learn(&text);
-    let meant: Vec<bool> = text.lines().map(|line| wanted.may_mean(line)).collect();
+    let mut selection = Selection::default();
+    selection.add_names(&text);
+    let meant: Vec<bool> = text.lines().map(|line| selection.includes(line)).collect();
     let env_files = [(PathBuf::from("/srv/shop/.env"), text.to_string())];
     let unset = unset_variables(&text, &env_files);
     let shows_all = profiles::shows_all(input);
     if files.is_empty() { None } else { seen(&(files, meant, unset, shows_all)) }
 }
 
-/// Lines of `PATH -> TEXT`: a path that is said to stay in the tree does, and has no link on its way.
+/// Reads lines of `PATH -> TARGET`. Checks that a path reported as inside the tree is inside and
+/// passes through no link.
 fn links(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let [top, copy, space] = ["/srv/shop", "/copy", "/space"].map(Path::new);
-    let mut links = Links::between(top, copy, space);
-    let lines = text.lines().filter_map(|line| line.split_once(" -> "));
-    let is_path = |path: &str| !path.is_empty() && is_plain(Path::new(path));
-    let lines: Vec<_> = lines.filter(|(path, _)| is_path(path)).collect();
-    let there_may_be = |(path, said): &&(&str, &str)| path.len().max(said.len()) < PATH_BYTES_MAX;
-    for (path, said) in lines.iter().filter(there_may_be) {
-        links.add(path, Path::new(said));
+    let mut links = Links::new(top, copy, space);
+    let mut paths = Vec::new();
+    for (path, target) in text.lines().filter_map(|line| line.split_once(" -> ")) {
+        if path.is_empty() || !is_plain(Path::new(path)) {
+            continue;
+        }
+        paths.push(path);
+        if path.len().max(target.len()) < PATH_BYTES_MAX {
+            links.add(path, Path::new(target));
+        }
     }
     let known: BTreeSet<PathBuf> = links.all().map(Path::to_path_buf).collect();
-    let follow = |(path, _): &(&str, &str)| {
+    let mut found = Vec::new();
+    for path in paths {
         let real = links.inside(Path::new(path));
         if let Ok(real) = &real {
             assert!(is_plain(real) && !real.starts_with(".git"), "{path} leads to {real:?}");
-            let is_short = |above: &&Path| above.as_os_str().len() < PATH_BYTES_MAX;
-            let mut above = real.ancestors().filter(is_short);
+            let mut above =
+                real.ancestors().filter(|above| above.as_os_str().len() < PATH_BYTES_MAX);
             let link = above.find(|above| known.contains(*above));
             assert_eq!(link, None, "a link on the way of {path}");
         }
-        (real, links.behind(Path::new(path)))
-    };
-    let found: Vec<_> = lines.iter().map(follow).collect();
+        found.push((real, links.trace(Path::new(path))));
+    }
     if found.iter().any(|(real, _)| real.is_ok()) { seen(&found) } else { None }
 }

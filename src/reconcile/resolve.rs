@@ -1,5 +1,5 @@
-//! From a commit to models: every stack is resolved by compose itself, out of an export of the
-//! target, and the answer is kept until anything it depends on changes.
+//! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
+//! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
 pub mod env_file;
 pub mod export;
@@ -33,17 +33,27 @@ use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir};
 use crate::sys::sha256::sha256;
 use env_file::{Env, PrivateCopy};
-use export::selection::Wanted;
+use export::selection::Selection;
 use export::{Export, Opened};
 use profiles::may_hide_services;
 use spec::{DEADLINE, StackSpec};
 use unset_variables::unset_variables;
 
-/// Which version of this file made an answer: what it takes from one has changed.
+/// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
 const FORMAT: u32 = 3;
 
-/// A model as compose prints it, and what it warned about.
-type Answer = Result<(Vec<u8>, String), Problem>;
+/// The model and the warnings that `docker compose config` printed.
+type ConfigOutput = Result<(Vec<u8>, String), Problem>;
+
+/// The commit that a [`Resolver`] works on.
+pub struct Revision<'a> {
+    /// The commit.
+    pub commit: &'a Commit,
+    /// The files of the commit, if they have been listed already.
+    pub listing: Option<Rc<Listing>>,
+    /// The services whose stacks may be resolved.
+    pub services: &'a [Service],
+}
 
 /// Resolves stacks of one target commit.
 pub struct Resolver<'a> {
@@ -52,7 +62,7 @@ pub struct Resolver<'a> {
     target: &'a Commit,
     pub(super) compose: &'a Compose<'a>,
     temp: PathBuf,
-    skip: PathBuf,
+    state_dir: PathBuf,
     export: OnceCell<Export>,
     listing: Option<Rc<Listing>>,
     services: &'a [Service],
@@ -60,17 +70,18 @@ pub struct Resolver<'a> {
 }
 
 impl<'a> Resolver<'a> {
-    /// A resolver for `target`, which has what `listing` says, if that is known, and `services`. Temporary
-    /// files go below `temp`; `skip` is the state directory. With a repository, damage met on the way is mended.
+    /// Creates a resolver that writes its temporary files below `temp`. With a `repository`, it
+    /// repairs damage that it meets during the export.
     #[must_use]
     pub fn new(
         git: &'a Git<'a>,
         repository: Option<Repository<'a>>,
-        (target, listing, services): (&'a Commit, Option<Rc<Listing>>, &'a [Service]),
+        revision: Revision<'a>,
         compose: &'a Compose<'a>,
         temp: PathBuf,
-        skip: PathBuf,
+        state_dir: PathBuf,
     ) -> Resolver<'a> {
+        let Revision { commit: target, listing, services } = revision;
         let (export, version) = (OnceCell::new(), OnceCell::new());
         Resolver {
             git,
@@ -78,7 +89,7 @@ impl<'a> Resolver<'a> {
             target,
             compose,
             temp,
-            skip,
+            state_dir,
             export,
             listing,
             services,
@@ -92,20 +103,20 @@ impl<'a> Resolver<'a> {
         self.git
     }
 
-    /// Where temporary files go.
+    /// The folder for temporary files.
     #[must_use]
     pub fn temp(&self) -> &Path {
         &self.temp
     }
 
-    /// Learns the version of compose from an earlier answer, if that was made by the same one.
-    pub fn learn(&self, earlier: &Resolved) {
+    /// Takes the version of compose from an earlier result of the same executable.
+    pub fn reuse_version(&self, earlier: &Resolved) {
         if earlier.compose == self.compose.executable() {
             self.version.get_or_init(|| earlier.compose_version.clone());
         }
     }
 
-    /// What the cache must have been made for to be good.
+    /// The cache key of a stack. It is stored, so its text must not change.
     #[must_use]
     pub fn key(&self, spec: &StackSpec, env: &Env) -> String {
         let parts = [
@@ -120,7 +131,8 @@ impl<'a> Resolver<'a> {
         sha256(&format!("({}) {env_hash} {env_names}{more}", parts.join(", ")))
     }
 
-    /// Names beside the compose file that may be optional env files: one that appears is read.
+    /// The names of possible env files beside the compose file. They are part of the cache key
+    /// because compose reads an optional env file as soon as it appears.
     fn env_names(&self, spec: &StackSpec) -> BTreeSet<String> {
         let folder = self.git.top().join(spec.folder());
         let names = fs::read_dir(folder).into_iter().flatten().flatten();
@@ -133,7 +145,7 @@ impl<'a> Resolver<'a> {
     /// Resolves one stack with compose.
     ///
     /// # Errors
-    /// When the target cannot be laid out or compose cannot resolve it.
+    /// The target cannot be exported, or compose cannot resolve it.
     pub fn resolve(
         &self,
         spec: &StackSpec,
@@ -146,44 +158,42 @@ impl<'a> Resolver<'a> {
         let scope = self.scope(export, spec, copy.as_ref().map(PrivateCopy::path))?;
         self.refuse_special_files(export, spec, &scope)?;
         let watch = export.watch();
-        let (compose_version, answer) = self.version_and_config(&scope);
-        // First of all: something else in its place was asked in vain, and does not say why.
+        let (compose_version, output) = self.version_and_config(&scope);
+        // This error comes first: if the program is not compose, its other output explains nothing.
         let compose_version = compose_version?;
         let opened = match watch.and_then(|watch| watch.opened()) {
-            Ok(opened) => export.sort(&opened),
+            Ok(opened) => export.classify(&opened),
             Err(cause) => {
-                log::debug!("cannot see what compose reads ({cause}): taking all it may read");
-                export.anything_readable()
+                log::debug!("cannot watch which files compose reads ({cause}): assuming all");
+                export.possible_inputs()
             }
         };
-        let said = answer.as_ref().err().map_or("", |problem| problem.message.as_str());
-        if let Some(problem) = export.links().left(&opened.leaving, said) {
+        let message = output.as_ref().err().map_or("", |problem| problem.message.as_str());
+        if let Some(problem) = export.links().escape_problem(&opened.escaping, message) {
             return Err(problem);
         }
-        if export.bring_named(self.git, said)? {
+        if export.write_missing_files(self.git, message)? {
             return self.resolve(spec, env, now);
         }
-        let (text, warnings) = answer.map_err(|problem| {
+        let (text, warnings) = output.map_err(|problem| {
             let texts = self.env_texts(export, spec, env, &opened);
-            unresolved(problem, export, (env, copy.as_ref()), &opened, &texts)
+            explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
-        let mut model = Self::relocate(export, &text)?;
+        let mut model = parse::read(&text, |text| export.surroundings().to_host_in_model(text))?;
         let more = variables::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
         let warnings = format!("{warnings}\n{more}");
-        let read = Model::new(&model);
-        let active = read.services().map(|(name, _)| name.as_str());
-        refuse_private(read, active, &StateDir::at(&self.skip))?;
-        let mounted = Model::new(&model).all_mounted(self.git.top());
-        let behind = export.behind(&mounted);
+        let view = Model::new(&model);
+        let active = view.services().map(|(name, _)| name.as_str());
+        refuse_private(view, active, &StateDir::at(&self.state_dir))?;
+        let mounted = view.all_mounted(self.git.top());
+        let behind = export.link_chains(&mounted);
         let mounted: BTreeSet<&String> = mounted.iter().chain(behind.values().flatten()).collect();
-        export.brings(self.git, opened.tracked.iter())?;
+        export.check_inputs(self.git, opened.tracked.iter())?;
         let remote = self.repository.map(|repository| repository.remote);
-        let large = export.brings_mounted(self.git, remote, mounted.iter().copied())?;
-        let named = self.named(export, spec, env, &opened);
+        let large = export.prepare_mounts(self.git, remote, mounted.iter().copied())?;
+        let named = self.named_files(export, spec, env, &opened);
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let services = self.services(&scope, &model)?;
-        let object = |path: &String| export.object(path).map(|oid| (path.clone(), oid.to_owned()));
-        let content = |path: &String| Some((path.clone(), export.mounted(path)?));
         let texts = self.env_texts(export, spec, env, &opened);
         Ok(Resolved {
             key,
@@ -192,15 +202,15 @@ impl<'a> Resolver<'a> {
             services,
             compose_version,
             compose: self.compose.executable(),
-            tracked: opened.tracked.iter().filter_map(object).collect(),
+            tracked: export.object_ids(&opened.tracked),
             untracked: self.stamps(export, spec, env, &opened, &model),
             submodules: export.submodules_of(opened.tracked.iter().chain(mounted.iter().copied())),
             large,
-            sources: mounted.into_iter().filter_map(content).collect(),
+            sources: export.mount_ids(&mounted),
             behind: Some(behind),
-            named: Some(export.objects_of(spec, &named)),
+            named: Some(export.input_ids(spec, &named)),
             reached: None,
-            linked: self.linked(export, Model::new(&model)),
+            linked: self.linked_paths(export, view),
             secrets: secrets::in_model(&model, &texts),
             warnings: unset_variables(&warnings, &texts),
             env_sha256: env.sha256().map(str::to_owned),
@@ -216,7 +226,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// The target laid out in a private folder, once a pass.
+    /// The export of the target, created on first use.
     ///
     /// # Errors
     /// As [`Export::make`].
@@ -225,8 +235,15 @@ impl<'a> Resolver<'a> {
             return Ok(export);
         }
         let make = |git: &Git<'_>| {
-            let wanted = Wanted::by(self.services, &git.top().join(git.base()));
-            Export::make(git, self.target, self.listing.clone(), wanted, &self.temp, &self.skip)
+            let selection = Selection::for_services(self.services, &git.top().join(git.base()));
+            Export::make(
+                git,
+                self.target,
+                self.listing.clone(),
+                selection,
+                &self.temp,
+                &self.state_dir,
+            )
         };
         let export = match &self.repository {
             Some(repository) => repository.read_with_repair(make)?,
@@ -235,24 +252,24 @@ impl<'a> Resolver<'a> {
         Ok(self.export.get_or_init(|| export))
     }
 
-    /// What compose makes of a stack, and its version: once for an executable, and then at the same
-    /// time, since each starts a process that takes longer than all we do around it.
-    fn version_and_config(&self, scope: &Scope) -> (Result<String, Problem>, Answer) {
+    /// Runs `docker compose config`, and `docker compose version` unless the version is known. They
+    /// run in parallel because each process takes longer than all the rest of resolving.
+    fn version_and_config(&self, scope: &Scope) -> (Result<String, Problem>, ConfigOutput) {
         let compose = self.compose;
-        let config = || compose.config(scope, DEADLINE);
         if let Some(version) = self.version.get() {
-            return (Ok(version.clone()), config());
+            return (Ok(version.clone()), compose.config(scope, DEADLINE));
         }
-        let (version, answer) = std::thread::scope(|threads| {
+        let (version, output) = std::thread::scope(|threads| {
             let version = threads.spawn(|| compose.version());
-            let answer = config();
-            // A thread that panicked is asked again, here.
-            (version.join().unwrap_or_else(|_| compose.version()), answer)
+            let output = compose.config(scope, DEADLINE);
+            // If the thread panicked, ask again on this one.
+            (version.join().unwrap_or_else(|_| compose.version()), output)
         });
         let version = version.map(|version| self.version.get_or_init(|| version).clone());
-        (version, answer)
+        (version, output)
     }
 
+    /// Checks that the files of a stack are usable, and returns the arguments for compose.
     pub(super) fn scope(
         &self,
         export: &Export,
@@ -262,7 +279,7 @@ impl<'a> Resolver<'a> {
         let directory = export.root().join(spec.folder());
         let names: Vec<String> =
             spec.files.iter().map(|file| file.to_string_lossy().into_owned()).collect();
-        export.brings(self.git, names.iter())?;
+        export.check_inputs(self.git, names.iter())?;
         for file in &spec.files {
             export.links().inside(file)?;
             if !export.root().join(file).is_file() {
@@ -273,42 +290,41 @@ impl<'a> Resolver<'a> {
                 ));
             }
         }
-        // Naming any env file turns compose's own `.env` off, so it is named first. Without one compose
-        // reads it by itself.
+        // Passing any env file stops compose from reading `.env` by itself, so that is passed too.
         export.links().inside(&spec.folder().join(".env"))?;
-        let own = Some(directory.join(".env")).filter(|own| own.is_file());
-        let own_and = |copy: &Path| own.into_iter().chain([copy.to_path_buf()]).collect();
+        let mut env_files = Vec::new();
+        if let Some(copy) = env_copy {
+            env_files.extend(Some(directory.join(".env")).filter(|dotenv| dotenv.is_file()));
+            env_files.push(copy.to_path_buf());
+        }
         Ok(Scope {
             project: spec.project.clone(),
             files: spec.files.iter().map(|file| export.root().join(file)).collect(),
-            env_files: env_copy.map_or_else(Vec::new, own_and),
+            env_files,
             profiles: spec.profiles.clone(),
             pwd: Some(spec.folder_in(self.git.top())),
             directory,
             variables: BTreeMap::new(),
         })
     }
-
-    /// Gives the model the paths of this host.
-    fn relocate(export: &Export, text: &[u8]) -> Result<Value, Problem> {
-        parse::read(text, |text| export.around().real_in_model(text))
-    }
 }
 
-/// Turns a complaint of compose into one about the real files, without the values in the `texts` of env files.
-fn unresolved(
+/// Rewrites an error of compose to name the real files, and hides the values of the env `texts`.
+fn explain_failure(
     problem: Problem,
     export: &Export,
-    (env, copy): (&Env, Option<&PrivateCopy>),
+    env: &Env,
+    copy: Option<&PrivateCopy>,
     opened: &Opened,
     texts: &[(PathBuf, String)],
 ) -> Problem {
     if let Some(unsupported) = export.unsupported_in(&problem.message) {
-        return export.why(&unsupported);
+        return export.explain(&unsupported);
     }
-    let message = export.around().real(&problem.message);
-    let resolution = export.around().real(&problem.resolution);
-    let problem = env.blame(copy, problem.with_message(message).with_resolution(resolution));
-    let hidden = secrets::of_compose(&problem.message, texts, &export.written(opened));
+    let message = export.surroundings().to_host(&problem.message);
+    let resolution = export.surroundings().to_host(&problem.resolution);
+    let problem =
+        env.attribute_to_original(copy, problem.with_message(message).with_resolution(resolution));
+    let hidden = secrets::hide_in_error(&problem.message, texts, &export.compose_text(opened));
     problem.with_message(hidden)
 }

@@ -104,7 +104,7 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     let directory = stack.folder(&apply.top);
     let files = stack.files(&apply.top);
     let all_exist = files.iter().all(|file| file.is_file());
-    if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.stays() {
+    if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
         return None;
     }
     // Naming any env file turns compose's own `.env` off.
@@ -203,7 +203,7 @@ pub(super) fn up(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
 }
 
 fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
-    apply.stacks.env.stays()
+    apply.stacks.env.is_unchanged()
         && is_untouched(apply, stack)
         && (untracked_unchanged(stack, &apply.top)
             || reads_as_planned(apply, up.scope, stack, up.services))

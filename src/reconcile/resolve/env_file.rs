@@ -1,5 +1,5 @@
-//! The secret env file beside the repository: read once a run, when nobody is writing it. Its content
-//! goes to compose in a private copy and nowhere else; what is remembered is a hash.
+//! The secret env file of a service. Each run reads it once, while nothing writes to it. Compose
+//! gets the content in a private copy; the state keeps a hash of it.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -17,29 +17,30 @@ use crate::sys::fs::{Stamp, read_bounded, replace};
 use crate::sys::sha256::sha256;
 use crate::sys::temp::TempDir;
 
-/// No env file is larger.
+/// The size limit of an env file.
 pub const BYTES_MAX: u64 = 1 << 20;
 /// A file that changed less than this ago may be half written.
 const QUIET: Duration = Duration::from_secs(1);
-/// How long a file that is being written is waited for.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// How often it is looked at meanwhile.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The longest wait for a file that is being written.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+/// The time between two reads during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const STAYS: &str = "until then what runs stays as it is, and what has stopped is still started";
+const MEANWHILE: &str =
+    "until then running containers stay as they are, and stopped ones are still started";
 
 /// The secret env file of a service, as one run sees it.
 #[derive(Clone)]
 pub enum Env {
-    /// None is configured.
+    /// No env file is configured.
     None,
-    /// It was read.
+    /// The file was read.
     Read(EnvFile),
-    /// It cannot be read: nothing is known of it.
+    /// The file is configured but cannot be read.
     Lost,
 }
 
-/// An env file that was read. Has no `Debug`: its content must not be said.
+/// An env file that was read. It has no `Debug`, because its content must never be printed.
 #[derive(Clone)]
 pub struct EnvFile {
     path: PathBuf,
@@ -47,14 +48,27 @@ pub struct EnvFile {
     sha256: String,
 }
 
-/// A copy for compose. It is gone when this is.
+/// A temporary file for compose to read. It is removed on drop.
 pub struct PrivateCopy {
     path: PathBuf,
     _folder: TempDir,
 }
 
 impl PrivateCopy {
-    /// Where it is.
+    /// Writes `content` to a file called `name` in a new private folder below `temp`.
+    pub(super) fn write(temp: &Path, name: &str, content: &[u8]) -> Result<PrivateCopy, Problem> {
+        let written = TempDir::create_in(temp).and_then(|folder| {
+            let path = folder.path().join(name);
+            replace(&path, content)?;
+            Ok(PrivateCopy { path, _folder: folder })
+        });
+        written.map_err(|cause| {
+            let message = format!("cannot write below {}: {cause}", temp.display());
+            Problem::setup(Cause::TempDir, message, "free space or make it writable")
+        })
+    }
+
+    /// The path of the file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -62,14 +76,14 @@ impl PrivateCopy {
 }
 
 impl Env {
-    /// Reads the configured file, if one is. Waits a little for one that is being written.
+    /// Reads the configured file, if any. Waits briefly if the file is being written.
     ///
     /// # Errors
-    /// When it is missing, cannot be read, does not come to rest, or says what only renew may say;
-    /// when we are asked to stop. The message never quotes it.
-    pub fn read(path: Option<&Path>, host: &Clients<'_>) -> Result<Env, Problem> {
+    /// The file is missing or unreadable, keeps changing, or sets a `COMPOSE_` variable; or renew
+    /// is asked to stop. The message never quotes a value.
+    pub fn read(path: Option<&Path>, clients: &Clients<'_>) -> Result<Env, Problem> {
         let Some(path) = path else { return Ok(Env::None) };
-        let content = at_rest(path, || look(path), host.clock, &host.cancel)?;
+        let content = read_when_stable(path, || sample(path), clients.clock, &clients.cancel)?;
         let text = String::from_utf8_lossy(&content);
         secrets::know(of_env_file(&text));
         refuse_compose_keys(path, &text)?;
@@ -77,13 +91,13 @@ impl Env {
         Ok(Env::Read(EnvFile { path: path.to_path_buf(), content, sha256 }))
     }
 
-    /// Whether one is configured and cannot be read.
+    /// Returns true if a file is configured but cannot be read.
     #[must_use]
     pub fn is_lost(&self) -> bool {
         matches!(self, Env::Lost)
     }
 
-    /// SHA-256 of its content.
+    /// SHA-256 of the content.
     #[must_use]
     pub fn sha256(&self) -> Option<&str> {
         match self {
@@ -92,7 +106,7 @@ impl Env {
         }
     }
 
-    /// Its content, which nobody may say.
+    /// The content, which must never be printed.
     #[must_use]
     pub fn text(&self) -> Cow<'_, str> {
         match self {
@@ -101,7 +115,7 @@ impl Env {
         }
     }
 
-    /// Where it is, when it was read.
+    /// The path of the file, if it was read.
     #[must_use]
     pub fn path(&self) -> Option<&Path> {
         match self {
@@ -110,9 +124,9 @@ impl Env {
         }
     }
 
-    /// Whether the file still has the content that was read.
+    /// Returns true if the file still has the content that was read, or none is configured.
     #[must_use]
-    pub fn stays(&self) -> bool {
+    pub fn is_unchanged(&self) -> bool {
         match self {
             Env::None => true,
             Env::Read(file) => {
@@ -122,78 +136,69 @@ impl Env {
         }
     }
 
-    /// Lays the content out for compose: what it reads is what was hashed, whatever happens to the
-    /// file meanwhile.
+    /// Writes a private copy, so that compose reads exactly the content that was hashed, even if
+    /// the file changes meanwhile.
     ///
     /// # Errors
-    /// When it cannot be written below `temp`.
+    /// The copy cannot be written below `temp`.
     pub fn copy_below(&self, temp: &Path) -> Result<Option<PrivateCopy>, Problem> {
         let Env::Read(file) = self else { return Ok(None) };
-        let copy = || {
-            let folder = TempDir::create_in(temp)?;
-            let path = folder.path().join("env");
-            replace(&path, &file.content)?;
-            io::Result::Ok(PrivateCopy { path, _folder: folder })
-        };
-        copy().map(Some).map_err(|cause| {
-            let message = format!("cannot write below {}: {cause}", temp.display());
-            Problem::setup(Cause::TempDir, message, "free space or make it writable")
-        })
+        PrivateCopy::write(temp, "env", &file.content).map(Some)
     }
 
-    /// A complaint of compose in terms of the file instead of its copy.
+    /// Turns an error of compose that names the copy into a syntax error of the original file.
     #[must_use]
-    pub fn blame(&self, copy: Option<&PrivateCopy>, problem: Problem) -> Problem {
+    pub fn attribute_to_original(&self, copy: Option<&PrivateCopy>, problem: Problem) -> Problem {
         let (Env::Read(file), Some(copy)) = (self, copy) else { return problem };
         let (copy, real) = (copy.path.to_string_lossy(), file.path.to_string_lossy());
         if !problem.message.contains(copy.as_ref()) {
             return problem;
         }
         let message = problem.message.replace(copy.as_ref(), &real);
-        Problem::setup(Cause::EnvFileSyntax, message, format!("mend {real}; {STAYS}"))
+        Problem::setup(Cause::EnvFileSyntax, message, format!("fix {real}; {MEANWHILE}"))
     }
 }
 
-/// What one look at a file found.
-struct Look {
+/// The result of reading a file once.
+struct Sample {
     content: Vec<u8>,
-    /// By the wall clock, in nanoseconds since 1970; none while somebody wrote it.
+    /// Time of the last change, in nanoseconds since 1970. `None` if it changed during the read.
     changed_ns: Option<i64>,
 }
 
-fn look(path: &Path) -> io::Result<Look> {
+fn sample(path: &Path) -> io::Result<Sample> {
     let before = Stamp::of(path);
     let content = read_bounded(path, BYTES_MAX)?;
     let changed_ns = match Stamp::of(path) {
         after @ Stamp::Present { changed_ns, .. } if after == before => Some(changed_ns),
         Stamp::Present { .. } | Stamp::Absent => None,
     };
-    Ok(Look { content, changed_ns })
+    Ok(Sample { content, changed_ns })
 }
 
-/// The content of a file that nobody is writing: it has not changed for a moment, or its content
-/// stays the same for one.
-fn at_rest(
+/// Returns the content once the file's last change is [`QUIET`] ago, or the content has been the
+/// same for that long.
+fn read_when_stable(
     path: &Path,
-    look: impl Fn() -> io::Result<Look>,
+    sample: impl Fn() -> io::Result<Sample>,
     clock: &dyn Clock,
     cancel: &Cancel,
 ) -> Result<Vec<u8>, Problem> {
     let begin = clock.monotonic();
     let (mut last, mut since) = (None, begin);
     loop {
-        let found = look();
+        let found = sample();
         let elapsed = clock.monotonic();
         match found {
-            // It was there a moment ago: whoever writes it puts another one in its place.
+            // The file existed a moment ago, so a writer is replacing it.
             Err(cause) if cause.kind() == io::ErrorKind::NotFound && last.is_some() => {
                 since = elapsed
             }
             Err(cause) => return Err(unreadable(path, &cause)),
-            Ok(Look { content, changed_ns }) => {
-                let calm = changed_ns.is_some_and(|changed| !is_just_now(changed, clock));
+            Ok(Sample { content, changed_ns }) => {
+                let is_old = changed_ns.is_some_and(|changed| !is_just_now(changed, clock));
                 let same = last.as_ref() == Some(&content);
-                if calm || same && elapsed.saturating_sub(since) >= QUIET {
+                if is_old || same && elapsed.saturating_sub(since) >= QUIET {
                     return Ok(content);
                 }
                 if !same {
@@ -201,21 +206,21 @@ fn at_rest(
                 }
             }
         }
-        if elapsed.saturating_sub(begin) >= PATIENCE {
+        if elapsed.saturating_sub(begin) >= WAIT_MAX {
             return Err(Problem::setup(
                 Cause::EnvFileChanging,
-                format!("the env file {} is being written all the time", path.display()),
-                format!("write it beside and rename it over; {STAYS}"),
+                format!("the env file {} keeps changing", path.display()),
+                format!("write a new file and rename it over the old one; {MEANWHILE}"),
             ));
         }
         if cancel.is_set() {
             return Err(Problem::interrupted());
         }
-        clock.sleep(LOOK_EVERY);
+        clock.sleep(POLL_INTERVAL);
     }
 }
 
-/// A time far in the future tells of a clock that was set back, not of a writer.
+/// A time far in the future means that the clock was set back, not that a writer is active.
 fn is_just_now(changed_ns: i64, clock: &dyn Clock) -> bool {
     let now_ns = clock.now().timestamp_nanos_opt().unwrap_or_default();
     Duration::from_nanos(now_ns.abs_diff(changed_ns)) < QUIET
@@ -227,22 +232,25 @@ fn unreadable(path: &Path, cause: &io::Error) -> Problem {
         return Problem::setup(
             Cause::EnvFileUnreadable,
             format!("cannot read the env file {shown}: {cause}"),
-            format!("make it a file of at most 1 MiB that renew may read; {STAYS}"),
+            format!("make it a file of at most 1 MiB that renew may read; {MEANWHILE}"),
         );
     }
     let message = match fs::read_link(path) {
         Ok(to) => format!("the env file {shown} is a link to {}: nothing is there", to.display()),
         Err(_) => format!("the env file {shown} is not there"),
     };
-    let resolution = format!("put it back, or take env_file out of renew.json; {STAYS}");
+    let resolution = format!("restore it, or take env_file out of renew.json; {MEANWHILE}");
     Problem::setup(Cause::EnvFileMissing, message, resolution)
 }
 
-/// `COMPOSE_FILE` and its like would make compose do something else than it is asked for.
+/// Refuses variables such as `COMPOSE_FILE`, which would change what compose does.
 fn refuse_compose_keys(path: &Path, text: &str) -> Result<(), Problem> {
-    let all = assignments(text);
-    let ours = all.iter().filter(|one| one.key.starts_with("COMPOSE_"));
-    let named: Vec<String> = ours.map(|one| format!("{} (line {})", one.key, one.line)).collect();
+    let mut named = Vec::new();
+    for assignment in assignments(text) {
+        if assignment.key.starts_with("COMPOSE_") {
+            named.push(format!("{} (line {})", assignment.key, assignment.line));
+        }
+    }
     if named.is_empty() {
         return Ok(());
     }
@@ -250,7 +258,8 @@ fn refuse_compose_keys(path: &Path, text: &str) -> Result<(), Problem> {
         Cause::EnvFileCompose,
         format!("the env file {} sets {}", path.display(), named.join(", ")),
         format!(
-            "take it out: renew.json has compose_files, profiles and compose_project_name; {STAYS}"
+            "take it out: renew.json has compose_files, profiles and compose_project_name; \
+             {MEANWHILE}"
         ),
     ))
 }

@@ -1,5 +1,5 @@
-//! The target commit laid out in a private folder, so that compose can resolve it before anything
-//! in the working tree has moved. Untracked files of the tree (`.env`, secrets) are linked in.
+//! A copy of the target commit in a private folder, in which compose resolves stacks before the
+//! working tree changes. Untracked files of the working tree (`.env`, secrets) are linked in.
 
 mod external;
 mod filtered;
@@ -8,7 +8,6 @@ pub mod links;
 pub mod selection;
 pub mod surroundings;
 
-use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -22,100 +21,97 @@ use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
 use crate::sys::open_watch::OpenWatch;
 use crate::sys::temp::TempDir;
-use lay_out::is_laid_out;
+use filtered::Filters;
 use links::Links;
-use selection::Wanted;
-use surroundings::Around;
+use selection::{Selection, is_exportable, is_yaml, is_yaml_or_env};
+use surroundings::Surroundings;
 
-/// How the content of a file that may be executed ends.
+/// The suffix that marks an executable file in [`Export::mount_ids`].
 pub const PROGRAM: &str = "+x";
 
 /// A commit in a folder of its own.
 pub struct Export {
     commit: Commit,
     root: PathBuf,
-    around: Around,
+    surroundings: Surroundings,
     top: PathBuf,
     listing: Rc<Listing>,
     links: Links,
-    /// Untracked files of the tree: where they are linked in, and where they are.
-    linked: Vec<(PathBuf, PathBuf)>,
-    /// Whether the commit has attributes that may change files on their way to the tree.
-    filters: Cell<bool>,
-    /// Files whose filter fails.
-    unfiltered: RefCell<BTreeSet<String>>,
+    /// The real paths of the untracked files that are linked in.
+    untracked: Vec<PathBuf>,
+    filters: Filters,
     _space: TempDir,
 }
 
-/// What compose opened while it resolved.
+/// The files that were opened while compose resolved a stack.
 #[derive(Debug, Default)]
 pub struct Opened {
-    /// Paths of the repository.
+    /// Files of the commit, relative to its root.
     pub tracked: BTreeSet<String>,
-    /// Paths outside it, or untracked in it.
+    /// Untracked files, and files outside the repository.
     pub untracked: BTreeSet<PathBuf>,
     /// Links of the commit that lead out of the tree.
-    pub leaving: BTreeSet<String>,
+    pub escaping: BTreeSet<String>,
 }
 
 impl Export {
-    /// Lays out `target` below `parent`. Its folder has the name of the working tree's, because compose
-    /// names a project after it, and stands among the same neighbours. `listing` is what the target has, if
-    /// that is known, and `wanted` what compose reads first.
+    /// Exports `target` below `parent`. The folder has the same name as the working tree, because
+    /// compose names a project after it, and the same neighbours. `listing` has the files of the
+    /// target, if they are known; `selection` has the names that compose reads first.
     ///
     /// # Errors
-    /// When the repository is not believed, git cannot read the commit, the files cannot be written, or compose may
-    /// read too many.
+    /// The repository is not trusted, git cannot read the commit, the files cannot be written, or
+    /// compose may read too many of them.
     pub fn make(
         git: &Git<'_>,
         target: &Commit,
         listing: Option<Rc<Listing>>,
-        wanted: Wanted,
+        selection: Selection,
         parent: &Path,
-        skip: &Path,
+        state_dir: &Path,
     ) -> Result<Export, Problem> {
         if let Some(problem) = git.distrust() {
             return Err(problem.clone());
         }
-        let fail = |cause: io::Error| WriteError::from(cause).told(parent);
+        let fail = |cause: io::Error| WriteError::from(cause).into_problem(parent);
         let listing =
             listing.map_or_else(|| git::tree::list(git, &target.tree).map(Rc::new), Ok)?;
         let space = TempDir::create_in(parent).map_err(fail)?;
-        let around = Around::make(space.path(), git.top()).map_err(fail)?;
-        let root = around.place(git.top());
-        let links = Links::between(git.top(), &root, space.path());
+        let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
+        let root = surroundings.place(git.top());
+        let links = Links::new(git.top(), &root, space.path());
         let mut export = Export {
             commit: target.clone(),
+            filters: Filters::new(&root, &target.tree, Rc::clone(&listing)),
             root,
-            around,
+            surroundings,
             top: git.top().to_path_buf(),
             listing,
             links,
-            linked: Vec::new(),
-            filters: Cell::new(false),
-            unfiltered: RefCell::default(),
+            untracked: Vec::new(),
             _space: space,
         };
-        let written = export.write_frame(git).and_then(|()| export.write_files(git, wanted));
-        written.map_err(|error| error.told(parent))?;
+        let written =
+            export.write_folders_and_links(git).and_then(|()| export.write_files(git, selection));
+        written.map_err(|error| error.into_problem(parent))?;
         let tracked = git::tracked::list(git)?;
-        export.link_untracked(&tracked, skip).map_err(fail)?;
+        export.link_untracked(&tracked, state_dir).map_err(fail)?;
         Ok(export)
     }
 
-    /// Where the root of the repository is laid out.
+    /// The folder that corresponds to the root of the working tree.
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The folders around it.
+    /// The folders around the export.
     #[must_use]
-    pub fn around(&self) -> &Around {
-        &self.around
+    pub fn surroundings(&self) -> &Surroundings {
+        &self.surroundings
     }
 
-    /// What a path of the commit is.
+    /// The entry of the commit at `path`.
     #[must_use]
     pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
         self.listing.entry(path)
@@ -127,44 +123,69 @@ impl Export {
         self.entry(path).map(|entry| entry.oid)
     }
 
-    /// What a mounted file or folder is: its content, and for a file whether it may be executed.
+    /// The object id of each of `paths` that the commit has.
     #[must_use]
-    pub fn mounted(&self, path: &str) -> Option<String> {
-        let entry = self.entry(path)?;
-        let program = if entry.kind == EntryKind::Program { PROGRAM } else { "" };
-        Some(format!("{}{program}", entry.oid))
+    pub fn object_ids(&self, paths: &BTreeSet<String>) -> BTreeMap<String, String> {
+        paths
+            .iter()
+            .filter_map(|path| Some((path.clone(), self.object(path)?.to_owned())))
+            .collect()
     }
 
-    /// The submodules in which some paths lie: these move as a whole.
+    /// Like [`Export::object_ids`], for mounted paths: the id of an executable ends in [`PROGRAM`].
+    #[must_use]
+    pub fn mount_ids(&self, paths: &BTreeSet<&String>) -> BTreeMap<String, String> {
+        let mut ids = BTreeMap::new();
+        for &path in paths {
+            let Some(entry) = self.entry(path) else { continue };
+            let suffix = if entry.kind == EntryKind::Program { PROGRAM } else { "" };
+            ids.insert(path.clone(), format!("{}{suffix}", entry.oid));
+        }
+        ids
+    }
+
+    /// The submodules that contain any of `paths`. A submodule is updated as a whole.
     #[must_use]
     pub fn submodules_of<'p>(&self, paths: impl Iterator<Item = &'p String>) -> BTreeSet<String> {
         paths.filter_map(|path| self.listing.submodule_of(path)).map(str::to_owned).collect()
     }
 
-    /// Of some paths those that are reached through links of the commit, with these links and the path of
-    /// the commit to which they lead.
+    /// Maps each path that passes through links of the commit to those links and to the entry of
+    /// the commit at which it ends.
     #[must_use]
-    pub fn behind(&self, paths: &BTreeSet<String>) -> BTreeMap<String, BTreeSet<String>> {
-        let met = |path: &String| -> BTreeSet<String> {
-            let met = self.links.behind(Path::new(path));
-            let names = met.iter().filter_map(|path| path.to_str());
-            names.filter(|name| self.entry(name).is_some()).map(str::to_owned).collect()
-        };
-        let all = paths.iter().map(|path| (path.clone(), met(path)));
-        all.filter(|(_, met)| !met.is_empty()).collect()
+    pub fn link_chains(&self, paths: &BTreeSet<String>) -> BTreeMap<String, BTreeSet<String>> {
+        let mut chains = BTreeMap::<String, BTreeSet<String>>::new();
+        for path in paths {
+            for step in self.links.trace(Path::new(path)) {
+                if let Some(name) = step.to_str().filter(|name| self.entry(name).is_some()) {
+                    chains.entry(path.clone()).or_default().insert(name.to_owned());
+                }
+            }
+        }
+        chains
     }
 
-    /// The compose files of a stack and what they name in the real tree, with the links that lead there:
-    /// path and object id.
+    /// The object ids of a stack's compose files, its `.env`, the `named` files of the working
+    /// tree, and the links that lead to any of them.
     #[must_use]
-    pub fn objects_of(&self, s: &StackSpec, named: &BTreeSet<PathBuf>) -> BTreeMap<String, String> {
-        let own = s.files.iter().cloned().chain([s.folder().join(".env")]);
+    pub fn input_ids(
+        &self,
+        spec: &StackSpec,
+        named: &BTreeSet<PathBuf>,
+    ) -> BTreeMap<String, String> {
+        let own = spec.files.iter().cloned().chain([spec.folder().join(".env")]);
         let named = named.iter().filter_map(|path| path.strip_prefix(&self.top).ok());
-        let all = own.chain(named.map(Path::to_path_buf));
-        let met = all.flat_map(|path| self.links.behind(&path).into_iter().chain([path]));
-        let entries = met.filter_map(|path| self.entry(path.to_str()?));
-        let files = entries.filter(|entry| !is_folder(entry));
-        files.map(|entry| (entry.path.to_owned(), entry.oid.to_owned())).collect()
+        let mut ids = BTreeMap::new();
+        for path in own.chain(named.map(Path::to_path_buf)) {
+            for step in self.links.trace(&path).into_iter().chain([path]) {
+                if let Some(entry) = step.to_str().and_then(|name| self.entry(name))
+                    && !is_folder(&entry)
+                {
+                    ids.insert(entry.path.to_owned(), entry.oid.to_owned());
+                }
+            }
+        }
+        ids
     }
 
     /// The links of the commit.
@@ -173,7 +194,7 @@ impl Export {
         &self.links
     }
 
-    fn link_untracked(&mut self, tracked: &Tracked, skip: &Path) -> io::Result<()> {
+    fn link_untracked(&mut self, tracked: &Tracked, state_dir: &Path) -> io::Result<()> {
         let listing = Rc::clone(&self.listing);
         let folders = listing.entries().filter(is_folder).map(|entry| PathBuf::from(entry.path));
         for folder in std::iter::once(PathBuf::new()).chain(folders) {
@@ -182,98 +203,91 @@ impl Export {
                 let path = folder.join(entry.file_name());
                 let real = self.top.join(&path);
                 let place = self.root.join(&path);
-                // A submodule has one, too.
-                let ours = entry.file_name() == ".git" || real == skip;
-                let comes = path.to_str().and_then(|path| listing.entry(path));
-                let is_known = tracked.has(&path) || comes.is_some_and(|entry| is_laid_out(&entry));
-                if ours || is_known || place.symlink_metadata().is_ok() {
+                // Submodules have a `.git` too.
+                let is_internal = entry.file_name() == ".git" || real == state_dir;
+                let in_target = path.to_str().and_then(|path| listing.entry(path));
+                let is_known =
+                    tracked.has(&path) || in_target.is_some_and(|entry| is_exportable(&entry));
+                if is_internal || is_known || place.symlink_metadata().is_ok() {
                     continue;
                 }
                 Files::OWN.link(&real, &place)?;
-                self.linked.push((place, real));
+                self.untracked.push(real);
             }
         }
         Ok(())
     }
 
-    /// Begins to watch what is opened here and behind the links.
+    /// Starts to watch which files of the export, and which untracked files, are opened.
     ///
     /// # Errors
-    /// When the limits of inotify(7) do not allow it.
+    /// A limit of inotify(7) is reached.
     pub fn watch(&self) -> io::Result<OpenWatch> {
         let mut watch = OpenWatch::start()?;
         watch.add(&self.root)?;
-        watch.add(self.links.outside())?;
+        watch.add(self.links.placeholders())?;
         for folder in self.listing.entries().filter(is_folder) {
             watch.add(&self.root.join(folder.path))?;
         }
-        for (_, real) in &self.linked {
-            // What cannot be watched cannot be read by compose either, or is a dangling link.
+        for real in &self.untracked {
+            // This fails for a dangling link, or for a file that compose cannot read either.
             let _ = watch.add(real);
         }
         Ok(watch)
     }
 
-    /// The text of the compose files that were opened, which everybody may know who reads the repository.
+    /// The text of the opened compose files. It is in the repository, so it is not secret.
     #[must_use]
-    pub fn written(&self, opened: &Opened) -> String {
-        let files = opened.tracked.iter().filter(|path| is_yaml(path));
-        let texts = files.filter_map(|path| read_bounded(&self.root.join(path), BYTES_MAX).ok());
-        texts.map(|text| String::from_utf8_lossy(&text).into_owned()).collect()
+    pub fn compose_text(&self, opened: &Opened) -> String {
+        let mut text = String::new();
+        for path in opened.tracked.iter().filter(|path| is_yaml(path)) {
+            let content = read_bounded(&self.root.join(path), BYTES_MAX).unwrap_or_default();
+            text.push_str(&String::from_utf8_lossy(&content));
+        }
+        text
     }
 
-    /// Sorts what was opened.
+    /// Classifies the paths that the watch reported.
     #[must_use]
-    pub fn sort(&self, opened: &BTreeSet<PathBuf>) -> Opened {
-        let mut sorted = Opened::default();
+    pub fn classify(&self, opened: &BTreeSet<PathBuf>) -> Opened {
+        let mut classified = Opened::default();
         for path in opened {
-            if let Some(link) = self.links.leaving_by(path) {
-                sorted.leaving.insert(link.to_owned());
+            if let Some(link) = self.links.link_to_placeholder(path) {
+                classified.escaping.insert(link.to_owned());
                 continue;
             }
             match path.strip_prefix(&self.root) {
                 Ok(inside) => {
                     let inside = inside.to_string_lossy().into_owned();
                     if self.entry(&inside).is_some_and(|entry| !is_folder(&entry)) {
-                        sorted.tracked.insert(inside);
+                        classified.tracked.insert(inside);
                     }
                 }
                 Err(_) if path.is_file() => {
-                    sorted.untracked.insert(path.clone());
+                    classified.untracked.insert(path.clone());
                 }
                 Err(_) => {}
             }
         }
-        sorted
+        classified
     }
 
-    /// What compose may have opened when the watch could not tell: every YAML and env file.
+    /// Every YAML and env file. These count as opened when the watch fails.
     #[must_use]
-    pub fn anything_readable(&self) -> Opened {
-        let files = self.listing.entries().filter(|entry| !is_folder(entry));
-        let tracked = files.map(|entry| entry.path).filter(|path| is_readable(path));
-        let tracked = tracked.map(str::to_owned).collect();
-        let untracked = self
-            .linked
-            .iter()
-            .map(|(_, real)| real)
-            .filter(|real| real.is_file() && is_readable(&real.to_string_lossy()))
-            .cloned()
-            .collect();
-        Opened { tracked, untracked, leaving: BTreeSet::new() }
+    pub fn possible_inputs(&self) -> Opened {
+        let mut opened = Opened::default();
+        for entry in self.listing.entries() {
+            if !is_folder(&entry) && is_yaml_or_env(entry.path) {
+                opened.tracked.insert(entry.path.to_owned());
+            }
+        }
+        for real in &self.untracked {
+            if real.is_file() && is_yaml_or_env(&real.to_string_lossy()) {
+                opened.untracked.insert(real.clone());
+            }
+        }
+        opened
     }
-}
-
-/// Whether a file has a name like those that compose reads.
-#[must_use]
-pub fn is_readable(path: &str) -> bool {
-    is_yaml(path) || path.rsplit('/').next().unwrap_or(path).contains("env")
-}
-
-/// Whether a file has the name of a compose file.
-#[must_use]
-pub fn is_yaml(path: &str) -> bool {
-    path.ends_with(".yml") || path.ends_with(".yaml")
 }
 
 /// Submodules are folders on the disk.
@@ -281,20 +295,20 @@ fn is_folder(entry: &TreeEntry<'_>) -> bool {
     matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule)
 }
 
-/// Writing needs both git and the file system.
+/// A failure of git or of the file system while writing an export.
 enum WriteError {
     Git(Problem),
     Io(io::Error),
 }
 
 impl WriteError {
-    /// As the problem of writing below `place`.
-    fn told(self, place: &Path) -> Problem {
+    /// Converts the failure of a write below `place` into a problem.
+    fn into_problem(self, place: &Path) -> Problem {
         match self {
             WriteError::Git(problem) => problem,
             WriteError::Io(cause) => Problem::setup(
                 Cause::Export,
-                format!("cannot lay out the target below {}: {cause}", place.display()),
+                format!("cannot export the target commit below {}: {cause}", place.display()),
                 "free space there, or make it writable",
             ),
         }

@@ -1,4 +1,4 @@
-//! Which files compose read for a stack, or would have read if they were there.
+//! Lists the files that compose read for a stack, or would have read if they existed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,14 +8,15 @@ use serde_json::Value;
 
 use super::Resolver;
 use super::env_file::{BYTES_MAX, Env};
-use super::export::{Export, Opened, is_yaml};
+use super::export::selection::is_yaml;
+use super::export::{Export, Opened};
 use super::referenced_files;
 use super::spec::StackSpec;
 use crate::docker::dotenv::assignments;
 use crate::sys::fs::{Stamp, read_bounded};
 
 impl Resolver<'_> {
-    /// Everything untracked that was read, and what would have been if it were there.
+    /// The stamps of the untracked files that compose read, or would have read if they existed.
     pub(super) fn stamps(
         &self,
         export: &Export,
@@ -25,22 +26,23 @@ impl Resolver<'_> {
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
         let mounted = referenced_files::mounted(model);
-        let outside = |path: &PathBuf| {
-            let tracked = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
-            tracked.and_then(|path| export.object(path)).is_none()
-                && !mounted.contains(path)
-                // A device that is written to changes all the time.
-                && fs::metadata(path).map_or(true, |meta| meta.is_file())
-        };
-        let mut paths = referenced_files::not_by_containers(&opened.untracked, model);
-        let own = self.git.top().join(spec.folder()).join(".env");
-        let named = self.named(export, spec, env, opened).into_iter().chain([own]);
-        paths.extend(named.filter(outside));
+        let mut paths = referenced_files::without_mounted(&opened.untracked, model);
+        let dotenv = self.git.top().join(spec.folder()).join(".env");
+        for path in self.named_files(export, spec, env, opened).into_iter().chain([dotenv]) {
+            let relative = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
+            if relative.and_then(|path| export.object(path)).is_none()
+&& !mounted.contains(&path)
+// The stamp of a device changes with every write to it.
+&& fs::metadata(&path).map_or(true, |meta| meta.is_file())
+            {
+                paths.insert(path);
+            }
+        }
         paths.into_iter().map(|path| (path.clone(), Stamp::of(&path))).collect()
     }
 
-    /// The files that the compose files of the repository name, by their places in the real tree.
-    pub(super) fn named(
+    /// The files that the opened compose files name, as paths of the host.
+    pub(super) fn named_files(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -48,11 +50,11 @@ impl Resolver<'_> {
         opened: &Opened,
     ) -> BTreeSet<PathBuf> {
         let project = self.git.top().join(spec.folder());
-        let own = read_bounded(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
-        let own = own.unwrap_or_default();
-        let texts = [String::from_utf8_lossy(&own), env.text()];
+        let dotenv = read_bounded(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
+        let dotenv = dotenv.unwrap_or_default();
+        let texts = [String::from_utf8_lossy(&dotenv), env.text()];
         let set = texts.iter().flat_map(|text| assignments(text));
-        let variables = set.map(|one| (one.key, one.value)).collect();
+        let variables = set.map(|assignment| (assignment.key, assignment.value)).collect();
         let mut paths = BTreeSet::new();
         for tracked in opened.tracked.iter().filter(|path| is_yaml(path)) {
             let Ok(text) = read_bounded(&export.root().join(tracked), BYTES_MAX) else { continue };
@@ -64,7 +66,7 @@ impl Resolver<'_> {
         paths
     }
 
-    /// What compose may have read in env files: its complaints quote them.
+    /// The path and text of each env file that compose may have read. Its errors quote them.
     pub(super) fn env_texts(
         &self,
         export: &Export,
@@ -72,19 +74,22 @@ impl Resolver<'_> {
         env: &Env,
         opened: &Opened,
     ) -> Vec<(PathBuf, String)> {
-        let mut paths = self.named(export, spec, env, opened);
-        let other = |path: &&PathBuf| !is_yaml(&path.to_string_lossy());
-        paths.extend(opened.untracked.iter().filter(other).cloned());
+        let mut paths = self.named_files(export, spec, env, opened);
+        paths.extend(
+            opened.untracked.iter().filter(|path| !is_yaml(&path.to_string_lossy())).cloned(),
+        );
         paths.insert(self.git.top().join(spec.folder()).join(".env"));
-        let own = env.path().map(|path| (path.to_path_buf(), env.text().into_owned()));
-        let text = |path: PathBuf| {
-            // Of the commit, if that has it: its files have not moved yet.
+        let mut texts = Vec::new();
+        texts.extend(env.path().map(|path| (path.to_path_buf(), env.text().into_owned())));
+        for path in paths {
+            // The export comes first, because the working tree has not been updated yet.
             let inside = path.strip_prefix(self.git.top()).ok();
-            let comes =
+            let exported =
                 inside.and_then(|path| read_bounded(&export.root().join(path), BYTES_MAX).ok());
-            let content = comes.or_else(|| read_bounded(&path, BYTES_MAX).ok())?;
-            Some((path, String::from_utf8_lossy(&content).into_owned()))
-        };
-        own.into_iter().chain(paths.into_iter().filter_map(text)).collect()
+            if let Some(content) = exported.or_else(|| read_bounded(&path, BYTES_MAX).ok()) {
+                texts.push((path, String::from_utf8_lossy(&content).into_owned()));
+            }
+        }
+        texts
     }
 }

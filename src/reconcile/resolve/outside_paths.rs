@@ -1,4 +1,4 @@
-//! Where the files and links of a stack lead beside the commit. Changes nothing.
+//! Finds the paths outside the commit that the files and links of a stack lead to. Changes nothing.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,7 @@ use super::env_file::{BYTES_MAX, Env, PrivateCopy};
 use super::export::Export;
 use super::secrets::of_env_file;
 use super::spec::StackSpec;
-use super::survey::{Authors, Reading};
+use super::survey::{Authors, Survey};
 use crate::config::value::choice::Thing;
 use crate::config::value::privilege::Ask;
 use crate::docker::compose::Scope;
@@ -20,11 +20,11 @@ use crate::state::Resolved;
 use crate::sys::fs::{read_bounded, real};
 
 impl Resolver<'_> {
-    /// What compose made of a stack, with where that leads beside the commit: by its files, and by links of the
-    /// commit, which the working tree may not have yet.
+    /// Adds to `resolved` the paths that the stack reaches outside the commit: through its files,
+    /// and through links of the commit, which the working tree may not have yet.
     ///
     /// # Errors
-    /// As [`Reading::reached`].
+    /// As [`Survey::reached`].
     pub fn with_reached(
         &self,
         resolved: Resolved,
@@ -35,7 +35,7 @@ impl Resolver<'_> {
         let copy = env.copy_below(self.temp())?;
         let mut scope = self.scope(export, spec, copy.as_ref().map(PrivateCopy::path))?;
         scope.project = Some(Model::new(&resolved.model).project().to_owned());
-        let mut reached = self.reading(export, scope, |reading| reading.reached())?;
+        let mut reached = self.with_survey(export, scope, |survey| survey.reached())?;
         let model = Model::new(&resolved.model);
         for (name, _) in model.services() {
             for ask in asks(model, name) {
@@ -48,7 +48,7 @@ impl Resolver<'_> {
         Ok(Resolved { reached: Some(reached), ..resolved })
     }
 
-    /// As [`Reading::refuse_special_files`].
+    /// As [`Survey::refuse_special_files`].
     pub(super) fn refuse_special_files(
         &self,
         export: &Export,
@@ -62,40 +62,45 @@ impl Resolver<'_> {
             true => Authors::Contained,
             false => Authors::Trusted,
         };
-        self.reading(export, scope.clone(), |reading| reading.refuse_special_files(authors))
+        self.with_survey(export, scope.clone(), |survey| survey.refuse_special_files(authors))
             .inspect_err(|_| {
-                // The path that is named may have come out of a variable.
+                // The path in the message may be the value of a secret variable.
                 let env =
                     read_bounded(&scope.directory.join(".env"), BYTES_MAX).unwrap_or_default();
                 secrets::know(of_env_file(&String::from_utf8_lossy(&env)));
             })
     }
 
-    /// Asks something about the files of a stack in the export. A problem names them as the working tree has them.
-    fn reading<T>(
+    /// Runs `ask` on a survey of the export. A problem names the paths of the working tree.
+    fn with_survey<T>(
         &self,
         export: &Export,
         scope: Scope,
-        ask: impl FnOnce(&Reading<'_>) -> Result<T, Problem>,
+        ask: impl FnOnce(&Survey<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
-        let reading =
-            Reading { compose: self.compose, scope, root: real(export.root()), temp: self.temp() };
-        ask(&reading).map_err(|problem| {
-            let message = export.around().real(&problem.message);
+        let survey =
+            Survey { compose: self.compose, scope, root: real(export.root()), temp: self.temp() };
+        ask(&survey).map_err(|problem| {
+            let message = export.surroundings().to_host(&problem.message);
             problem.with_message(message)
         })
     }
 
-    /// Finds the paths in a model that lead over a link of the commit, which the working tree may not have yet.
-    pub(super) fn linked(&self, export: &Export, model: Model<'_>) -> BTreeMap<String, String> {
+    /// Maps each path of a model that passes through a link of the commit to its end. The working
+    /// tree may not have the link yet.
+    pub(super) fn linked_paths(
+        &self,
+        export: &Export,
+        model: Model<'_>,
+    ) -> BTreeMap<String, String> {
         let mut linked = BTreeMap::new();
         for ask in model.services().flat_map(|(name, _)| asks(model, name)) {
             let Ask::One(Thing::Path, path) = ask else { continue };
             let Some(inside) = self.git().inside(Path::new(&path)) else { continue };
-            // Where it stays in the tree, it may end in what is no part of the commit.
+            // Even a path that stays in the tree may end at an untracked file.
             let end = match export.links().inside(inside) {
                 Ok(end) => Some(self.git().top().join(end)),
-                Err(_) => export.links().out(inside),
+                Err(_) => export.links().outside(inside),
             };
             if let Some(end) = end.filter(|end| end != Path::new(&path)) {
                 linked.insert(path, end.to_string_lossy().into_owned());

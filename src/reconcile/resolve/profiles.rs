@@ -1,28 +1,28 @@
-//! Whether a stack can have compose services that are not in its model, because their profile is not
-//! active. Only says when compose need not be asked: in doubt it is.
+//! Detects stacks that may have compose services in inactive profiles, which a model omits. This
+//! only saves a compose process: in doubt, compose is asked.
 
 use std::path::PathBuf;
 
 use crate::sys::fs::read_bounded;
 
-/// A larger one is in doubt.
+/// A larger file is assumed to have profiles.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// What must be in some compose file of a stack before a service can be missing from its model: a
-/// profile, or another file that may have one. A backslash could spell either of them otherwise.
+/// A service can be missing from the model only if a compose file contains one of these: a profile,
+/// another file that may have one, or a backslash that could disguise either.
 const SIGNS: &[&[u8]] = &[b"profiles", b"include", b"extends", b"\\"];
 
-/// Whether compose has to be asked for the services of inactive profiles: unless all of these files
-/// can be read and none shows a sign of any.
+/// Returns true unless all `files` can be read and none shows a sign of profiles.
 #[must_use]
 pub fn may_hide_services(files: &[PathBuf]) -> bool {
     !files.iter().all(|file| read_bounded(file, BYTES_MAX).is_ok_and(|text| shows_all(&text)))
 }
 
+/// Returns true if a compose file certainly has no profiles.
 pub fn shows_all(text: &[u8]) -> bool {
-    // YAML may be UTF-16, which has zeros in every name that we look for.
-    let has = |sign: &&[u8]| text.windows(sign.len()).any(|part| part == *sign);
-    !text.contains(&0) && !SIGNS.iter().any(has)
+    // YAML may be UTF-16, whose zero bytes would hide the signs.
+    !text.contains(&0)
+        && !SIGNS.iter().any(|sign| text.windows(sign.len()).any(|part| part == *sign))
 }
 
 #[cfg(test)]

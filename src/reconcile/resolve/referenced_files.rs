@@ -1,6 +1,5 @@
-//! Files that compose files name outside what is watched while compose resolves: env files with an
-//! absolute path, deep in an untracked folder, or under the value of a variable. Reads texts; never follows
-//! what they say.
+//! Scans compose files for inputs that the watch misses: env files with an absolute path, deep in
+//! an untracked folder, or named by a variable. Never opens the files that it finds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,33 +7,33 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::export::is_readable;
+use super::export::selection::is_yaml_or_env;
 use crate::sys::fs::PATH_BYTES_MAX;
 use crate::sys::path::normal;
 
 /// Keys of compose files whose values are files that compose itself reads.
 const KEYS: &[&str] = &["env_file", "extends", "file", "include", "label_file", "path"];
 
-/// Where the kernel shows devices and itself: compose files name such places, and nothing there is a file.
-const NO_FILES: [&str; 3] = ["/dev", "/proc", "/sys"];
+/// The kernel's virtual file systems. Compose files name paths there, but none is an input.
+const VIRTUAL_DIRS: [&str; 3] = ["/dev", "/proc", "/sys"];
 
-/// What variables are set to, as far as that is known.
+/// The known values of variables.
 pub type Variables = BTreeMap<String, String>;
 
 /// Paths in a compose file that compose may read: the values of [`KEYS`], and items of lists.
-/// Relative ones are taken from each of `folders`; variables in them are put in.
+/// Variables are interpolated, and a relative path is joined to each of `folders`.
 #[must_use]
 pub fn named_files(text: &str, folders: &[&Path], variables: &Variables) -> BTreeSet<PathBuf> {
     let mut paths = BTreeSet::new();
-    // Whether the items that follow are those of such a key.
-    let mut below = false;
+    // True while the list items belong to one of `KEYS`.
+    let mut in_file_list = false;
     for line in text.lines() {
         let line = line.trim_start().trim_start_matches("- ");
         let (key, value) = match line.split_once(": ") {
             Some((key, value)) => (key.trim(), value),
             None => match line.trim_end().strip_suffix(':') {
                 Some(key) => {
-                    below = KEYS.contains(&key.trim());
+                    in_file_list = KEYS.contains(&key.trim());
                     continue;
                 }
                 None => ("", line),
@@ -46,18 +45,20 @@ pub fn named_files(text: &str, folders: &[&Path], variables: &Variables) -> BTre
         for item in items(value.split(" #").next().unwrap_or_default()) {
             let Some(item) = interpolated(item, variables) else { continue };
             let item = item.trim().trim_start_matches("path: ").trim_matches(['"', '\'']);
-            let is_path = item.contains('/') || !item.is_empty() && (below || !key.is_empty());
+            let is_path =
+                item.contains('/') || !item.is_empty() && (in_file_list || !key.is_empty());
             if is_path && !item.contains([' ', ':', '$']) {
                 let found = folders.iter().map(|folder| normal(&folder.join(item)));
-                let is_file = |path: &PathBuf| !NO_FILES.iter().any(|dir| path.starts_with(dir));
-                paths.extend(found.filter(is_file));
+                paths.extend(
+                    found.filter(|path| !VIRTUAL_DIRS.iter().any(|dir| path.starts_with(dir))),
+                );
             }
         }
     }
     paths
 }
 
-/// The items of a value. What stands in the braces of a variable divides nothing.
+/// Splits a YAML flow value into its items, but never inside `${…}`.
 fn items(value: &str) -> Vec<&str> {
     let closing = closing(value);
     let (mut items, mut begin, mut variable_end) = (Vec::new(), 0, 0);
@@ -77,13 +78,13 @@ fn items(value: &str) -> Vec<&str> {
     items
 }
 
-/// A text with its variables put in as compose does it (compose-go `template/template.go`): `$NAME`,
-/// `${NAME}`, and with a default or another text. What cannot be read stays as it is. Nothing if it is longer
-/// than any path.
+/// Interpolates variables as compose does (compose-go `template/template.go`): `$NAME`, `${NAME}`,
+/// defaults and alternatives. Malformed references stay unchanged. Returns `None` if the result
+/// grows longer than any path.
 pub fn interpolated(text: &str, variables: &Variables) -> Option<String> {
     let closing = closing(text);
     let mut done = String::new();
-    // The parts that are still to be read, the next one last: defaults are within each other.
+    // A stack of the ranges still to be read, because defaults can be nested.
     let whole = 0..text.len();
     let mut open = vec![whole];
     while let Some(part) = open.pop() {
@@ -106,38 +107,41 @@ pub fn interpolated(text: &str, variables: &Variables) -> Option<String> {
     Some(done)
 }
 
-/// What follows a `$`: what it stands for, the part of the text that is read in its place, and where it ends.
+/// Reads the reference after a `$`. Returns its value, the range of a default or alternative to
+/// interpolate in its place, and its end.
 fn variable<'v>(
     text: &str,
     at: usize,
     closing: &BTreeMap<usize, usize>,
     variables: &'v Variables,
 ) -> Option<(&'v str, Option<Range<usize>>, usize)> {
-    let name_end = |from: usize| {
-        let length = text[from..].find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        length.map_or(text.len(), |length| from + length)
-    };
     if !text[at..].starts_with('{') {
-        let end = name_end(at);
+        let end = name_end(text, at);
         let value = variables.get(&text[at..end]).map_or("", String::as_str);
         return (end > at).then_some((value, None, end));
     }
     let end = *closing.get(&at)?;
-    let name = at + 1..name_end(at + 1);
-    let (how, set) = (&text[name.end..end], variables.get(&text[name.clone()]));
+    let name = at + 1..name_end(text, at + 1);
+    let (operator, set) = (&text[name.end..end], variables.get(&text[name.clone()]));
     let filled = set.filter(|value| !value.is_empty());
     let (value, default) = match () {
-        () if how.starts_with(":-") => (filled, filled.is_none().then_some(2)),
-        () if how.starts_with(":+") => (None, filled.map(|_| 2)),
-        () if how.starts_with('-') => (set, set.is_none().then_some(1)),
-        () if how.starts_with('+') => (None, set.map(|_| 1)),
+        () if operator.starts_with(":-") => (filled, filled.is_none().then_some(2)),
+        () if operator.starts_with(":+") => (None, filled.map(|_| 2)),
+        () if operator.starts_with('-') => (set, set.is_none().then_some(1)),
+        () if operator.starts_with('+') => (None, set.map(|_| 1)),
         () => (set, None),
     };
     let default = default.map(|skipped| name.end + skipped..end);
     Some((value.map_or("", String::as_str), default, end + 1))
 }
 
-/// Where each brace closes that is opened in a text.
+/// The end of the variable name that starts at `from`.
+fn name_end(text: &str, from: usize) -> usize {
+    let length = text[from..].find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    length.map_or(text.len(), |length| from + length)
+}
+
+/// Maps the offset of each opening brace to that of its closing brace.
 fn closing(text: &str) -> BTreeMap<usize, usize> {
     let (mut found, mut open) = (BTreeMap::new(), Vec::new());
     for (at, c) in text.char_indices() {
@@ -150,34 +154,45 @@ fn closing(text: &str) -> BTreeMap<usize, usize> {
     found
 }
 
-/// What containers mount, wherever it is: compose does not read it to resolve, and it may change all
-/// the time. The targets are among them, since compose files name both in one word.
+/// The paths that containers mount. Compose does not read them to resolve, and they may change at
+/// any time. Mount targets are included, since a compose file names both ends in one string.
 #[must_use]
 pub fn mounted(model: &Value) -> BTreeSet<PathBuf> {
-    let each = |section: &str| model[section].as_object().into_iter().flat_map(|all| all.values());
     let mut paths = ends_of_mounts(model, "source");
     paths.extend(ends_of_mounts(model, "target"));
-    for source in each("configs").chain(each("secrets")) {
+    for source in section(model, "configs").chain(section(model, "secrets")) {
         paths.extend(source["file"].as_str().map(PathBuf::from));
     }
     paths
 }
 
-/// Of what was opened while compose read a stack, that which compose opened: whoever has a folder mounted
-/// opens files of it whenever it likes.
+/// Drops from `opened` the mounted files, which a container may open at any time. YAML and env
+/// files are always kept.
 #[must_use]
-pub fn not_by_containers(opened: &BTreeSet<PathBuf>, model: &Value) -> BTreeSet<PathBuf> {
+pub fn without_mounted(opened: &BTreeSet<PathBuf>, model: &Value) -> BTreeSet<PathBuf> {
     let sources = ends_of_mounts(model, "source");
-    let theirs = |path: &PathBuf| path.ancestors().any(|above| sources.contains(above));
-    let read = |path: &&PathBuf| is_readable(&path.to_string_lossy()) || !theirs(path);
-    opened.iter().filter(read).cloned().collect()
+    let mut inputs = opened.clone();
+    inputs.retain(|path| {
+        is_yaml_or_env(&path.to_string_lossy())
+            || !path.ancestors().any(|above| sources.contains(above))
+    });
+    inputs
 }
 
 /// One end of all mounts: `source` or `target`.
 fn ends_of_mounts(model: &Value, end: &str) -> BTreeSet<PathBuf> {
-    let services = model["services"].as_object().into_iter().flat_map(|all| all.values());
-    let volumes = services.filter_map(|service| service["volumes"].as_array()).flatten();
-    volumes.filter_map(|volume| volume[end].as_str()).map(PathBuf::from).collect()
+    let mut paths = BTreeSet::new();
+    for service in section(model, "services") {
+        for volume in service["volumes"].as_array().into_iter().flatten() {
+            paths.extend(volume[end].as_str().map(PathBuf::from));
+        }
+    }
+    paths
+}
+
+/// The entries of a top-level section of a model.
+fn section<'m>(model: &'m Value, name: &str) -> impl Iterator<Item = &'m Value> {
+    model[name].as_object().into_iter().flat_map(|all| all.values())
 }
 
 #[cfg(test)]
@@ -186,7 +201,7 @@ mod tests {
 
     use serde_json::json;
 
-    use super::{Variables, interpolated, mounted, named_files, not_by_containers};
+    use super::{Variables, interpolated, mounted, named_files, without_mounted};
 
     #[test]
     fn what_a_container_opens_was_not_read_by_compose() {
@@ -195,7 +210,7 @@ mod tests {
         ]}}});
         let opened = ["/srv/data/app.db", "/srv/data/my.env", "/srv/data2/x", "/srv/other/y"];
         let opened = opened.map(PathBuf::from).into_iter().collect();
-        let read: Vec<PathBuf> = not_by_containers(&opened, &model).into_iter().collect();
+        let read: Vec<PathBuf> = without_mounted(&opened, &model).into_iter().collect();
         assert_eq!(read, ["/srv/data/my.env", "/srv/data2/x", "/srv/other/y"].map(PathBuf::from));
     }
 

@@ -1,18 +1,18 @@
 //! Finds the secrets of env files, so that they are hidden in compose's errors and in all output.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::Value;
 
 use crate::docker::dotenv::assignments;
 use crate::secrets::{self, Secrets};
 
-/// No name of a variable is longer; a line of a key or certificate is.
+/// The length limit of a variable's name. A line of a key or certificate is longer.
 const NAME_CHARS_MAX: usize = 40;
 
-/// The values of an env file, whatever its syntax: what compose takes for them, what follows a name and `=`, and
-/// every line without one.
+/// The secrets of an env file, even a malformed one: the values as compose parses them, the raw
+/// text after each `NAME=`, and every line without a name.
 #[must_use]
 pub fn of_env_file(text: &str) -> Secrets {
     let mut secrets = Secrets::default();
@@ -20,7 +20,7 @@ pub fn of_env_file(text: &str) -> Secrets {
         secrets.add_variable(&assignment.key, &assignment.value);
     }
     for line in text.lines().map(str::trim) {
-        // A comment is no secret, unless it is an assignment that somebody took back.
+        // A comment is not secret, unless it is a commented-out assignment.
         let is_comment = line.starts_with('#');
         let line = line.trim_start_matches(['#', ' ']);
         let (name, value) = line.split_once('=').unwrap_or_default();
@@ -38,26 +38,28 @@ pub fn of_env_file(text: &str) -> Secrets {
     secrets
 }
 
-/// A complaint of compose about some value in these env files, without it: compose takes a value apart before it
-/// finds fault with it. What is `written` in compose files is no secret.
+/// Hides the values of `env_files` in an error of compose. Hides their pieces too, because compose
+/// splits a value before it rejects it. Text that is `written` in compose files is not secret.
 #[must_use]
-pub fn of_compose(complaint: &str, env_files: &[(PathBuf, String)], written: &str) -> String {
+pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &str) -> String {
     let mut values = Secrets::default();
     env_files.iter().for_each(|(_, text)| values.join(of_env_file(text)));
-    let hidden = values.hide_all_pieces(complaint, written);
+    let hidden = values.hide_all_pieces(message, written);
     secrets::know(values);
     hidden
 }
 
-/// What of such files has come into a model. It is kept with that: the files may say something else by the time
-/// that something is said of it.
+/// The secrets that occur in a model. They are stored with it, because the env files may have
+/// changed by the time a message quotes the model.
 #[must_use]
 pub fn in_model(model: &Value, texts: &[(PathBuf, String)]) -> BTreeSet<String> {
-    let name = |path: &Path| path.file_name().map(|name| name.to_string_lossy().to_lowercase());
-    // Variables come out of these; what containers read besides is none of them.
-    let is_env = |path: &Path| name(path).is_some_and(|name| name.contains("env"));
-    let env_files = texts.iter().filter(|(path, _)| is_env(path));
-    env_files.for_each(|(_, text)| secrets::know(of_env_file(text)));
+    for (path, text) in texts {
+        // Only env files supply variables; the other files are read by containers.
+        let name = path.file_name().unwrap_or_default();
+        if name.to_string_lossy().to_lowercase().contains("env") {
+            secrets::know(of_env_file(text));
+        }
+    }
     secrets::known_in(model)
 }
 

@@ -1,4 +1,4 @@
-//! What the configuration says of one stack: its compose files and how they are read.
+//! The configuration of one stack, and the hash of its inputs.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use crate::state::Resolved;
 use crate::sys::fs::{Stamp, read_bounded};
 use crate::sys::sha256::sha256;
 
-/// Compose resolves in tens of milliseconds; one that takes this long hangs.
+/// The time limit for resolving, which normally takes tens of milliseconds.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// One stack as the configuration describes it.
@@ -43,33 +43,33 @@ impl StackSpec {
         first.map(Path::to_path_buf).unwrap_or_default()
     }
 
-    /// The same below a root, as a shell that stands there has it in `PWD`: without a slash at its end.
+    /// The project directory below `root`, without a trailing slash, like `PWD` in a shell.
     #[must_use]
     pub fn folder_in(&self, root: &Path) -> PathBuf {
         root.join(self.folder()).components().collect()
     }
 }
 
-/// SHA-256 of everything compose read for a stack and how it was asked: when it is the same and the
-/// model is not, compose itself changed.
+/// SHA-256 of the files and arguments that compose resolved a stack from. If the model changes
+/// while this hash does not, compose itself has changed.
 #[must_use]
 pub fn inputs(resolved: &Resolved, spec: &StackSpec) -> String {
-    let beside: Vec<(&PathBuf, String)> =
-        resolved.untracked.iter().map(|(path, _)| (path, content_of(path))).collect();
+    let untracked: Vec<(&PathBuf, String)> =
+        resolved.untracked.iter().map(|(path, _)| (path, fingerprint(path))).collect();
     let parts = [
         resolved.tracked.key_text(),
-        beside.key_text(),
+        untracked.key_text(),
         spec.key_text(),
         resolved.env_sha256.key_text(),
     ];
     sha256(&parts.join(" "))
 }
 
-/// No compose or env file is larger; of what is, size and times are enough to tell it from another.
+/// The size limit for hashing a file. A larger one is identified by its size and times.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// What tells the content of a file that compose read from another; nothing for what is no file.
-fn content_of(path: &Path) -> String {
+/// A text that changes with the content of a file. Empty if the file cannot be read.
+fn fingerprint(path: &Path) -> String {
     match (read_bounded(path, BYTES_MAX), Stamp::of(path)) {
         (Ok(content), _) => sha256(String::from_utf8_lossy(&content).as_bytes()),
         (Err(_), stamp @ Stamp::Present { size, .. }) if size > BYTES_MAX => stamp.key_text(),

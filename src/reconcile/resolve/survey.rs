@@ -1,6 +1,6 @@
-//! Files that compose reads while it resolves a stack and that are not of the commit. A model has no word of env
-//! files, includes and templates, so the compose files themselves are asked: compose reads them for us and tells what
-//! they say, whatever way it is written in. Only `special` refuses anything.
+//! Finds the files outside the commit that compose reads for a stack. A model does not mention env
+//! files, includes and templates, so the survey follows the compose files themselves. It lets
+//! compose parse them, so that no YAML spelling is missed. Only `special` refuses a file.
 
 mod special;
 mod texts;
@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::env_file::PrivateCopy;
 use super::referenced_files::{Variables, interpolated};
 use super::spec::DEADLINE;
 use crate::docker::compose::{Compose, Scope, home};
@@ -18,56 +19,63 @@ use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
-use crate::sys::fs::{read_bounded, real, replace};
+use crate::sys::fs::{read_bounded, real};
 use crate::sys::path::normal;
-use crate::sys::temp::TempDir;
-use texts::{as_written, decode, documents};
+use texts::{decode, documents, escape_dollars};
 
-pub use special::Authors;
+/// The trust in the authors of a stack. It matters when compose cannot parse the files one by one,
+/// which usually means that they are broken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Authors {
+    /// They may ask anything of the host. Compose gets the files and reports the error itself.
+    Trusted,
+    /// Their service is contained. Compose never gets the files.
+    Contained,
+}
 
-/// Paths of this host, by the compose service that needs them; those of an empty name are needed by all.
+/// Paths of the host, by the compose service that needs them. The empty name stands for all.
 pub type Reached = BTreeMap<String, BTreeSet<String>>;
 
-/// Under such keys compose is given texts. It keeps what begins with `x-` as it is, with variables put in.
-const TEXT: &str = "x-renew-text-";
-/// No compose file is larger.
+/// The prefix of the keys under which compose is given documents to parse. Compose interpolates
+/// the values of `x-` keys and otherwise prints them unchanged.
+const KEY_PREFIX: &str = "x-renew-text-";
+/// The size limit of a compose file.
 const BYTES_MAX: u64 = 1 << 20;
-/// A stack of more files than this was made to keep somebody busy.
+/// The limit on includes and templates. Only a malicious stack has more.
 const PARTS_MAX: usize = 1_000;
 
-/// How compose reads a stack, and where its files are.
-pub struct Reading<'a> {
-    /// Who reads.
+/// A survey of the files of one stack.
+pub struct Survey<'a> {
+    /// The compose that parses the files.
     pub compose: &'a Compose<'a>,
-    /// How it is asked for the stack.
+    /// The arguments that select the stack.
     pub scope: Scope,
-    /// Where the tree is laid out: what lies in there, links followed, is of the commit.
+    /// The root of the commit's files. A canonical path below it belongs to the commit.
     pub root: PathBuf,
-    /// Below which texts may be written.
+    /// The folder for temporary files.
     pub temp: &'a Path,
 }
 
-/// What the files of a stack lead to.
+/// The paths that a survey has found so far.
 #[derive(Default)]
 struct Found {
-    /// What is not of the commit.
+    /// The paths outside the commit.
     outside: Reached,
     /// Everything that compose may open.
     files: BTreeSet<PathBuf>,
 }
 
-/// Files that compose merges, and for whom it reads them.
+/// Files that compose merges: those of the stack, of an include, or of an `extends` template.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Part {
     files: Vec<PathBuf>,
-    /// From where they name others.
+    /// The base of relative paths in the files.
     folder: PathBuf,
-    /// Whether variables may mean something else in them than in the files of the stack: an include can bring
-    /// its own.
+    /// True if variables may have other values here than in the stack: an include can set its own.
     has_own_variables: bool,
     /// The files that set its variables; the last one wins.
     env_files: Vec<PathBuf>,
-    /// The service of it that is a template, and whose; else all services count.
+    /// The service used as a template and the service that extends it. `None` means all services.
     template: Option<(String, String)>,
 }
 
@@ -80,29 +88,30 @@ impl Part {
         ]);
         for file in &self.env_files {
             let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
-            for one in assignments(&String::from_utf8_lossy(&text)) {
-                let value = interpolated(&one.value, &variables).unwrap_or_default();
-                variables.insert(one.key, value);
+            for assignment in assignments(&String::from_utf8_lossy(&text)) {
+                let value = interpolated(&assignment.value, &variables).unwrap_or_default();
+                variables.insert(assignment.key, value);
             }
         }
         variables
     }
 }
 
-/// What files say, one value a document. Those with their own variables keep them as they are written.
+/// The parsed documents of each file, by its path and [`Part::has_own_variables`]. Files with their
+/// own variables are not interpolated.
 type Texts = BTreeMap<(PathBuf, bool), Vec<Value>>;
 
-impl Reading<'_> {
-    /// Reads the files of the stack, and all that they lead to.
+impl Survey<'_> {
+    /// Follows the files of the stack and returns the paths that they reach outside the commit.
     ///
     /// # Errors
-    /// When a file cannot be read, or compose does not tell what it says.
+    /// A file cannot be read, or compose cannot parse it.
     pub fn reached(&self) -> Result<Reached, Problem> {
-        self.survey()?.ok_or_else(|| untold(&self.scope, "compose does not read them one by one"))
+        self.run()?.ok_or_else(|| inconclusive(&self.scope, "compose cannot parse them one by one"))
     }
 
-    /// As [`Reading::reached`]; nothing if compose finds fault with the files.
-    fn survey(&self) -> Result<Option<Reached>, Problem> {
+    /// Like [`Survey::reached`], but returns `None` if compose cannot parse the files.
+    fn run(&self) -> Result<Option<Reached>, Problem> {
         let (mut found, mut texts, mut seen) = (Found::default(), Texts::new(), BTreeSet::new());
         let first = Part {
             files: self.scope.files.clone(),
@@ -115,7 +124,7 @@ impl Reading<'_> {
         let mut open = vec![first];
         while !open.is_empty() {
             found.refuse_special()?;
-            if !self.learn(&open, &mut texts)? {
+            if !self.load_documents(&open, &mut texts)? {
                 return Ok(None);
             }
             for part in std::mem::take(&mut open) {
@@ -123,7 +132,7 @@ impl Reading<'_> {
                     open.extend(self.follow(&part, &texts, &mut found));
                 }
                 if seen.len() + open.len() > PARTS_MAX {
-                    return Err(untold(&self.scope, "they lead to too many others"));
+                    return Err(inconclusive(&self.scope, "they lead to too many others"));
                 }
             }
         }
@@ -131,7 +140,7 @@ impl Reading<'_> {
         Ok(Some(found.outside))
     }
 
-    /// Takes down what one part names, and returns the parts to which that leads.
+    /// Records the files that `part` names, and returns its includes and templates.
     fn follow(&self, part: &Part, texts: &Texts, found: &mut Found) -> Vec<Part> {
         let mut next = Vec::new();
         let known = part.files.iter().map(|file| (file.clone(), part.has_own_variables));
@@ -143,7 +152,7 @@ impl Reading<'_> {
                     Some(_) => continue,
                 };
                 for key in ["env_file", "label_file"] {
-                    for file in named(&service[key]) {
+                    for file in file_names(&service[key]) {
                         self.reach(part, &file, user, found);
                     }
                 }
@@ -156,7 +165,7 @@ impl Reading<'_> {
         next
     }
 
-    /// Where the template of a service is: in the same files, or in another one.
+    /// The parts that may hold the template of a service: the same files, or another file.
     fn template(&self, part: &Part, extends: &Value, user: &str, found: &mut Found) -> Vec<Part> {
         let Some(used) = extends.as_str().or(extends["service"].as_str()) else {
             return Vec::new();
@@ -166,18 +175,18 @@ impl Reading<'_> {
             return vec![Part { template, ..part.clone() }];
         };
         let files = self.reach(part, &plain(file), user, found).into_iter();
-        let of = |file: PathBuf| Part {
+        let parts = files.map(|file| Part {
             folder: file.parent().map(Path::to_path_buf).unwrap_or_default(),
             files: vec![file],
             template: template.clone(),
             ..part.clone()
-        };
-        files.map(of).collect()
+        });
+        parts.collect()
     }
 
-    /// The files of one include. What they need, all services need.
+    /// The part for one include. Its files count as needed by all services.
     fn included(&self, part: &Part, include: &Value, found: &mut Found) -> Part {
-        let names = named(include).into_iter();
+        let names = file_names(include).into_iter();
         let files: Vec<PathBuf> =
             names.flat_map(|file| self.reach(part, &file, "", found)).collect();
         let beside = files.first().and_then(|file| file.parent()).unwrap_or(&part.folder);
@@ -188,14 +197,14 @@ impl Reading<'_> {
             }
             None => beside.to_path_buf(),
         };
-        let env_files = named(&include["env_file"]);
+        let env_files = file_names(&include["env_file"]);
         let mut inner =
             Part { files, folder, has_own_variables: true, env_files: Vec::new(), template: None };
         inner.env_files = match env_files.is_empty() {
             true => self.reach(&inner, ".env", "", found),
             false => env_files.iter().flat_map(|file| self.reach(part, file, "", found)).collect(),
         };
-        // Each once, so that files that include each other come to an end.
+        // Duplicates are dropped so that the survey of files that include each other ends.
         inner.env_files.retain(|file| !part.env_files.contains(file));
         inner.env_files.extend_from_slice(&part.env_files);
         let is_alike = env_files.is_empty()
@@ -204,10 +213,11 @@ impl Reading<'_> {
         inner
     }
 
-    /// Takes down where a name leads, if that is not of the commit, and returns the files that it may mean:
-    /// versions of compose differ in what a name is relative to.
+    /// Records the paths that `name` may refer to, and returns those that are files. There can be
+    /// several, because versions of compose differ in the base of a relative path.
     fn reach(&self, part: &Part, name: &str, user: &str, found: &mut Found) -> Vec<PathBuf> {
-        // Compose does not tell what such a name means: it may be anything, and is followed as far as we can tell.
+        // Compose does not reveal the value of such a name. It counts as reaching `/`, and the
+        // survey goes on with a best guess.
         let is_guess = part.has_own_variables && name.contains('$');
         let guess = if is_guess { interpolated(name, &part.variables(&self.scope)) } else { None };
         let name = guess.as_deref().unwrap_or(name);
@@ -216,20 +226,20 @@ impl Reading<'_> {
         let folders = beside.chain([part.folder.as_path(), &self.scope.directory]);
         let mut places: BTreeSet<PathBuf> =
             folders.map(|folder| normal(&folder.join(name))).collect();
-        // An absolute name goes to the kernel as it is written, which follows a link before it climbs.
+        // An absolute path reaches the kernel unchanged, and that follows a link before `..`.
         places.extend(name.starts_with('/').then(|| PathBuf::from(name)));
         places.extend(
             name.strip_prefix('~').map(|rest| normal(&home().join(rest.trim_start_matches('/')))),
         );
-        let mut there = Vec::new();
+        let mut existing = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
             found.files.insert(place.clone());
             match fs::canonicalize(&place) {
                 Ok(end) => {
                     outside.extend((!end.starts_with(&self.root)).then_some(end));
-                    there.extend(place.is_file().then_some(place));
+                    existing.extend(place.is_file().then_some(place));
                 }
-                // It may come to be there.
+                // The file may be created later.
                 Err(_) if Path::new(name).is_absolute() => outside.push(real(&place)),
                 Err(_) => {}
             }
@@ -244,13 +254,13 @@ impl Reading<'_> {
                 .or_default()
                 .insert(path.to_string_lossy().into_owned());
         }
-        there
+        existing
     }
 
-    /// Has compose read the files of some parts that were not read yet. Says whether it did.
-    fn learn(&self, parts: &[Part], texts: &mut Texts) -> Result<bool, Problem> {
-        let mut question = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
-        let mut asked = Vec::new();
+    /// Lets compose parse the files of `parts` that are not in `texts`. Returns false if it fails.
+    fn load_documents(&self, parts: &[Part], texts: &mut Texts) -> Result<bool, Problem> {
+        let mut yaml = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
+        let mut keys = Vec::new();
         for part in parts {
             for file in &part.files {
                 let key = (file.clone(), part.has_own_variables);
@@ -258,75 +268,71 @@ impl Reading<'_> {
                     continue;
                 }
                 texts.insert(key.clone(), Vec::new());
-                let text = read_bounded(file, BYTES_MAX)
-                    .map_err(|why| untold(&self.scope, &format!("{}: {why}", file.display())))?;
+                let text = read_bounded(file, BYTES_MAX).map_err(|why| {
+                    inconclusive(&self.scope, &format!("{}: {why}", file.display()))
+                })?;
                 let text = decode(&text);
                 if text.contains("%TAG !") {
-                    return Err(untold(&self.scope, "they give tags of YAML other names"));
+                    return Err(inconclusive(&self.scope, "they rename YAML tags with %TAG"));
                 }
-                let text = if part.has_own_variables { as_written(&text) } else { text };
+                let text = if part.has_own_variables { escape_dollars(&text) } else { text };
                 for document in documents(&text) {
-                    question.push_str(&format!("{TEXT}{}:\n -\n{document}\n", asked.len()));
-                    asked.push(key.clone());
+                    yaml.push_str(&format!("{KEY_PREFIX}{}:\n -\n{document}\n", keys.len()));
+                    keys.push(key.clone());
                 }
             }
         }
-        if asked.is_empty() {
+        if keys.is_empty() {
             return Ok(true);
         }
-        let answer = self.ask(&question)?;
-        for (number, key) in asked.into_iter().enumerate() {
-            let Some(said) = answer[format!("{TEXT}{number}")].as_array() else { return Ok(false) };
-            texts.entry(key).or_default().extend(said.iter().cloned());
+        let output = self.run_config(&yaml)?;
+        for (number, key) in keys.into_iter().enumerate() {
+            let Some(parsed) = output[format!("{KEY_PREFIX}{number}")].as_array() else {
+                return Ok(false);
+            };
+            texts.entry(key).or_default().extend(parsed.iter().cloned());
         }
         Ok(true)
     }
 
-    /// The line that names the project in the files of the stack, if it counts: paths may have that name in them.
+    /// The stack's `name:` line, unless the scope names the project. Paths may contain the name.
     fn name_line(&self) -> String {
         let mut files = self.scope.files.iter().rev().filter(|_| self.scope.project.is_none());
         let line = files.find_map(|file| {
             let text = decode(&read_bounded(file, BYTES_MAX).ok()?);
-            let is_plain =
-                |line: &&str| line.starts_with("name: ") && !line.contains(['*', '&', '|', '>']);
-            text.lines().find(is_plain).map(str::to_owned)
+            text.lines()
+                .find(|line| line.starts_with("name: ") && !line.contains(['*', '&', '|', '>']))
+                .map(str::to_owned)
         });
         line.unwrap_or_default()
     }
 
-    fn ask(&self, question: &str) -> Result<Value, Problem> {
-        let write = || {
-            let folder = TempDir::create_in(self.temp)?;
-            let path = folder.path().join("texts.yaml");
-            replace(&path, question.as_bytes())?;
-            std::io::Result::Ok((folder, path))
-        };
-        let (_folder, path) = write().map_err(|cause| {
-            let message = format!("cannot write below {}: {cause}", self.temp.display());
-            Problem::setup(Cause::TempDir, message, "free space or make it writable")
-        })?;
-        let scope = Scope { files: vec![path], profiles: Vec::new(), ..self.scope.clone() };
+    /// Runs `docker compose config` on `yaml`. Returns null if compose rejects it.
+    fn run_config(&self, yaml: &str) -> Result<Value, Problem> {
+        let file = PrivateCopy::write(self.temp, "texts.yaml", yaml.as_bytes())?;
+        let files = vec![file.path().to_path_buf()];
+        let scope = Scope { files, profiles: Vec::new(), ..self.scope.clone() };
         match self.compose.config(&scope, DEADLINE) {
-            Ok((answer, _)) => Ok(serde_json::from_slice(&answer).unwrap_or_default()),
+            Ok((output, _)) => Ok(serde_json::from_slice(&output).unwrap_or_default()),
             Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
-            // What compose complains of may be a value of an env file.
+            // The error is dropped because it may quote a value of an env file.
             Err(_) => Ok(Value::Null),
         }
     }
 }
 
 /// The names of files in a value of a compose file, or in one object with a `path`.
-fn named(value: &Value) -> Vec<String> {
+fn file_names(value: &Value) -> Vec<String> {
     let all = paths(value);
     let texts = all.as_array().into_iter().flatten().filter_map(Value::as_str);
     texts.map(plain).collect()
 }
 
-fn untold(scope: &Scope, why: &str) -> Problem {
+fn inconclusive(scope: &Scope, why: &str) -> Problem {
     let files: Vec<String> = scope.files.iter().map(|file| file.display().to_string()).collect();
     Problem::setup(
         Cause::ComposeUntold,
         format!("cannot tell which files {} lead to: {why}", files.join(", ")),
-        "see whether `docker compose config` takes them; if so, write them more plainly",
+        "see whether `docker compose config` accepts them; if so, use simpler YAML",
     )
 }

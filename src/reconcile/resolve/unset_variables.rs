@@ -6,24 +6,25 @@ use std::path::PathBuf;
 
 use crate::problem::foreign::compose::unset_variable;
 
-/// The variables that compose set to a blank, or where they stand.
+/// The variables that compose left blank: by name, or by file and line if used in an env file.
 #[must_use]
-pub fn unset_variables(complaint: &str, env_files: &[(PathBuf, String)]) -> Vec<String> {
-    let named = complaint.lines().filter_map(unset_variable).map(|name| (name, None));
+pub fn unset_variables(warnings: &str, env_files: &[(PathBuf, String)]) -> Vec<String> {
+    let named = warnings.lines().filter_map(unset_variable).map(|name| (name, None));
     let mut places: BTreeMap<&str, Option<String>> = named.collect();
     for (path, text) in env_files {
         for (number, line) in (1..).zip(text.lines()) {
             for name in references(line) {
-                let place = || format!("a variable in line {number} of {}", path.display());
-                places.get_mut(name).map(|known| known.get_or_insert_with(place));
+                if let Some(place @ None) = places.get_mut(name) {
+                    *place = Some(format!("a variable in line {number} of {}", path.display()));
+                }
             }
         }
     }
-    let told = places.into_iter().map(|(name, place)| place.unwrap_or_else(|| name.to_owned()));
-    told.collect::<BTreeSet<String>>().into_iter().collect()
+    let labels = places.into_iter().map(|(name, place)| place.unwrap_or_else(|| name.to_owned()));
+    labels.collect::<BTreeSet<String>>().into_iter().collect()
 }
 
-/// The names behind `$` and `${`, quoted or not: rather one too many than a part of a password.
+/// The names after `$` and `${`, even in quotes: a missed one could reveal part of a password.
 fn references(line: &str) -> impl Iterator<Item = &str> {
     line.split('$').skip(1).map(|after| {
         let after = after.strip_prefix('{').unwrap_or(after);

@@ -21,7 +21,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::model::data::{Data, writes};
 use crate::reconcile::model::privileges::asks;
 use crate::reconcile::resolve::spec::DEADLINE;
-use crate::reconcile::resolve::survey::{Authors, Reached, Reading};
+use crate::reconcile::resolve::survey::{Authors, Reached, Survey};
 use crate::state::Record;
 use crate::sys;
 use crate::sys::fs::real;
@@ -245,12 +245,12 @@ pub fn asked_for(
             files,
             ..Scope::default()
         };
-        let mut reading = Reading { compose: &compose, scope, root: top.clone(), temp: &temp };
-        reading.refuse_special_files(Authors::Contained)?;
-        let (text, _) = compose.config(&reading.scope, DEADLINE)?;
+        let mut survey = Survey { compose: &compose, scope, root: top.clone(), temp: &temp };
+        survey.refuse_special_files(Authors::Contained)?;
+        let (text, _) = compose.config(&survey.scope, DEADLINE)?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        reading.scope.project = Some(Model::new(&model).project().to_owned());
-        let reached = reading.reached()?;
+        survey.scope.project = Some(Model::new(&model).project().to_owned());
+        let reached = survey.reached()?;
         contained.learn(Model::new(&model));
         stacks.push((model, reached));
     }

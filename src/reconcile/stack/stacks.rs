@@ -76,7 +76,7 @@ impl Stacks {
                     && kept.is_valid(&resolver.key(&spec, &env), now)
             };
             if let Some(kept) = &cached {
-                resolver.learn(kept);
+                resolver.reuse_version(kept);
             }
             let held = cached.as_ref().filter(|_| lost.is_none()).filter(holds);
             let look = || {

@@ -15,9 +15,9 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::variables;
 use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
-use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::spec::DEADLINE;
+use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::Resolved;
 
@@ -119,9 +119,10 @@ impl Origin {
     ) -> Result<Origin, Problem> {
         let compose = cx.clients.compose()?;
         let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
-        let aimed = (commit, None, cx.services());
-        let resolver = Resolver::new(cx.git, cx.worktree.repository, aimed, &compose, temp, skip);
-        resolver.learn(&stack.resolved);
+        let revision = Revision { commit, listing: None, services: cx.services() };
+        let resolver =
+            Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
+        resolver.reuse_version(&stack.resolved);
         let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
         let stack = Stack { spec: stack.spec.clone(), resolved, in_force: BTreeSet::new() };
         let (list, renamed) = (vec![stack.clone()], Vec::new());

@@ -1,4 +1,4 @@
-//! When an env file may be read, and what is said when it may not.
+//! Tests of waiting for an env file, and of the errors for an unusable one.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -9,22 +9,22 @@ use std::{fs, io};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::{BYTES_MAX, Look, at_rest, look, refuse_compose_keys};
+use super::{BYTES_MAX, Sample, read_when_stable, refuse_compose_keys, sample};
 use crate::problem::Problem;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
 
-/// A clock whose waits take no time, and a file of that clock's: times of real files would depend on how
-/// slow the machine is. During each wait a writer has its turn.
+/// A simulated clock and a file that follows it: the times of a real file would depend on the speed
+/// of the machine. The writer gets one turn during each wait.
 struct Played<W> {
     begin: DateTime<Utc>,
     waits: AtomicU32,
-    /// The content, and when it came there.
+    /// The content and the time at which it was written.
     file: Mutex<Option<(String, DateTime<Utc>)>>,
     writer: W,
 }
 
-/// What a writer does in its turn.
+/// The writer's action during one wait.
 enum Turn {
     Rests,
     Writes(String),
@@ -52,24 +52,24 @@ impl<W: Fn(u32) -> Turn + Send + Sync> Clock for Played<W> {
 }
 
 impl<W> Played<W> {
-    fn look(&self) -> io::Result<Look> {
+    fn sample(&self) -> io::Result<Sample> {
         let file = self.file.lock().unwrap();
         let (text, at) = file.clone().ok_or(io::ErrorKind::NotFound)?;
-        Ok(Look { content: text.into_bytes(), changed_ns: at.timestamp_nanos_opt() })
+        Ok(Sample { content: text.into_bytes(), changed_ns: at.timestamp_nanos_opt() })
     }
 }
 
-/// Reads a file with `A=1` that changed `age_ms` ago; gives what was read or the reason why not, and the
-/// number of waits.
+/// Reads a file with `A=1` that changed `age_ms` ago. Returns the content or the cause of the
+/// failure, and the number of waits.
 fn read(age_ms: i64, writer: impl Fn(u32) -> Turn + Send + Sync) -> (String, u32) {
     let begin = DateTime::from_timestamp(1_000_000_000, 0).unwrap();
     let file = Mutex::new(Some(("A=1".to_owned(), begin - TimeDelta::milliseconds(age_ms))));
     let clock = Played { begin, waits: AtomicU32::new(0), file, writer };
-    let read = at_rest(Path::new("/e"), || clock.look(), &clock, &Cancel::default());
-    (words(read), clock.waits.into_inner())
+    let read = read_when_stable(Path::new("/e"), || clock.sample(), &clock, &Cancel::default());
+    (content_or_cause(read), clock.waits.into_inner())
 }
 
-fn words(read: Result<Vec<u8>, Problem>) -> String {
+fn content_or_cause(read: Result<Vec<u8>, Problem>) -> String {
     match read {
         Ok(content) => String::from_utf8(content).unwrap(),
         Err(problem) => problem.cause.to_string(),
@@ -108,9 +108,11 @@ fn a_file_is_read_when_nobody_writes_it() {
 fn what_cannot_be_read_is_told_apart() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
-    // By the clock that their times are from.
+    // Real files need the real clock.
     let clock = SystemClock::default();
-    let read = |path: &Path| words(at_rest(path, || look(path), &clock, &Cancel::default()));
+    let read = |path: &Path| {
+        content_or_cause(read_when_stable(path, || sample(path), &clock, &Cancel::default()))
+    };
     fs::create_dir(at("folder")).unwrap();
     fs::write(at("large"), vec![b'#'; usize::try_from(BYTES_MAX).unwrap() + 1]).unwrap();
     fs::write(at("largest"), vec![b'#'; usize::try_from(BYTES_MAX).unwrap()]).unwrap();
@@ -136,8 +138,8 @@ fn what_cannot_be_read_is_told_apart() {
 fn who_waits_can_be_asked_to_stop() {
     let cancel = Cancel::default();
     cancel.set();
-    let written = || Ok(Look { content: b"A=1".to_vec(), changed_ns: None });
-    let stopped = at_rest(Path::new("/e"), written, &SystemClock::default(), &cancel);
+    let written = || Ok(Sample { content: b"A=1".to_vec(), changed_ns: None });
+    let stopped = read_when_stable(Path::new("/e"), written, &SystemClock::default(), &cancel);
     assert_eq!(stopped.unwrap_err().cause.key(), "interrupted");
 }
 

@@ -1,5 +1,5 @@
-//! What of a commit git alone does not bring: submodules, files that are kept elsewhere, and those whose
-//! filter fails. Who needs such a thing is refused, unless it can be had.
+//! Checks for content that a commit only refers to: submodules, Git LFS files, and files whose
+//! filter fails. A stack that needs such content is refused unless the content is available.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,30 +10,30 @@ use crate::problem::Problem;
 use crate::sys::fs::read_bounded;
 
 impl Export {
-    /// Refuses a target in which something that compose reads would be empty, or a pointer.
+    /// Refuses a target in which a file that compose reads would be missing, or an LFS pointer.
     ///
     /// # Errors
     /// `unsupported_submodule`, `unsupported_lfs`, `unsupported_filter`, or git cannot read a file.
-    pub fn brings<'p>(
+    pub fn check_inputs<'p>(
         &self,
         git: &Git<'_>,
         read: impl Iterator<Item = &'p String>,
     ) -> Result<(), Problem> {
         for path in read {
-            self.is_here(path)?;
-            if let Some(file) = self.pointer(git, path)? {
+            self.check_available(path)?;
+            if let Some(file) = self.first_lfs_pointer(git, path)? {
                 return Err(Unsupported::LargeFile(file).problem());
             }
         }
         Ok(())
     }
 
-    /// The same of what containers mount. What is in large file storage comes from `remote` where git can bring
-    /// it; without a remote it is left for the next sync. Returns the paths that have any.
+    /// Checks mounted paths in the same way, but fetches LFS files from `remote` if git can.
+    /// Without a remote they are left for the next sync. Returns the paths that have LFS files.
     ///
     /// # Errors
-    /// As [`Export::brings`].
-    pub fn brings_mounted<'p>(
+    /// As [`Export::check_inputs`].
+    pub fn prepare_mounts<'p>(
         &self,
         git: &Git<'_>,
         remote: Option<&str>,
@@ -41,10 +41,10 @@ impl Export {
     ) -> Result<BTreeSet<String>, Problem> {
         let (mut large, mut first) = (BTreeSet::new(), None);
         for path in mounted {
-            self.try_filters(git, Path::new(path))?;
-            self.is_here(path)?;
-            if let Some(file) = self.pointer(git, path)? {
-                // In a submodule it would be in the storage of another repository.
+            self.filters.probe(git, Path::new(path))?;
+            self.check_available(path)?;
+            if let Some(file) = self.first_lfs_pointer(git, path)? {
+                // A submodule keeps its LFS files in the storage of another repository.
                 if self.listing.submodule_of(&file).is_some() {
                     return Err(Unsupported::LargeFile(file).problem());
                 }
@@ -61,9 +61,9 @@ impl Export {
         Ok(large)
     }
 
-    /// What to tell a person of such a thing: for a submodule that should have come, why it did not.
+    /// The problem to report. For a submodule that could not be fetched, it gives the reason.
     #[must_use]
-    pub fn why(&self, unsupported: &Unsupported) -> Problem {
+    pub fn explain(&self, unsupported: &Unsupported) -> Problem {
         let known = match unsupported {
             Unsupported::Submodule(path) => self.listing.lacks(path).cloned(),
             Unsupported::LargeFile(_) | Unsupported::Filter(_) => None,
@@ -71,38 +71,40 @@ impl Export {
         known.unwrap_or_else(|| unsupported.problem())
     }
 
-    /// Whether nothing at, below or above a path is a submodule without files, or has a filter that fails.
-    fn is_here(&self, path: &str) -> Result<(), Problem> {
+    /// Refuses a failed filter at or below `path`, and an empty submodule at, below or above it.
+    fn check_available(&self, path: &str) -> Result<(), Problem> {
         let path = Path::new(path);
-        let unfiltered = self.unfiltered.borrow();
-        if let Some(stuck) = unfiltered.iter().find(|stuck| Path::new(stuck).starts_with(path)) {
-            return Err(Unsupported::Filter(stuck.clone()).problem());
+        let failed = self.filters.failed();
+        if let Some(file) = failed.iter().find(|file| Path::new(file).starts_with(path)) {
+            return Err(Unsupported::Filter(file.clone()).problem());
         }
-        let is_on_the_way = |entry: &TreeEntry<'_>| {
-            entry.kind == EntryKind::Submodule
-                && (Path::new(entry.path).starts_with(path) || path.starts_with(entry.path))
-        };
-        let submodule = self.listing.entries().find(is_on_the_way);
-        let refused = submodule.map(|entry| Unsupported::Submodule(entry.path.to_owned()));
-        refused.map_or(Ok(()), |unsupported| Err(self.why(&unsupported)))
+        for entry in self.empty_submodules() {
+            if Path::new(entry.path).starts_with(path) || path.starts_with(entry.path) {
+                return Err(self.explain(&Unsupported::Submodule(entry.path.to_owned())));
+            }
+        }
+        Ok(())
     }
 
-    /// The first file at or below a path that is a pointer to large file storage.
-    fn pointer(&self, git: &Git<'_>, path: &str) -> Result<Option<String>, Problem> {
-        // Those that are not laid out.
-        let mut elsewhere: Vec<TreeEntry<'_>> = Vec::new();
-        let is_file =
-            |entry: &TreeEntry<'_>| matches!(entry.kind, EntryKind::File | EntryKind::Program);
-        let small = self.listing.entries().filter(|e| is_file(e) && e.size <= POINTER_BYTES_MAX);
-        for entry in small.filter(|entry| Path::new(entry.path).starts_with(path)) {
+    /// The first LFS pointer at or below `path`.
+    fn first_lfs_pointer(&self, git: &Git<'_>, path: &str) -> Result<Option<String>, Problem> {
+        let mut not_exported: Vec<TreeEntry<'_>> = Vec::new();
+        for entry in self.listing.entries() {
+            let is_file = matches!(entry.kind, EntryKind::File | EntryKind::Program);
+            if !is_file
+                || entry.size > POINTER_BYTES_MAX
+                || !Path::new(entry.path).starts_with(path)
+            {
+                continue;
+            }
             match read_bounded(&self.root.join(entry.path), POINTER_BYTES_MAX) {
                 Ok(content) if is_pointer(&content) => return Ok(Some(entry.path.to_owned())),
                 Ok(_) => {}
-                Err(_) => elsewhere.push(entry),
+                Err(_) => not_exported.push(entry),
             }
         }
         let mut found = None;
-        git.contents(&elsewhere, |entry, content| {
+        git.contents(&not_exported, |entry, content| {
             if found.is_none() && is_pointer(content) {
                 found = Some(entry.path.to_owned());
             }
@@ -111,18 +113,19 @@ impl Export {
         Ok(found)
     }
 
-    /// The first submodule, or file whose filter fails, that a text names.
+    /// The first file with a failed filter, or else empty submodule, that `text` mentions.
     #[must_use]
     pub fn unsupported_in(&self, text: &str) -> Option<Unsupported> {
         let place = |name: &str| self.root.join(name).display().to_string();
-        let unfiltered = self.unfiltered.borrow();
-        if let Some(name) = unfiltered.iter().find(|name| text.contains(&place(name))) {
+        if let Some(name) = self.filters.failed().iter().find(|name| text.contains(&place(name))) {
             return Some(Unsupported::Filter(name.clone()));
         }
-        let is_named = |name: &str| text.contains(&format!("{}/", place(name)));
-        let mut submodules =
-            self.listing.entries().filter(|entry| entry.kind == EntryKind::Submodule);
-        let named = submodules.find(|entry| is_named(entry.path))?;
+        let mut submodules = self.empty_submodules();
+        let named = submodules.find(|entry| text.contains(&format!("{}/", place(entry.path))))?;
         Some(Unsupported::Submodule(named.path.to_owned()))
+    }
+
+    fn empty_submodules(&self) -> impl Iterator<Item = TreeEntry<'_>> {
+        self.listing.entries().filter(|entry| entry.kind == EntryKind::Submodule)
     }
 }

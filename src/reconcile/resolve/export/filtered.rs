@@ -1,42 +1,62 @@
-//! What compose reads of a commit, as git checks it out: git may keep it encrypted or in another encoding.
+//! Applies git's checkout filters to an export: git may store a file encrypted or re-encoded.
 
-use std::path::Path;
+use std::cell::{Cell, Ref, RefCell};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
-use super::lay_out::{FILE_BYTES_MAX, is_laid_out};
-use super::{Export, is_readable, is_yaml};
-use crate::git::{self, Git, TreeEntry};
+use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml, is_yaml_or_env};
+use crate::git::{self, Git, Listing, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
 
-/// How many files are held in memory at a time, each of a megabyte at most.
+/// The number of files in memory at a time, each of at most [`FILE_BYTES_MAX`].
 const FILES_AT_ONCE: usize = 16;
 
-impl Export {
-    /// Of some files that were just laid out, puts what compose may read in the place of what git keeps,
-    /// where a filter stands between them.
-    pub(super) fn check_out(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
-        let name =
-            |entry: &TreeEntry<'_>| entry.path.rsplit('/').next().unwrap_or_default().to_owned();
-        let read = |entry: TreeEntry<'_>| {
-            read_bounded(&self.root.join(entry.path), FILE_BYTES_MAX).unwrap_or_default()
-        };
-        let all = || self.listing.entries().filter(is_laid_out);
-        let attributes = all().filter(|entry| name(entry) == ".gitattributes");
-        if !git::filtered::may_filter(git, &attributes.flat_map(read).collect::<Vec<u8>>()) {
+/// The checkout filters of one exported tree.
+pub(super) struct Filters {
+    root: PathBuf,
+    tree: String,
+    listing: Rc<Listing>,
+    /// True once attributes were found that may change files on checkout.
+    in_use: Cell<bool>,
+    failed: RefCell<BTreeSet<String>>,
+}
+
+impl Filters {
+    /// Creates the filters of the tree object `tree`, which is exported at `root`.
+    pub(super) fn new(root: &Path, tree: &str, listing: Rc<Listing>) -> Filters {
+        let (root, tree) = (root.to_path_buf(), tree.to_owned());
+        Filters { root, tree, listing, in_use: Cell::new(false), failed: RefCell::default() }
+    }
+
+    /// The files whose filter has failed so far.
+    pub(super) fn failed(&self) -> Ref<'_, BTreeSet<String>> {
+        self.failed.borrow()
+    }
+
+    /// Filters those of the newly written `files` that compose may read. Removes a file whose
+    /// filter fails.
+    pub(super) fn apply(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
+        let attributes = self.concatenate(|path| file_name(path) == ".gitattributes");
+        if !git::filtered::may_filter(git, &attributes) {
             return Ok(());
         }
-        self.filters.set(true);
-        let yaml: Vec<u8> = all().filter(|entry| is_yaml(entry.path)).flat_map(read).collect();
+        self.in_use.set(true);
+        let yaml = self.concatenate(is_yaml);
         let yaml = String::from_utf8_lossy(&yaml);
-        let wanted = files.iter().filter(|e| is_readable(e.path) || yaml.contains(&name(e)));
-        let wanted = wanted.map(|entry| (entry.path, *entry)).collect();
-        for (path, content) in git::filtered::contents(git, &self.commit.tree, &wanted)? {
+        let inputs = files
+            .iter()
+            .filter(|entry| is_yaml_or_env(entry.path) || yaml.contains(file_name(entry.path)))
+            .map(|entry| (entry.path, *entry))
+            .collect();
+        for (path, content) in git::filtered::contents(git, &self.tree, &inputs)? {
             let place = self.root.join(&path);
             let written = match content {
                 Some(content) => Files::OWN.write(&place, &content),
                 None => {
-                    self.unfiltered.borrow_mut().insert(path);
+                    self.failed.borrow_mut().insert(path);
                     Files::OWN.remove(&place)
                 }
             };
@@ -48,19 +68,33 @@ impl Export {
         Ok(())
     }
 
-    /// Finds files below a mounted folder whose filter fails: the container would miss them.
-    pub(super) fn try_filters(&self, git: &Git<'_>, folder: &Path) -> Result<(), Problem> {
-        if !self.filters.get() {
+    /// Records the files below a mounted folder whose filter fails: a container would lack them.
+    pub(super) fn probe(&self, git: &Git<'_>, folder: &Path) -> Result<(), Problem> {
+        if !self.in_use.get() {
             return Ok(());
         }
-        let is_below = |entry: &TreeEntry<'_>| Path::new(entry.path).starts_with(folder);
-        let below = self.listing.entries().filter(|entry| is_laid_out(entry) && is_below(entry));
+        let exportable = self.listing.entries().filter(is_exportable);
+        let below = exportable.filter(|entry| Path::new(entry.path).starts_with(folder));
         for files in below.collect::<Vec<_>>().chunks(FILES_AT_ONCE) {
-            let wanted = files.iter().map(|entry| (entry.path, *entry)).collect();
-            let failing = git::filtered::contents(git, &self.commit.tree, &wanted)?.into_iter();
-            let failing = failing.filter(|(_, content)| content.is_none());
-            self.unfiltered.borrow_mut().extend(failing.map(|(path, _)| path));
+            let files = files.iter().map(|entry| (entry.path, *entry)).collect();
+            for (path, content) in git::filtered::contents(git, &self.tree, &files)? {
+                if content.is_none() {
+                    self.failed.borrow_mut().insert(path);
+                }
+            }
         }
         Ok(())
+    }
+
+    /// Joins the contents of the exported files whose path `matches`.
+    fn concatenate(&self, matches: fn(&str) -> bool) -> Vec<u8> {
+        let mut all = Vec::new();
+        for entry in self.listing.entries().filter(is_exportable) {
+            if matches(entry.path) {
+                let content = read_bounded(&self.root.join(entry.path), FILE_BYTES_MAX);
+                all.extend(content.unwrap_or_default());
+            }
+        }
+        all
     }
 }

@@ -1,36 +1,33 @@
-//! Which files of a commit are laid out: of a small repository all, of a large one those that compose can
-//! come to read. A few megabytes are held in memory at a time, whatever the repository has.
+//! Writes the files of an export: all of a small repository, and of a large one only those that
+//! compose may read. Holds a few megabytes in memory at a time, whatever the repository's size.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::selection::Wanted;
-use super::{Export, WriteError, is_readable};
+use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
+use super::{Export, WriteError};
 use crate::git::{EntryKind, Git, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::fs::read_bounded;
 
-/// Files larger than this are not laid out: no compose, env or include file comes near.
-pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;
-
-/// A link says a path, and no path is longer (`PATH_MAX` of limits.h).
+/// The length limit of a link's target (`PATH_MAX` of limits.h).
 const LINK_BYTES_MAX: u64 = 4096;
 
-/// How much is laid out: files, and their bytes.
+/// A number of files and their total size in bytes.
 type Limit = (usize, u64);
 
-/// A repository up to this size is laid out as a whole.
+/// A repository up to this size is exported as a whole.
 const WHOLE: Limit = (5_000, 32 << 20);
 
-/// Of a larger one not more than this: no stacks need as much.
+/// The limit of a partial export, far above the needs of real stacks.
 const IN_PART: Limit = (50_000, 256 << 20);
 
 impl Export {
-    /// Lays out the folders and the links of the commit.
-    pub(super) fn write_frame(&mut self, git: &Git<'_>) -> Result<(), WriteError> {
+    /// Writes the folders and the links of the commit.
+    pub(super) fn write_folders_and_links(&mut self, git: &Git<'_>) -> Result<(), WriteError> {
         let mut beneath = Beneath::create(&self.root)?;
         let listing = Rc::clone(&self.listing);
         let mut links = Vec::new();
@@ -50,46 +47,49 @@ impl Export {
         Ok(self.links.write(&mut beneath)?)
     }
 
-    /// Lays out the files that may be read. `wanted` knows what is read first.
-    pub(super) fn write_files(&self, git: &Git<'_>, mut wanted: Wanted) -> Result<(), WriteError> {
+    /// Writes the files that compose may read, starting from the names in `selection`.
+    pub(super) fn write_files(
+        &self,
+        git: &Git<'_>,
+        mut selection: Selection,
+    ) -> Result<(), WriteError> {
         let mut beneath = Beneath::create(&self.root)?;
-        let mut files: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_laid_out).collect();
+        let mut files: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_exportable).collect();
         if fits(&files, WHOLE) {
-            return self.bring(git, &mut beneath, &files);
+            return self.write_entries(git, &mut beneath, &files);
         }
-        let mut brought = Vec::new();
-        // Compose files and env files may be named in ways that only compose understands.
-        let may_be_read = |wanted: &Wanted, entry: &TreeEntry<'_>| {
-            is_readable(entry.path) || wanted.may_mean(entry.path)
-        };
+        let mut written = Vec::new();
         let mut is_first = true;
         loop {
-            let followed = self.links.all().filter(|link| wanted.may_mean(&link.to_string_lossy()));
-            let behind: Vec<PathBuf> = followed.flat_map(|link| self.links.behind(link)).collect();
-            behind.iter().for_each(|path| wanted.learn(&path.to_string_lossy()));
-            let (now, later): (Vec<_>, Vec<_>) =
-                files.into_iter().partition(|entry| may_be_read(&wanted, entry));
+            let followed =
+                self.links.all().filter(|link| selection.includes(&link.to_string_lossy()));
+            let traced: Vec<PathBuf> = followed.flat_map(|link| self.links.trace(link)).collect();
+            traced.iter().for_each(|path| selection.add_names(&path.to_string_lossy()));
+            // YAML and env files are always taken: only compose understands every way to name them.
+            let (now, later): (Vec<_>, Vec<_>) = files
+                .into_iter()
+                .partition(|entry| is_yaml_or_env(entry.path) || selection.includes(entry.path));
             files = later;
             if now.is_empty() {
-                log::debug!("laid out {} files, and not {} others", brought.len(), files.len());
+                log::debug!("exported {} files and skipped {}", written.len(), files.len());
                 return Ok(());
             }
-            brought.extend_from_slice(&now);
-            if !fits(&brought, IN_PART) {
-                return Err(WriteError::Git(too_much(&brought)));
+            written.extend_from_slice(&now);
+            if !fits(&written, IN_PART) {
+                return Err(WriteError::Git(too_large(&written)));
             }
-            self.bring(git, &mut beneath, &now)?;
-            // What they name in turn is read too; what is only mounted names nothing for compose.
-            for entry in now.iter().filter(|entry| is_first || is_readable(entry.path)) {
+            self.write_entries(git, &mut beneath, &now)?;
+            // These files may name further ones. Compose follows no names in merely mounted files.
+            for entry in now.iter().filter(|entry| is_first || is_yaml_or_env(entry.path)) {
                 let text = read_bounded(&self.root.join(entry.path), FILE_BYTES_MAX);
-                wanted.learn(&String::from_utf8_lossy(&text.unwrap_or_default()));
+                selection.add_names(&String::from_utf8_lossy(&text.unwrap_or_default()));
             }
             is_first = false;
         }
     }
 
-    /// Lays out these files, as git checks them out.
-    fn bring(
+    /// Writes `files` as git would check them out.
+    fn write_entries(
         &self,
         git: &Git<'_>,
         beneath: &mut Beneath,
@@ -99,71 +99,63 @@ impl Export {
             let is_program = entry.kind == EntryKind::Program;
             Ok::<(), WriteError>(beneath.file(Path::new(entry.path), is_program, content)?)
         })?;
-        Ok(self.check_out(git, files)?)
+        Ok(self.filters.apply(git, files)?)
     }
 
-    /// Lays out the files that a complaint of compose names and that nothing had named before. Says whether
-    /// there were any.
+    /// Writes the files that an error of compose names and that the selection missed. Returns true
+    /// if there were any.
     ///
     /// # Errors
     /// As [`Export::make`].
-    pub fn bring_named(&self, git: &Git<'_>, complaint: &str) -> Result<bool, Problem> {
+    pub fn write_missing_files(&self, git: &Git<'_>, message: &str) -> Result<bool, Problem> {
         let root = format!("{}/", self.root.display());
         let mut missing: Vec<TreeEntry<'_>> = Vec::new();
-        for (at, _) in complaint.match_indices(&root) {
-            let rest = complaint[at + root.len()..].lines().next().unwrap_or_default();
-            // The path ends somewhere before what is said of it.
+        for (at, _) in message.match_indices(&root) {
+            let rest = message[at + root.len()..].lines().next().unwrap_or_default();
+            // Any of these characters may end the path or be part of it, so each end is tried.
             let ends = rest.match_indices([' ', ':', '"', '\'', ',']).map(|(end, _)| end);
             for end in ends.chain([rest.len()]) {
                 let real = self.links.inside(Path::new(&rest[..end])).ok();
                 let entry = real.and_then(|path| self.listing.entry(path.to_str()?));
-                let is_new = |entry: &TreeEntry<'_>| {
-                    is_laid_out(entry) && !missing.contains(entry) && !self.has(entry)
-                };
-                missing.extend(entry.filter(is_new));
+                missing.extend(entry.filter(|entry| !missing.contains(entry) && self.lacks(entry)));
             }
         }
-        self.bring_more(git, &missing)?;
+        self.write_more(git, &missing)?;
         Ok(!missing.is_empty())
     }
 
-    /// Lays out all that is still missing: a script may read any file.
+    /// Writes all remaining files, because a script may read any of them.
     ///
     /// # Errors
     /// As [`Export::make`].
     pub fn complete(&self, git: &Git<'_>) -> Result<(), Problem> {
-        let is_missing = |entry: &TreeEntry<'_>| is_laid_out(entry) && !self.has(entry);
-        let missing: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_missing).collect();
-        self.bring_more(git, &missing)
+        let missing: Vec<_> = self.listing.entries().filter(|entry| self.lacks(entry)).collect();
+        self.write_more(git, &missing)
     }
 
-    fn bring_more(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
+    fn write_more(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         if files.is_empty() {
             return Ok(());
         }
-        let brought = Beneath::create(&self.root)
+        let written = Beneath::create(&self.root)
             .map_err(WriteError::from)
-            .and_then(|mut beneath| self.bring(git, &mut beneath, files));
-        brought.map_err(|error| error.told(&self.root))
+            .and_then(|mut beneath| self.write_entries(git, &mut beneath, files));
+        written.map_err(|error| error.into_problem(&self.root))
     }
 
-    /// Whether a file is laid out, or was and its filter fails.
-    fn has(&self, entry: &TreeEntry<'_>) -> bool {
-        self.root.join(entry.path).symlink_metadata().is_ok()
-            || self.unfiltered.borrow().contains(entry.path)
+    /// Returns true if a file is still to be written. A file whose filter failed is not retried.
+    fn lacks(&self, entry: &TreeEntry<'_>) -> bool {
+        is_exportable(entry)
+            && self.root.join(entry.path).symlink_metadata().is_err()
+            && !self.filters.failed().contains(entry.path)
     }
-}
-
-/// Whether it is a file that is laid out when somebody may read it.
-pub(super) fn is_laid_out(entry: &TreeEntry<'_>) -> bool {
-    matches!(entry.kind, EntryKind::File | EntryKind::Program) && entry.size <= FILE_BYTES_MAX
 }
 
 fn fits(files: &[TreeEntry<'_>], (files_max, bytes_max): Limit) -> bool {
     files.len() <= files_max && files.iter().map(|entry| entry.size).sum::<u64>() <= bytes_max
 }
 
-fn too_much(files: &[TreeEntry<'_>]) -> Problem {
+fn too_large(files: &[TreeEntry<'_>]) -> Problem {
     let example = files.iter().max_by_key(|entry| entry.size).map_or("", |entry| entry.path);
     Problem::setup(
         Cause::GitTreeTooLarge,
@@ -172,13 +164,13 @@ fn too_much(files: &[TreeEntry<'_>]) -> Problem {
             IN_PART.0,
             IN_PART.1 >> 20
         ),
-        "give the files that they name names that no others have, or keep the others elsewhere",
+        "give the files that the stacks need unique names, or keep the other files elsewhere",
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{fits, is_laid_out, too_much};
+    use super::{fits, is_exportable, too_large};
     use crate::git::{EntryKind, TreeEntry};
 
     #[test]
@@ -190,8 +182,11 @@ mod tests {
         {
             assert_eq!(fits(&files, limit), expected, "{limit:?}");
         }
-        let said = too_much(&files).to_string();
-        assert!(said.contains("50000 files or 256 MB") && said.contains("such as large"), "{said}");
-        assert!(is_laid_out(&files[1]) && !is_laid_out(&file("larger", bytes)));
+        let message = too_large(&files).to_string();
+        assert!(
+            message.contains("50000 files or 256 MB") && message.contains("such as large"),
+            "{message}"
+        );
+        assert!(is_exportable(&files[1]) && !is_exportable(&file("larger", bytes)));
     }
 }

@@ -1,7 +1,6 @@
-//! Where a path of a commit leads when its links are followed, as a person would find it in the working
-//! tree. Reads nothing of the host.
+//! Follows the symbolic links of a commit as the kernel would in the working tree. Reads the
+//! content of no file of the host.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -13,139 +12,140 @@ use crate::sys::beneath::Beneath;
 use crate::sys::files::Files;
 use crate::sys::fs::PATH_BYTES_MAX;
 
-/// So many links does the kernel follow for one path (path_resolution(7)).
+/// The number of links that the kernel follows for one path (path_resolution(7)).
 const LINKS_MAX: usize = 40;
 
-/// Where a path leads.
+/// The end of a path after its links are followed.
 #[derive(Debug, PartialEq, Eq)]
-enum Leads {
-    /// To this path of the repository, which has no link on its way. It need not be there.
+enum Destination {
+    /// A path of the repository that passes through no link. It need not exist.
     Inside(PathBuf),
-    /// Out of the working tree, into its git directory, or in a circle.
+    /// The path leaves the working tree, enters its git directory, or loops.
     Outside {
-        /// The link that does it, as a path of the repository.
+        /// The responsible link, as a path of the repository.
         link: PathBuf,
-        /// Where it leads to.
+        /// The resulting path on the host.
         to: PathBuf,
     },
 }
 
-/// The links of a commit that is laid out.
+/// The symbolic links of an exported commit.
 #[derive(Debug)]
 pub struct Links {
     top: PathBuf,
     copy: PathBuf,
-    outside: PathBuf,
-    /// What they say, by their paths.
-    texts: BTreeMap<PathBuf, PathBuf>,
-    /// Those that lead out of the tree. Each is laid out as a link to an empty place of its own, so that
-    /// nothing outside is read, and it shows who wanted to.
-    leaving: Vec<String>,
+    placeholders: PathBuf,
+    /// The target of each link, by the link's path.
+    targets: BTreeMap<PathBuf, PathBuf>,
+    /// The links that lead out of the tree. Each is exported as a link to its own empty
+    /// placeholder, so that nothing outside is read and an attempt can be traced to the link.
+    escaping: Vec<String>,
 }
 
 impl Links {
-    /// None yet, of a working tree `top` whose commit is laid out at `copy` in `space`.
+    /// Creates an empty set for the working tree `top`, which is exported at `copy` in `space`.
     #[must_use]
-    pub fn between(top: &Path, copy: &Path, space: &Path) -> Links {
-        // Nothing of the host has such a name.
-        let outside = space.join("renew~outside");
+    pub fn new(top: &Path, copy: &Path, space: &Path) -> Links {
+        // `space` mirrors the root of the host, which has no entry of this name.
+        let placeholders = space.join("renew~outside");
         let (top, copy) = (top.to_path_buf(), copy.to_path_buf());
-        Links { top, copy, outside, texts: BTreeMap::new(), leaving: Vec::new() }
+        Links { top, copy, placeholders, targets: BTreeMap::new(), escaping: Vec::new() }
     }
 
-    /// Adds what a link says.
-    pub fn add(&mut self, path: &str, text: &Path) {
-        self.texts.insert(PathBuf::from(path), text_for(text, &self.top));
+    /// Adds a link and its target.
+    pub fn add(&mut self, path: &str, target: &Path) {
+        self.targets.insert(PathBuf::from(path), canonical_target(target, &self.top));
     }
 
-    /// The links, by their paths.
+    /// The paths of all links.
     pub fn all(&self) -> impl Iterator<Item = &Path> {
-        self.texts.keys().map(PathBuf::as_path)
+        self.targets.keys().map(PathBuf::as_path)
     }
 
-    /// Lays them out. One that stays in the tree leads to the same path of the copy.
+    /// Writes the links. A link that stays in the tree points to the same path in the export.
     ///
     /// # Errors
-    /// What mkdir(2) and symlink(2) say.
+    /// The errors of mkdir(2) and symlink(2).
     pub fn write(&mut self, beneath: &mut Beneath) -> io::Result<()> {
-        Files::OWN.create_dirs(&self.outside)?;
-        for link in self.texts.keys() {
-            match self.leads(link) {
-                Leads::Inside(path) => beneath.link(link, &self.copy.join(path))?,
-                Leads::Outside { to, .. } => {
-                    let place = self.outside.join(self.leaving.len().to_string());
+        Files::OWN.create_dirs(&self.placeholders)?;
+        for link in self.targets.keys() {
+            match self.destination(link) {
+                Destination::Inside(path) => beneath.link(link, &self.copy.join(path))?,
+                Destination::Outside { to, .. } => {
+                    let place = self.placeholders.join(self.escaping.len().to_string());
                     if to.is_file() {
                         Files::OWN.write(&place, b"")?;
                     }
                     beneath.link(link, &place)?;
-                    self.leaving.push(link.to_string_lossy().into_owned());
+                    self.escaping.push(link.to_string_lossy().into_owned());
                 }
             }
         }
         Ok(())
     }
 
-    /// Where those lead that lead out of the tree.
+    /// The folder of the placeholders for links that lead out of the tree.
     #[must_use]
-    pub fn outside(&self) -> &Path {
-        &self.outside
+    pub fn placeholders(&self) -> &Path {
+        &self.placeholders
     }
 
-    /// The link that leads to this place outside.
+    /// The link that points to the placeholder at `place`.
     #[must_use]
-    pub fn leaving_by(&self, place: &Path) -> Option<&str> {
-        let number = place.strip_prefix(&self.outside).ok()?.to_str()?.parse::<usize>().ok()?;
-        self.leaving.get(number).map(String::as_str)
+    pub fn link_to_placeholder(&self, place: &Path) -> Option<&str> {
+        let number =
+            place.strip_prefix(&self.placeholders).ok()?.to_str()?.parse::<usize>().ok()?;
+        self.escaping.get(number).map(String::as_str)
     }
 
-    fn leads(&self, path: &Path) -> Leads {
-        follow(path, &self.top, &|link| self.text_of(link).cloned())
+    fn destination(&self, path: &Path) -> Destination {
+        follow(path, &self.top, |link| self.target_of(link).cloned())
     }
 
-    /// What a link says. Compose files may name longer paths than there are, and we ask for all folders above.
-    fn text_of(&self, link: &Path) -> Option<&PathBuf> {
-        if link.as_os_str().len() < PATH_BYTES_MAX { self.texts.get(link) } else { None }
+    /// The target of a link. Skips impossibly long paths: a compose file may name one, and each of
+    /// its ancestors is looked up.
+    fn target_of(&self, link: &Path) -> Option<&PathBuf> {
+        if link.as_os_str().len() < PATH_BYTES_MAX { self.targets.get(link) } else { None }
     }
 
-    /// The links on the way to a path, and the path of the repository to which they lead. Empty where there
-    /// are none.
+    /// The links that `path` passes through, and its end if that is in the repository. Empty if it
+    /// passes through no link.
     #[must_use]
-    pub fn behind(&self, path: &Path) -> BTreeSet<PathBuf> {
-        let met = RefCell::new(BTreeSet::new());
-        let end = follow(path, &self.top, &|link| {
-            let text = self.text_of(link)?;
-            met.borrow_mut().insert(link.to_path_buf());
-            Some(text.clone())
+    pub fn trace(&self, path: &Path) -> BTreeSet<PathBuf> {
+        let mut steps = BTreeSet::new();
+        let end = follow(path, &self.top, |link| {
+            let target = self.target_of(link)?;
+            steps.insert(link.to_path_buf());
+            Some(target.clone())
         });
-        let mut met = met.into_inner();
-        if let (Leads::Inside(real), false) = (end, met.is_empty()) {
-            met.insert(real);
+        if let (Destination::Inside(real), false) = (end, steps.is_empty()) {
+            steps.insert(real);
         }
-        met
+        steps
     }
 
-    /// The path that a path of the commit leads to.
+    /// Follows a path of the commit to its end in the repository.
     ///
     /// # Errors
     /// `leads_outside`.
     pub fn inside(&self, path: &Path) -> Result<PathBuf, Problem> {
-        match self.leads(path) {
-            Leads::Inside(real) => Ok(real),
-            Leads::Outside { link, to } => Err(leads_outside(&link, &to)),
+        match self.destination(path) {
+            Destination::Inside(real) => Ok(real),
+            Destination::Outside { link, to } => Err(leads_outside(&link, &to)),
         }
     }
 
-    /// Where a path of the commit leads to, if that is out of the tree.
+    /// The end of a path of the commit, if that is outside the working tree.
     #[must_use]
-    pub fn out(&self, path: &Path) -> Option<PathBuf> {
-        match self.leads(path) {
-            Leads::Inside(_) => None,
-            Leads::Outside { to, .. } => Some(to),
+    pub fn outside(&self, path: &Path) -> Option<PathBuf> {
+        match self.destination(path) {
+            Destination::Inside(_) => None,
+            Destination::Outside { to, .. } => Some(to),
         }
     }
 
-    /// Refuses a file that is `named` for compose to read and lies behind a folder that leads out of the
-    /// tree: if it is optional, compose does not miss it. What is `mounted` may lie anywhere.
+    /// Refuses a `named` file that lies behind a link out of the tree: compose would silently skip
+    /// an optional one. `mounted` paths may lie anywhere.
     ///
     /// # Errors
     /// `leads_outside`.
@@ -156,7 +156,7 @@ impl Links {
     ) -> Result<(), Problem> {
         for path in named.difference(mounted) {
             let Ok(path) = path.strip_prefix(&self.top) else { continue };
-            if let Leads::Outside { link, to } = self.leads(path)
+            if let Destination::Outside { link, to } = self.destination(path)
                 && to.is_file()
             {
                 return Err(leads_outside(&link, &to));
@@ -165,66 +165,74 @@ impl Links {
         Ok(())
     }
 
-    /// The problem of a link that leads out of the tree and that compose wanted to read, by what it
-    /// `wanted` or by what it said.
+    /// The problem to report if compose tried to read through a link out of the tree: one that it
+    /// `opened`, or else one that its error `message` mentions.
     #[must_use]
-    pub fn left(&self, wanted: &BTreeSet<String>, said: &str) -> Option<Problem> {
-        let place = |link: &str| self.copy.join(link).to_string_lossy().into_owned();
-        // Behind its name comes the end, or what can stand behind a path in a message.
-        let ends =
-            |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || "._-".contains(c));
-        let is_named = |link: &&String| {
-            let place = place(link);
-            said.match_indices(&place).any(|(at, _)| ends(&said[at + place.len()..]))
-        };
-        let link = wanted.first().or_else(|| self.leaving.iter().find(is_named))?;
+    pub fn escape_problem(&self, opened: &BTreeSet<String>, message: &str) -> Option<Problem> {
+        let link = opened.first().or_else(|| {
+            self.escaping.iter().find(|link| mentions(message, &self.copy.join(link)))
+        })?;
         self.inside(Path::new(link)).err()
     }
 }
 
-/// Follows a path of a repository whose working tree is `top`. `text_of` has what a link says.
-fn follow(path: &Path, top: &Path, text_of: &dyn Fn(&Path) -> Option<PathBuf>) -> Leads {
+/// Returns true if `message` contains `path`, other than as the start of a longer name.
+fn mentions(message: &str, path: &Path) -> bool {
+    let path = path.to_string_lossy();
+    message.match_indices(path.as_ref()).any(|(at, _)| {
+        !message[at + path.len()..].starts_with(|c: char| c.is_alphanumeric() || "._-".contains(c))
+    })
+}
+
+/// Follows a path in the working tree `top`. `target_of` returns the target of a link.
+fn follow(
+    path: &Path,
+    top: &Path,
+    mut target_of: impl FnMut(&Path) -> Option<PathBuf>,
+) -> Destination {
     let (mut here, mut ahead) = (PathBuf::new(), Vec::new());
     let mut link = path.to_path_buf();
     let mut n_links = 0;
-    let outside = |link: PathBuf, to: &Path, ahead: Vec<OsString>| {
-        let to = ahead.iter().rev().fold(to.to_path_buf(), |to, part| to.join(part));
-        Leads::Outside { link, to }
-    };
-    add(path, &mut ahead);
+    push_components(path, &mut ahead);
     while let Some(part) = ahead.pop() {
         if part == ".." {
             if !here.pop() {
-                return outside(link, &top.join(".."), ahead);
+                return escape(link, &top.join(".."), &ahead);
             }
             continue;
         }
         here.push(&part);
         if here == OsStr::new(".git") {
-            return outside(link, &top.join(here), ahead);
+            return escape(link, &top.join(here), &ahead);
         }
-        let Some(text) = text_of(&here) else { continue };
+        let Some(target) = target_of(&here) else { continue };
         link.clone_from(&here);
         n_links += 1;
         here.pop();
         if n_links > LINKS_MAX {
-            return outside(link.clone(), &top.join(link), ahead);
+            return escape(link.clone(), &top.join(link), &ahead);
         }
-        let within = match text.strip_prefix(top) {
+        let within = match target.strip_prefix(top) {
             Ok(within) => {
                 here.clear();
                 within
             }
-            Err(_) if text.is_absolute() => return outside(link, &text, ahead),
-            Err(_) => &text,
+            Err(_) if target.is_absolute() => return escape(link, &target, &ahead),
+            Err(_) => &target,
         };
-        add(within, &mut ahead);
+        push_components(within, &mut ahead);
     }
-    Leads::Inside(here)
+    Destination::Inside(here)
 }
 
-/// Puts the parts of a path before all that is still to be followed.
-fn add(path: &Path, ahead: &mut Vec<OsString>) {
+/// The destination of a path that leaves the tree for `to`, with the components `ahead` left over.
+fn escape(link: PathBuf, to: &Path, ahead: &[OsString]) -> Destination {
+    let to = ahead.iter().rev().fold(to.to_path_buf(), |to, part| to.join(part));
+    Destination::Outside { link, to }
+}
+
+/// Pushes the components of `path` on the stack `ahead`, with the first one on top.
+fn push_components(path: &Path, ahead: &mut Vec<OsString>) {
     let parts = path.components().rev();
     ahead.extend(parts.filter_map(|part| match part {
         Component::Normal(name) => Some(name.to_owned()),
@@ -233,14 +241,17 @@ fn add(path: &Path, ahead: &mut Vec<OsString>) {
     }));
 }
 
-/// What a link says, with the working tree by the name that we know it by: people may reach it over a link
-/// of the host.
-fn text_for(text: &Path, top: &Path) -> PathBuf {
-    let is_top = |above: &&Path| fs::canonicalize(above).is_ok_and(|real| real == top);
-    let above = text.ancestors().filter(|_| text.is_absolute()).find(is_top);
-    match above.and_then(|above| text.strip_prefix(above).ok()) {
+/// Rewrites an absolute target in the working tree to begin with `top`. The link's author may reach
+/// the working tree through a link of the host.
+fn canonical_target(target: &Path, top: &Path) -> PathBuf {
+    if !target.is_absolute() {
+        return target.to_path_buf();
+    }
+    let above =
+        target.ancestors().find(|above| fs::canonicalize(above).is_ok_and(|real| real == top));
+    match above.and_then(|above| target.strip_prefix(above).ok()) {
         Some(within) => top.join(within),
-        None => text.to_path_buf(),
+        None => target.to_path_buf(),
     }
 }
 
@@ -249,8 +260,8 @@ fn leads_outside(link: &Path, to: &Path) -> Problem {
     Problem::setup(
         Cause::LeadsOutside,
         format!("the service needs {link}, which leads out of the working tree to {to}"),
-        "keep the file in the repository; an env file from elsewhere can be named in `env_file` of the \
-         service in renew.json",
+        "keep the file in the repository; an env file from elsewhere can be named in `env_file` \
+         of the service in renew.json",
     )
 }
 
@@ -258,7 +269,7 @@ fn leads_outside(link: &Path, to: &Path) -> Problem {
 mod tests {
     use std::path::{Path, PathBuf};
 
-    use super::{Leads, follow};
+    use super::{Destination, follow};
 
     #[test]
     fn links_are_followed_as_in_the_working_tree() {
@@ -274,9 +285,9 @@ mod tests {
             ("git", ".git"),
             ("via", "git/config"),
         ];
-        let text_of = |path: &Path| {
+        let target_of = |path: &Path| {
             let link = links.iter().find(|(link, _)| Path::new(link) == path);
-            link.map(|(_, text)| PathBuf::from(text))
+            link.map(|(_, target)| PathBuf::from(target))
         };
         let cases = [
             ("b/file", Ok("b/file")),
@@ -287,7 +298,7 @@ mod tests {
             ("deep/er/root/b/again", Ok("b/file")),
             ("a/out", Err(("a/out", "/srv/tree/../x"))),
             ("etc/app/x.env", Err(("etc", "/etc/app/x.env"))),
-            // By its letters alone it would stay inside.
+            // Lexically this path stays inside.
             ("sly", Err(("deep/er/root", "/srv/tree/../x"))),
             ("loop", Err(("loop", "/srv/tree/loop"))),
             ("via", Err(("git", "/srv/tree/.git/config"))),
@@ -295,11 +306,11 @@ mod tests {
         ];
         for (path, expected) in cases {
             let expected = match expected {
-                Ok(inside) => Leads::Inside(inside.into()),
-                Err((link, to)) => Leads::Outside { link: link.into(), to: to.into() },
+                Ok(inside) => Destination::Inside(inside.into()),
+                Err((link, to)) => Destination::Outside { link: link.into(), to: to.into() },
             };
             assert_eq!(
-                follow(Path::new(path), Path::new("/srv/tree"), &text_of),
+                follow(Path::new(path), Path::new("/srv/tree"), target_of),
                 expected,
                 "{path}"
             );

@@ -1,120 +1,142 @@
-//! Which files of a large repository compose can come to read: those whose names stand in what is read
-//! before. It takes too many rather than too few, and changes nothing.
+//! Selects the files of a large repository that compose may read: those whose names occur in files
+//! selected earlier. Takes too many rather than too few, and writes nothing.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::config::Service;
+use crate::git::{EntryKind, TreeEntry};
 use crate::sys::fs::read_bounded;
 
-/// What separates the names in a compose file, an env file or a script.
-const BETWEEN: &[char] = &[
+/// The characters between names in a compose file, an env file or a script.
+const SEPARATORS: &[char] = &[
     ' ', '\t', '\r', '\n', '"', '\'', ',', '[', ']', '{', '}', '(', ')', '/', ':', '=', '$', '&',
     '*', '|', ';', '<', '>', '`',
 ];
 
-/// What is read though nobody names it.
-const UNNAMED: &[&str] = &[".env", ".gitattributes"];
+/// Files that are read without being named.
+const IMPLICIT: &[&str] = &[".env", ".gitattributes"];
 
-/// No env file is larger.
-const ENV_BYTES_MAX: u64 = 1 << 20;
+/// Larger files are not exported: no compose, env or include file comes near this size.
+pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Where names are made of variables in more ways than this, any file may be meant.
-const AROUND_MAX: usize = 1_000;
+/// With more patterns than this, every file is selected.
+const PATTERNS_MAX: usize = 1_000;
 
-/// The names that were met so far.
+/// The possible file names seen so far.
 #[derive(Debug, Default)]
-pub struct Wanted {
-    words: BTreeSet<String>,
-    /// How names begin and end whose middle is a variable.
-    around_variables: BTreeSet<(String, String)>,
+pub struct Selection {
+    names: BTreeSet<String>,
+    /// The prefix and suffix of each name that has a variable in the middle.
+    patterns: BTreeSet<(String, String)>,
 }
 
-impl Wanted {
-    /// What is read first: the files that services name, and what compose reads without being told. `here` is
-    /// the folder of the working tree from which services name them.
+impl Selection {
+    /// The initial selection: the files that `services` name, relative to the folder `here` of the
+    /// working tree, and the files that compose reads by default.
     #[must_use]
-    pub fn by(services: &[Service], here: &Path) -> Wanted {
-        let mut wanted = Wanted::default();
-        UNNAMED.iter().for_each(|name| wanted.learn(name));
-        let mut beside = BTreeSet::new();
+    pub fn for_services(services: &[Service], here: &Path) -> Selection {
+        let mut selection = Selection::default();
+        IMPLICIT.iter().for_each(|name| selection.add_names(name));
+        let mut env_files = BTreeSet::new();
         for service in services {
             let scripts = service.pre_script.iter().chain(&service.clean_script);
             for file in service.stacks.iter().flatten().chain(scripts) {
-                wanted.learn(&file.to_string_lossy());
-                beside.insert(here.join(file).with_file_name(".env"));
+                selection.add_names(&file.to_string_lossy());
+                env_files.insert(here.join(file).with_file_name(".env"));
             }
-            beside.extend(service.env_file.clone());
+            env_files.extend(service.env_file.clone());
         }
         // Values of variables may be names of files.
-        for path in beside {
-            let text = read_bounded(&path, ENV_BYTES_MAX).unwrap_or_default();
-            wanted.learn(&String::from_utf8_lossy(&text));
+        for path in env_files {
+            let text = read_bounded(&path, FILE_BYTES_MAX).unwrap_or_default();
+            selection.add_names(&String::from_utf8_lossy(&text));
         }
-        wanted
+        selection
     }
 
-    /// Learns the names in a text.
-    pub fn learn(&mut self, text: &str) {
+    /// Adds the names that occur in `text`.
+    pub fn add_names(&mut self, text: &str) {
         // The default of a variable comes after `:-` and the like.
-        let words = text.split(BETWEEN).map(|word| word.trim_start_matches(['-', '?', '+']));
-        for word in words.filter(|word| !word.is_empty()) {
-            if !self.words.contains(word) {
-                self.words.insert(word.to_owned());
+        let names = text.split(SEPARATORS).map(|name| name.trim_start_matches(['-', '?', '+']));
+        for name in names.filter(|name| !name.is_empty()) {
+            if !self.names.contains(name) {
+                self.names.insert(name.to_owned());
             }
         }
         for path in text.split([' ', '\t', '\r', '\n', '"', '\'', ',', '[', ']']) {
-            self.learn_variable(path);
+            self.add_pattern(path);
         }
     }
 
     /// `conf/app-${STAGE}.env` may mean every name that begins with `app-` and ends with `.env`.
-    fn learn_variable(&mut self, path: &str) {
+    fn add_pattern(&mut self, path: &str) {
         let Some((before, _)) = path.split_once('$') else { return };
-        let behind = path.rsplit_once('$').map_or("", |(_, last)| last);
-        let behind = match behind.split_once('}') {
-            Some((_, behind)) => behind,
-            None => behind.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_'),
+        let after = path.rsplit_once('$').map_or("", |(_, last)| last);
+        let after = match after.split_once('}') {
+            Some((_, after)) => after,
+            None => after.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_'),
         };
-        let name = |part: &str| part.rsplit('/').next().unwrap_or_default().to_owned();
-        // A variable that stands for a folder says nothing of the name, which is a word then.
-        let around = (name(before), name(behind));
+        let (prefix, suffix) = (file_name(before), file_name(after));
         // `${SECONDS}s` is a number with its unit.
-        let is_name = !around.0.is_empty() || around.1.contains('.');
-        if !behind.contains('/') && is_name {
-            self.around_variables.insert(around);
+        let is_name = !prefix.is_empty() || suffix.contains('.');
+        // If the variable stands for a folder, the file name is literal and was added already.
+        if !after.contains('/') && is_name {
+            self.patterns.insert((prefix.to_owned(), suffix.to_owned()));
         }
     }
 
-    /// Whether a file may be meant by what was learned.
+    /// Returns true if a name seen so far may refer to the file at `path`.
     #[must_use]
-    pub fn may_mean(&self, path: &str) -> bool {
-        let name = path.rsplit('/').next().unwrap_or(path);
-        let is_known = |part: &str| part.is_empty() || self.words.contains(part);
-        self.around_variables.len() > AROUND_MAX
-            || name.split(BETWEEN).all(|part| is_known(part.trim_start_matches(['-', '?', '+'])))
-            || self.around_variables.iter().any(|(before, behind)| {
-                name.len() >= before.len() + behind.len()
+    pub fn includes(&self, path: &str) -> bool {
+        let name = file_name(path);
+        let mut parts = name.split(SEPARATORS).map(|part| part.trim_start_matches(['-', '?', '+']));
+        self.patterns.len() > PATTERNS_MAX
+            || parts.all(|part| part.is_empty() || self.names.contains(part))
+            || self.patterns.iter().any(|(before, after)| {
+                name.len() >= before.len() + after.len()
                     && name.starts_with(before.as_str())
-                    && name.ends_with(behind.as_str())
+                    && name.ends_with(after.as_str())
             })
     }
 }
 
+/// Returns true for a regular file that is small enough to be exported.
+pub(super) fn is_exportable(entry: &TreeEntry<'_>) -> bool {
+    matches!(entry.kind, EntryKind::File | EntryKind::Program) && entry.size <= FILE_BYTES_MAX
+}
+
+/// Returns true if a file is named like a compose file or an env file.
+#[must_use]
+pub fn is_yaml_or_env(path: &str) -> bool {
+    is_yaml(path) || file_name(path).contains("env")
+}
+
+/// Returns true if a file is named like a compose file.
+#[must_use]
+pub fn is_yaml(path: &str) -> bool {
+    path.ends_with(".yml") || path.ends_with(".yaml")
+}
+
+/// The part of `path` after its last slash.
+pub(super) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::Wanted;
+    use super::Selection;
 
     #[test]
     fn files_that_may_be_read_are_known_by_their_names() {
-        let mut wanted = Wanted::default();
-        assert!(!wanted.may_mean("a.env"));
-        wanted.learn(
+        let mut selection = Selection::default();
+        assert!(!selection.includes("a.env"));
+        selection.add_names(
             "include: [more/base.yml, {path: 'x y.yml'}]\nenv_file:\n- conf/app-${STAGE:-test}.env\n\
              - ${DIR}/site.env\n- ${FILE:-default.env}\n- $A.cfg\nextends: {file: ../common.yaml}\n",
         );
-        wanted.learn("FILE=by-value.conf\n");
-        wanted.learn(". \"$(dirname \"$0\")/lib.sh\"\n");
+        selection.add_names("FILE=by-value.conf\n");
+        selection.add_names(". \"$(dirname \"$0\")/lib.sh\"\n");
         for path in [
             "deep/more/base.yml",
             "x y.yml",
@@ -127,15 +149,15 @@ mod tests {
             "by-value.conf",
             "lib.sh",
         ] {
-            assert!(wanted.may_mean(path), "{path}");
+            assert!(selection.includes(path), "{path}");
         }
         for path in
             ["base.yaml", "y.yml2", "prod.env", "photo.jpg", "data/0001.json", "site.env.bak"]
         {
-            assert!(!wanted.may_mean(path), "{path}");
+            assert!(!selection.includes(path), "{path}");
         }
         let many = (0..=1000).map(|number| format!("- {number}-of-$A\n"));
-        wanted.learn(&many.collect::<String>());
-        assert!(wanted.may_mean("photo.jpg"), "nobody compares all files with all of these");
+        selection.add_names(&many.collect::<String>());
+        assert!(selection.includes("photo.jpg"), "nobody compares all files with all of these");
     }
 }

@@ -1,5 +1,5 @@
-//! What stands around the copy of a commit: the folders above the working tree, filled with links, so
-//! that a path that leaves the repository leads where it leads from there. Reads no content.
+//! Mirrors the folders above the working tree with links, so that a relative path out of the export
+//! ends at the same file as it does from the working tree. Reads no file content.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -12,19 +12,19 @@ use crate::sys::files::Files;
 
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
-pub struct Around {
+pub struct Surroundings {
     space: PathBuf,
 }
 
-impl Around {
-    /// Makes the folders above `top` in `space`, and links to all that lies beside them. What may not
-    /// be listed has no links: compose then says what it misses.
+impl Surroundings {
+    /// Creates the ancestors of `top` in `space`, with links to their other entries. A folder that
+    /// cannot be listed gets no links; compose then reports the missing file.
     ///
     /// # Errors
-    /// What mkdir(2) and symlink(2) say.
-    pub fn make(space: &Path, top: &Path) -> io::Result<Around> {
-        let around = Around { space: space.to_path_buf() };
-        let place = around.place(top);
+    /// The errors of mkdir(2) and symlink(2).
+    pub fn make(space: &Path, top: &Path) -> io::Result<Surroundings> {
+        let surroundings = Surroundings { space: space.to_path_buf() };
+        let place = surroundings.place(top);
         if let Some(above) = place.parent() {
             Files::OWN.create_dirs(above)?;
         }
@@ -33,36 +33,36 @@ impl Around {
             for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
                 let name = entry.file_name();
                 if below != Some(name.as_os_str()) {
-                    Files::OWN.link(&entry.path(), &around.place(folder).join(name))?;
+                    Files::OWN.link(&entry.path(), &surroundings.place(folder).join(name))?;
                 }
             }
             below = folder.file_name();
         }
-        Ok(around)
+        Ok(surroundings)
     }
 
-    /// Where an absolute path of the host stands in here.
+    /// The path in the mirror that corresponds to an absolute path of the host.
     #[must_use]
     pub fn place(&self, path: &Path) -> PathBuf {
         self.space.join(path.strip_prefix("/").unwrap_or(path))
     }
 
-    /// A text in which paths of this folder are those of the host.
+    /// Replaces the paths of the mirror in `text` with those of the host.
     #[must_use]
-    pub fn real(&self, text: &str) -> String {
-        real(text, &self.space.to_string_lossy())
+    pub fn to_host(&self, text: &str) -> String {
+        strip_folder(text, &self.space.to_string_lossy())
     }
 
-    /// The same for a text of JSON in which compose has written paths in its own way: a dollar as two.
+    /// Like [`Surroundings::to_host`], for the JSON of a model, in which compose doubles each `$`.
     #[must_use]
-    pub fn real_in_model(&self, json: &str) -> String {
+    pub fn to_host_in_model(&self, json: &str) -> String {
         let quoted = Value::from(self.space.to_string_lossy().replace('$', "$$")).to_string();
-        real(json, quoted.trim_matches('"'))
+        strip_folder(json, quoted.trim_matches('"'))
     }
 }
 
-/// Takes the private folder out of a text. Alone it stands for the root.
-fn real(text: &str, space: &str) -> String {
+/// Removes the prefix `space` from the paths in `text`. The folder itself becomes `/`.
+fn strip_folder(text: &str, space: &str) -> String {
     text.replace(&format!("{space}/"), "/").replace(space, "/")
 }
 
@@ -70,7 +70,7 @@ fn real(text: &str, space: &str) -> String {
 mod tests {
     use std::fs;
 
-    use super::Around;
+    use super::Surroundings;
     use crate::sys::fs::real;
 
     #[test]
@@ -83,20 +83,23 @@ mod tests {
         }
         fs::write(host.join("outside/app.env"), "A=1").unwrap();
         fs::write(host.join("a/b/beside/x"), "2").unwrap();
-        let around = Around::make(&space, &top).unwrap();
-        let copy = around.place(&top);
+        let surroundings = Surroundings::make(&space, &top).unwrap();
+        let copy = surroundings.place(&top);
         assert!(!copy.exists(), "the copy is for others to make");
         fs::create_dir(&copy).unwrap();
         for (path, content) in [("../../../outside/app.env", "A=1"), ("../beside/x", "2")] {
-            // As compose does: by the text, not by the folders.
+            // Compose normalises paths lexically.
             let place = crate::sys::path::normal(&copy.join(path));
             assert_eq!(fs::read_to_string(&place).unwrap(), content, "{}", place.display());
-            let told = around.real(&place.to_string_lossy());
-            assert_eq!(fs::read_to_string(told).unwrap(), content);
+            let on_host = surroundings.to_host(&place.to_string_lossy());
+            assert_eq!(fs::read_to_string(on_host).unwrap(), content);
         }
         let shown = space.display().to_string();
-        assert_eq!(around.real(&format!("no {shown}/srv/x, nor {shown}")), "no /srv/x, nor /");
+        assert_eq!(
+            surroundings.to_host(&format!("no {shown}/srv/x, nor {shown}")),
+            "no /srv/x, nor /"
+        );
         let model = format!("{{\"a\":\"{}/srv\"}}", shown.replace('$', "$$"));
-        assert_eq!(around.real_in_model(&model), r#"{"a":"/srv"}"#);
+        assert_eq!(surroundings.to_host_in_model(&model), r#"{"a":"/srv"}"#);
     }
 }

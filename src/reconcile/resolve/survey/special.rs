@@ -1,18 +1,20 @@
-//! Keeps compose from opening what is no ordinary file. It reads whatever `env_file`, `label_file`, `include` and
-//! `extends` name: it would arm a watchdog, wait at a FIFO, or fill the memory with zeros. Opens none of these itself.
+//! Keeps compose from opening special files. Compose reads any path in `env_file`, `label_file`,
+//! `include` and `extends`, so it could arm a watchdog, block on a FIFO, or fill the memory with
+//! zeros. This module opens no special file itself.
 
 use std::io;
 use std::path::Path;
 
-use super::{Found, Reading, decode};
+use super::texts::decode;
+use super::{Authors, Found, Survey};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::{check_regular, read_bounded};
 
-/// No file that compose reads is larger, in bytes.
+/// The size limit of a file that compose reads.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// A compose file names no other file without one of these: the keys, or a way of YAML to spell them otherwise
-/// (escapes, a line that goes on, `!!binary`).
+/// A compose file that names another file contains one of these: a key, or YAML syntax that can
+/// disguise one (escapes, a continued line, `!!binary`).
 const SIGNS: [&str; 12] = [
     "env_file",
     "label_file",
@@ -28,28 +30,19 @@ const SIGNS: [&str; 12] = [
     "%TAG",
 ];
 
-/// Who writes a stack. That decides on files which compose does not read one by one: as a rule they are broken.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Authors {
-    /// They may ask anything of the host: compose gets the files, and says best what is wrong with them.
-    Trusted,
-    /// They may not: compose never gets the files.
-    Contained,
-}
-
-impl Reading<'_> {
-    /// Refuses a stack whose files name something that compose must not open. It costs a compose process only where
-    /// they name any file.
+impl Survey<'_> {
+    /// Refuses a stack that names a file which compose must not open. Starts compose only if the
+    /// stack may name any file.
     ///
     /// # Errors
-    /// `not_a_file`; `compose_untold` when that cannot be told; or we are asked to stop.
+    /// `not_a_file`; `compose_untold` if the survey is inconclusive; or renew is asked to stop.
     pub fn refuse_special_files(&self, authors: Authors) -> Result<(), Problem> {
         refuse(&self.scope.directory.join(".env"))?;
         if !self.scope.files.iter().any(|file| may_name_files(file)) {
             return Ok(());
         }
         match authors {
-            Authors::Trusted => self.survey().map(drop),
+            Authors::Trusted => self.run().map(drop),
             Authors::Contained => self.reached().map(drop),
         }
     }
@@ -69,7 +62,7 @@ fn may_name_files(file: &Path) -> bool {
 }
 
 fn refuse(path: &Path) -> Result<(), Problem> {
-    // What is missing or a folder is for compose to tell; `/dev/null` is how people say "none".
+    // Compose reports a missing file or a folder itself. `/dev/null` commonly stands for "no file".
     let is_nothing = path.canonicalize().is_ok_and(|real| real == Path::new("/dev/null"));
     if is_nothing || path.is_dir() {
         return Ok(());
@@ -78,7 +71,8 @@ fn refuse(path: &Path) -> Result<(), Problem> {
         Err(cause) if cause.kind() == io::ErrorKind::Other => Err(Problem::setup(
             Cause::NotAFile,
             format!("compose would read {}, which is {cause}", path.display()),
-            "name an ordinary file in the compose file; until then the last good target stays in force",
+            "name an ordinary file in the compose file; \
+             until then the last good target stays in use",
         )),
         Ok(()) | Err(_) => Ok(()),
     }
