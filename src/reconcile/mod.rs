@@ -47,6 +47,6 @@ pub use operator::accept::{Accepted, accept};
 pub use operator::{retry, rollback};
 pub use pass::{PassRequest, Restart, Synced, plan, sync};
 pub use report::{Commits, Gate, Outcome, Report, STEP_LOG, ServiceReport};
-pub use run::pause::in_words as pause_in_words;
+pub use run::pause::describe as pause_in_words;
 pub use source::target::{incoming_config, short};
 pub use stack::containment::{asked_for, covers};

@@ -1,5 +1,5 @@
-//! One run of one service. [`reconcile`] names its steps in order; each step is a child module. A run
-//! is level-triggered: repeated, it does nothing.
+//! One run of one service. [`reconcile`] names its steps in order; each step is a child module. A
+//! run is level-triggered: repeated, it does nothing.
 
 mod applied;
 mod backoff;
@@ -130,10 +130,10 @@ fn lock_and_run(cx: &Context<'_>, service: &Service) -> Result<ServiceReport, Pr
     if let Some(report) = pause::paused(cx, service)? {
         return Ok(report);
     }
-    pause::sweep(cx, service);
+    pause::remove_expired(cx, service);
     let lock = take_lock(cx, service)?;
     if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, cx.clients.clock) {
-        log::warn!("{name}: ended a child of a run that was killed");
+        log::warn!("{name}: stopped a process that a killed run had left behind");
     }
     let scope = RunScope::sync(cx, service, &lock);
     let began = scope.now();

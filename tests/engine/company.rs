@@ -222,7 +222,7 @@ fn a_release_is_not_undone_while_what_it_needs_is_down() {
         (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
     });
     let run = sandbox.renew(["sync"]);
-    assert!(!run.stderr.contains("putting back") && !run.stderr.contains("probation"), "{run}");
+    assert!(!run.stderr.contains("rolling back") && !run.stderr.contains("probation"), "{run}");
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["db", "web"]);
 }

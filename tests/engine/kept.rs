@@ -81,7 +81,7 @@ fn a_release_is_gone_back_to_whatever_was_pruned() {
     let stuck = sandbox.ids();
     sandbox.complains(2, &[]).says(
         "rollback_impossible",
-        &["web went bad and cannot go back", "@sha256:", "cannot be reached"],
+        &["web failed and cannot go back", "@sha256:", "cannot be reached"],
         "the registry",
     );
     sandbox.only_changed(&stuck, &[]);

@@ -175,7 +175,7 @@ fn a_script_that_cannot_be_run_stops_nothing() {
     let cases = [
         (None, "script_missing", "is not there"),
         (Some("exit 0\n"), "script_unusable", "does not begin with `#!`"),
-        (Some("#!/no/such/shell\n"), "script_unusable", "no program as its first line names"),
+        (Some("#!/no/such/shell\n"), "script_unusable", "its `#!` line is not installed"),
     ];
     for (content, reason, words) in cases {
         if let Some(content) = content {

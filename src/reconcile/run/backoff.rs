@@ -1,5 +1,5 @@
-//! The back-off for pulls and compose services that fail again and again. Another target is tried at
-//! once, and a rollback never waits. Changes no container.
+//! The back-off for pulls and compose services that fail again and again. Another target is tried
+//! at once, and a rollback never waits. Changes no container.
 
 use std::collections::BTreeSet;
 
@@ -45,8 +45,8 @@ pub(super) fn skipped_images(
     SkippedImages { all, in_backoff }
 }
 
-/// Finds the compose services of `actions` whose back-off has not ended. A compose service is retried
-/// as soon as a dependency is acted on; a `blocked` dependency does not count.
+/// Finds the compose services of `actions` whose back-off has not ended. A compose service is
+/// retried as soon as a dependency is acted on; a `blocked` dependency does not count.
 pub(super) fn delayed_services(
     scope: RunScope<'_>,
     plan: &Plan<'_>,
@@ -126,15 +126,15 @@ pub(super) fn after_run(
                 ));
             }
             Some(Verdict::Bad(_)) | None => {
-                delays.extend(before.filter(|delay| delay.has_target(&hash)).cloned())
+                delays.extend(before.filter(|delay| delay.has_target(&hash)).cloned());
             }
         }
     }
     Delays(delays)
 }
 
-/// Removes from `before` the images that their registry `now` refuses for another cause, and returns
-/// them with that cause.
+/// Removes from `before` the images that their registry `now` refuses for another cause, and
+/// returns them with that cause.
 fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Failed {
     let mut changed = Failed::new();
     for (image, old) in before.iter() {
@@ -149,8 +149,8 @@ fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Fail
     changed
 }
 
-/// Returns true if this run tried a compose service, and neither renew, the engine nor a dependency is
-/// to blame for its problem.
+/// Returns true if this run tried a compose service, and neither renew, the engine nor a dependency
+/// is to blame for its problem.
 fn failed_by_itself(
     plan: &Plan<'_>,
     applied: &Applied,
@@ -165,7 +165,8 @@ fn failed_by_itself(
         && !plan.target.dependencies_of(key).iter().any(is_unready)
 }
 
-/// Returns true if an action creates or starts containers for its own sake, not only to follow another.
+/// Returns true if an action creates or starts containers for its own sake, not only to follow
+/// another.
 fn counts_as_try(action: &Action, observation: &Observation) -> bool {
     let follows =
         action.reason == Reason::Dependent && !observation.has_lost_a_network(&action.key());

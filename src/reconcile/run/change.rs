@@ -1,5 +1,5 @@
-//! The apply step of a run: stores the attempt, removes networks that are to be recreated, and carries
-//! out the actions.
+//! The apply step of a run: stores the attempt, removes networks that are to be recreated, and
+//! carries out the actions.
 
 use std::thread;
 
@@ -37,8 +37,8 @@ pub(super) fn prepare(
     Witness::call(scope.cx.clients).map(Some)
 }
 
-/// Carries out actions and observes the result. If the attempt cannot be stored first, it only starts
-/// stopped containers.
+/// Carries out actions and observes the result. If the attempt cannot be stored first, it only
+/// starts stopped containers.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or the engine does not answer.
@@ -63,8 +63,8 @@ pub(super) fn apply(
         evidence::collect_from_leaving(scope, plan, &todo.actions, applied);
     }
     let engine = scope.cx.clients.engine()?;
-    // Images are retained while compose starts: until it removes a container, that container protects
-    // its image.
+    // Images are retained while compose starts: until it removes a container, that container
+    // protects its image.
     let (postponed, not_retained) = thread::scope(|threads| {
         let retain = || retain::hold(engine, &outgoing);
         let thread = thread::Builder::new().spawn_scoped(threads, retain).map_err(|_| retain());

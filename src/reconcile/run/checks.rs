@@ -1,5 +1,5 @@
-//! The preflight step of a run: finds the obstacles to a plan. A sync and a preview share it, so both
-//! report the same. Changes no container.
+//! The preflight step of a run: finds the obstacles to a plan. A sync and a preview share it, so
+//! both report the same. Changes no container.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +43,8 @@ pub(super) struct Checks {
 }
 
 impl Checks {
-    /// Checks the actions that were not `tried` yet, of which some are known to be `impossible`. Adds
-    /// the first obstacle and the back-offs to the report.
+    /// Checks the actions that were not `tried` yet, of which some are known to be `impossible`.
+    /// Adds the first obstacle and the back-offs to the report.
     pub fn new(
         scope: RunScope<'_>,
         plan: &Plan<'_>,
@@ -156,7 +156,8 @@ pub(super) fn unset_variables(
     refuse(&target.stacks, &target.desired, &target.stacks.memory(record), &following)
 }
 
-/// The problem of `actions` that were refused for privileges which are neither allowed nor accepted.
+/// The problem of `actions` that were refused for privileges which are neither allowed nor
+/// accepted.
 pub(super) fn denied_privileges(
     target: &Target,
     record: &Record,
@@ -168,8 +169,8 @@ pub(super) fn denied_privileges(
         .or_else(|| not_accepted(&target.desired, record, &refused))
 }
 
-/// Plans to heal from the current release every compose service that is down and cannot be created as
-/// git declares it. Adds the first obstacle to the report.
+/// Plans to heal from the current release every compose service that is down and cannot be created
+/// as git declares it. Adds the first obstacle to the report.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -236,13 +237,14 @@ fn is_down_and_wanted(plan: &Plan<'_>, record: &Record, action: &Action) -> bool
         && !plan.is_running(&key)
 }
 
-/// The problem of a compose service that cannot be rolled back because its old image is unavailable.
+/// The problem of a compose service that cannot be rolled back because its old image is
+/// unavailable.
 fn missing_rollback_image(plan: &Plan<'_>) -> Option<Problem> {
     plan.actions.iter().filter(|action| plan.target.restores(&action.key())).find_map(|action| {
         let problem = plan.unavailable.get(action.image.declared.as_ref()?)?;
         let name = &action.compose_service;
         let message =
-            format!("{name} went bad and cannot go back to what is in force: {}", problem.message);
+            format!("{name} failed and cannot go back to the running version: {}", problem.message);
         Some(Problem::engine(Cause::RollbackImpossible, message, problem.resolution.clone()))
     })
 }

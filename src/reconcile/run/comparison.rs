@@ -1,5 +1,5 @@
-//! Tells a change from healing by comparing the target with the current release. Only a change can be
-//! rolled back or make a new release. Changes nothing.
+//! Tells a change from healing by comparing the target with the current release. Only a change can
+//! be rolled back or make a new release. Changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -34,8 +34,8 @@ impl<'a> Comparison<'a> {
                 || action.makes() && self.repeats_release(action) == Some(false))
     }
 
-    /// Compose services whose target changed in this run or in an interrupted earlier one. The value
-    /// is true if containers were created.
+    /// Compose services whose target changed in this run or in an interrupted earlier one. The
+    /// value is true if containers were created.
     pub fn changed(&self, applied: &Applied) -> BTreeMap<ServiceKey, bool> {
         let mut changed = BTreeMap::new();
         for action in applied.tried.iter().chain(&applied.postponed) {
@@ -51,8 +51,8 @@ impl<'a> Comparison<'a> {
         changed
     }
 
-    /// Returns true if an action leads to the containers of the current release, as after a change by
-    /// hand or with more replicas. Returns `None` if either side is unknown.
+    /// Returns true if an action leads to the containers of the current release, as after a change
+    /// by hand or with more replicas. Returns `None` if either side is unknown.
     pub fn repeats_release(&self, action: &Action) -> Option<bool> {
         let key = action.key();
         let current = self.current(&key)?;

@@ -1,5 +1,5 @@
-//! What was last heard of a container that went bad, asked before it is replaced: in a minute nobody can
-//! look any more. Made harmless here, before it is kept or shown. Changes nothing.
+//! Collects the last output of failed containers before they are replaced and their logs are gone.
+//! Secrets and control characters are removed here. Changes nothing.
 
 use super::applied::Applied;
 use super::plan::Plan;
@@ -14,125 +14,105 @@ use crate::reconcile::observe::condition::looping;
 use crate::secrets::{self, Secrets};
 use crate::state::history::{ContainerEvidence, LINES_MAX, bound, last_lines};
 
-/// So many containers of one run are asked; what fails together fails for one reason.
+/// Number of containers whose logs are read at once. Failures that come together share a cause.
 const CONTAINERS_MAX: usize = 5;
 
-/// What the containers said that this run saw go bad.
+/// Length of the output that is searched for lines: a container may write megabytes in one line.
+const TAIL_BYTES_MAX: usize = 256 << 10;
+
+/// Collects the output of the compose services with a bad verdict.
 pub(super) fn collect_from_failed(
     scope: RunScope<'_>,
     observation: &Observation,
     applied: &mut Applied,
 ) {
-    let bad: Vec<ServiceKey> = applied.failed().into_keys().collect();
-    let heard = hear(scope, &bad, observation, &applied.evidence);
-    applied.evidence.extend(heard);
+    let failed = applied.failed().into_keys().collect();
+    collect(scope, failed, observation, &mut applied.evidence);
     bound(&mut applied.evidence);
 }
 
-/// The same of those that an earlier run saw go bad, or that went bad since, and that are replaced or
-/// removed now, for whatever reason.
+/// Collects the output of the compose services that failed before this run and are about to be
+/// replaced or removed.
 pub(super) fn collect_from_leaving(
     scope: RunScope<'_>,
     plan: &Plan<'_>,
     todo: &[Action],
     applied: &mut Applied,
 ) {
-    let failed = |key: &ServiceKey| {
-        matches!(plan.target.waits().get(key), Some(Wait::Quarantine(_) | Wait::Retry(_)))
-    };
-    let goes = todo.iter().filter(|action| action.step != Step::Start);
-    let goes: Vec<(ServiceKey, &Action)> = goes.map(|action| (action.key(), action)).collect();
-    if goes.is_empty() {
+    let leaving: Vec<&Action> = todo.iter().filter(|action| action.step != Step::Start).collect();
+    if leaving.is_empty() {
         return;
     }
     let observation = &plan.observation;
     let loops = looping(scope.cx.clients, &observation.containers).unwrap_or_default();
-    let is_bad = |one: &Container| {
-        let facts = &observation.observed.containers;
-        let fact = facts.iter().find(|fact| fact.id == one.id.0).map(|fact| fact.state);
-        went_bad(one, fact) || loops.iter().any(|other| other.id == one.id)
+    let is_failing = |container: &Container| {
+        let fact = observation.observed.containers.iter().find(|fact| fact.id == container.id.0);
+        has_failed(container, fact.map(|fact| fact.state))
+            || loops.iter().any(|other| other.id == container.id)
     };
-    let bad = goes.into_iter().filter(|(key, action)| {
-        action.reason == Reason::Unhealthy || failed(key) || observation.of(key).any(is_bad)
-    });
-    let bad: Vec<ServiceKey> = bad.map(|(key, _)| key).collect();
-    applied.evidence.extend(hear(scope, &bad, observation, &applied.evidence));
+    let mut failed = Vec::new();
+    for action in leaving {
+        let key = action.key();
+        if action.reason == Reason::Unhealthy
+            || matches!(plan.target.waits().get(&key), Some(Wait::Quarantine(_) | Wait::Retry(_)))
+            || observation.of(&key).any(is_failing)
+        {
+            failed.push(key);
+        }
+    }
+    collect(scope, failed, observation, &mut applied.evidence);
 }
 
-/// What the containers of these compose services said last, but for those that are `known`.
-fn hear(
+/// Adds the output of one container for each of `keys` that is not in `collected` yet.
+fn collect(
     scope: RunScope<'_>,
-    wanted: &[ServiceKey],
+    mut keys: Vec<ServiceKey>,
     observation: &Observation,
-    known: &[ContainerEvidence],
-) -> Vec<ContainerEvidence> {
-    let is_known = |key: &ServiceKey| {
-        known.iter().any(|one| (&one.project, &one.compose_service) == (&key.project, &key.service))
-    };
-    let mut wanted = wanted.iter().filter(|key| !is_known(key)).peekable();
-    if wanted.peek().is_none() {
-        return Vec::new();
-    }
-    let mut heard = Vec::new();
-    for key in wanted.take(CONTAINERS_MAX) {
-        // Of several the one that does not run, or not well.
-        let mut all: Vec<&Container> = observation.of(key).collect();
-        let at = all.iter().position(|one| one.state != State::Running);
-        let at = at.or_else(|| all.iter().position(|one| went_bad(one, None))).unwrap_or(0);
-        if at >= all.len() {
-            continue;
-        }
-        let container = all.swap_remove(at);
-        match ask(scope, container) {
-            Ok(Some(words)) => heard.push(evidence(container, &words)),
+    collected: &mut Vec<ContainerEvidence>,
+) {
+    keys.retain(|key| {
+        !collected.iter().any(|e| e.project == key.project && e.compose_service == key.service)
+    });
+    for key in keys.iter().take(CONTAINERS_MAX) {
+        // Prefer a replica that does not run, then one that is unhealthy.
+        let worst = observation.of(key).min_by_key(|container| match container.state {
+            State::Running if has_failed(container, None) => 1,
+            State::Running => 2,
+            _ => 0,
+        });
+        let Some(container) = worst else { continue };
+        match read_log(scope, container) {
+            Ok(Some(log)) => collected.push(evidence(container, &log)),
             Ok(None) => {}
-            Err(problem) => log::debug!("nothing was heard of {}: {problem}", container.name),
+            Err(problem) => log::debug!("cannot read the log of {}: {problem}", container.name),
         }
     }
-    heard
 }
 
-fn ask(scope: RunScope<'_>, container: &Container) -> Result<Option<LogTail>, Problem> {
+fn read_log(scope: RunScope<'_>, container: &Container) -> Result<Option<LogTail>, Problem> {
     Ok(log_tail(scope.cx.clients.engine()?, &container.id, LINES_MAX)?)
 }
 
-/// Whether a container restarts, is sick, or ended by itself otherwise than well. One that somebody stopped
-/// has nothing to tell.
-fn went_bad(container: &Container, fact: Option<ContainerState>) -> bool {
+/// Returns true if a container is restarting, is unhealthy, or exited by itself with an error.
+fn has_failed(container: &Container, fact: Option<ContainerState>) -> bool {
     match container.state {
         State::Restarting => true,
-        // The words of the list are a hint, which is enough to listen.
+        // The status text is only a hint, but it is reason enough to read the log.
         State::Running => StatusText::Unhealthy.is_in(&container.status),
         _ => matches!(fact, Some(ContainerState::Exited(code)) if code != 0),
     }
 }
 
-/// Of so much the last lines are taken, in bytes: a container may write megabytes without a line break.
-const HEARD_BYTES_MAX: usize = 256 << 10;
-
-/// The end of a long text, from the beginning of a line where there is one.
-fn end_of(text: &str) -> &str {
-    let mut start = text.len().saturating_sub(HEARD_BYTES_MAX);
-    while !text.is_char_boundary(start) {
-        start += 1;
+/// Turns a log into evidence. The container's own variables count as secrets too: it may know a
+/// password that has been changed since.
+fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
+    let mut variables = Secrets::default();
+    for (name, value) in log.given.0.iter().filter_map(|entry| entry.split_once('=')) {
+        variables.add_variable(name, value);
     }
-    let end = &text[start..];
-    if start == 0 { end } else { end.split_once('\n').map_or(end, |(_, lines)| lines) }
-}
-
-/// What was heard, with the secrets hidden before anything is cut: also those that the container was given, for it
-/// may be older than what is declared, and know a password that has been changed since.
-fn evidence(container: &Container, words: &LogTail) -> ContainerEvidence {
-    let mut given = Secrets::default();
-    let variables = words.given.0.iter().filter_map(|one| one.split_once('='));
-    variables.for_each(|(name, value)| given.add_variable(name, value));
-    secrets::know(given);
-    let said = |text: &str| {
-        let text = secrets::hide(&uncoloured(end_of(text)));
-        last_lines(&text, |line| one_line(&line.replace('\t', " ")))
-    };
-    let output = said(&words.output);
-    let silent = match &words.unreadable_driver {
+    secrets::know(variables);
+    let output = safe_lines(&log.output);
+    let silent = match &log.unreadable_driver {
         Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
         None => output.is_empty().then(|| "it wrote nothing".to_owned()),
     };
@@ -141,16 +121,32 @@ fn evidence(container: &Container, words: &LogTail) -> ContainerEvidence {
         compose_service: container.compose_service.clone(),
         container: secrets::hide(&container.name),
         output,
-        health: said(&words.check),
+        health: safe_lines(&log.check),
         silent,
     }
+}
+
+/// The last lines of a text, fit to be shown. Secrets are hidden before a line is shortened.
+fn safe_lines(text: &str) -> Vec<String> {
+    let text = secrets::hide(&uncoloured(end_of(text)));
+    last_lines(&text, |line| one_line(&line.replace('\t', " ")))
+}
+
+/// The end of a long text, from the beginning of a line where there is one.
+fn end_of(text: &str) -> &str {
+    let mut start = text.len().saturating_sub(TAIL_BYTES_MAX);
+    while !text.is_char_boundary(start) {
+        start += 1;
+    }
+    let end = &text[start..];
+    if start == 0 { end } else { end.split_once('\n').map_or(end, |(_, lines)| lines) }
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::{evidence, went_bad};
+    use super::{evidence, has_failed};
     use crate::decide::plan::ContainerState;
     use crate::docker::engine::{Container, ContainerId, Environment, ImageId, LogTail, State};
     use crate::secrets::{self, Secrets};
@@ -179,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_went_bad_is_heard_before_it_is_replaced() {
+    fn a_crash_is_a_failure_and_a_stop_is_not() {
         for (state, status, fact, bad) in [
             (
                 State::Restarting,
@@ -194,7 +190,7 @@ mod tests {
             (State::Exited, "Exited (143) 1 hour ago", Some(ContainerState::Stopped(143)), false),
             (State::Created, "Created", Some(ContainerState::Absent), false),
         ] {
-            assert_eq!(went_bad(&container(state, status), fact), bad, "{status}");
+            assert_eq!(has_failed(&container(state, status), fact), bad, "{status}");
         }
     }
 
@@ -205,12 +201,12 @@ mod tests {
         let _run = secrets::SecretScope::open();
         secrets::know(declared);
         let given = ["DB_PASSWORD=old-password", "LEVEL=debug"].map(str::to_owned).to_vec();
-        let words = LogTail {
+        let log = LogTail {
             output: "debug: new-password, not old-password".to_owned(),
             given: Environment(given),
             ..LogTail::default()
         };
-        let heard = evidence(&container(State::Exited, ""), &words);
-        assert_eq!(heard.output, ["debug: ***, not ***"]);
+        let collected = evidence(&container(State::Exited, ""), &log);
+        assert_eq!(collected.output, ["debug: ***, not ***"]);
     }
 }

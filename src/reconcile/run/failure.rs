@@ -6,6 +6,7 @@ use super::applied::Applied;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::RunScope;
+use crate::config::Service;
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::docker::engine::State;
@@ -95,15 +96,23 @@ pub(super) fn cut_off_too_often(
         {
             let problem = Problem::engine(
                 Cause::CutOff,
-                format!(
-                    "the change of {name} was cut off {CUT_OFF_MAX} times before it was through"
-                ),
-                "look what ends renew or compose meanwhile (`journalctl -k` tells of memory)",
+                format!("the change of {name} was cut off {CUT_OFF_MAX} times before it finished"),
+                "find out what kills renew or compose (`journalctl -k` shows out-of-memory kills)",
             );
             culprits.insert(action.key(), problem);
         }
     }
     (!culprits.is_empty()).then(|| Failure { culprits, companions: BTreeSet::new() })
+}
+
+/// Returns true if `on_failure` lets a compose service go back. By default it stays if a one-shot
+/// may have `migrated` data, which the old release could not read.
+pub(super) fn may_go_back(service: &Service, key: &ServiceKey, migrated: bool) -> bool {
+    match service.for_compose_service(&key.service).on_failure {
+        Some(OnFailure::Keep) => false,
+        Some(OnFailure::Rollback) => true,
+        None => !migrated,
+    }
 }
 
 /// Returns false for a first deployment and for a rollback.
@@ -118,19 +127,15 @@ fn reversible(
     record: &Record,
     changed: &BTreeMap<ServiceKey, bool>,
 ) -> BTreeSet<ServiceKey> {
-    // A completed one-shot may have migrated data that the old release cannot read.
     let migrated = changed.iter().any(|(key, created)| {
         let lifetime = plan.target.desired.service(key).map(|service| service.lifetime);
         *created && lifetime == Some(Lifetime::OneShot) && plan.observation.is_completed(key)
     });
     let mut reversible = BTreeSet::new();
     for key in changed.keys() {
-        let may_go_back = match scope.service.for_compose_service(&key.service).on_failure {
-            Some(OnFailure::Keep) => false,
-            Some(OnFailure::Rollback) => true,
-            None => !migrated,
-        };
-        if may_go_back && record.service(key).is_none_or(ServiceRecord::is_known) {
+        if may_go_back(scope.service, key, migrated)
+            && record.service(key).is_none_or(ServiceRecord::is_known)
+        {
             reversible.insert(key.clone());
         }
     }

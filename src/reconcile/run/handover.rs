@@ -39,8 +39,8 @@ pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan<'_>) -> Result<
     Err(postpone(scope))
 }
 
-/// Lines up the partners of this run's handovers. Returns the compose services that were not `tried`
-/// and are known to fail, or that have to stay for a partner.
+/// Lines up the partners of this run's handovers. Returns the compose services that were not
+/// `tried` and are known to fail, or that have to stay for a partner.
 ///
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
@@ -75,7 +75,8 @@ pub(super) fn negotiate(
     Ok(impossible)
 }
 
-/// Predicts the result of [`negotiate`], assuming that pulls succeed and every service gets its run.
+/// Predicts the result of [`negotiate`], assuming that pulls succeed and every service gets its
+/// run.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -123,7 +124,8 @@ fn exchange(
     )
 }
 
-/// Moves the run to a later place in this pass. The returned problem ends the run and is never shown.
+/// Moves the run to a later place in this pass. The returned problem ends the run and is never
+/// shown.
 fn postpone(scope: RunScope<'_>) -> Problem {
     scope.cx.queue.postpone(scope.name());
     Problem::interrupted()

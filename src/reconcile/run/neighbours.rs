@@ -1,5 +1,5 @@
-//! Who stands beside a container that went bad soon after its change, and may be why it did: what it needs
-//! is down, or somebody has just restarted everything.
+//! Looks for an outside cause of a failure during probation: a dependency is down, or somebody has
+//! just restarted everything. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -16,48 +16,50 @@ use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::incidents::was_stopped;
 use crate::state::Record;
 
-/// The containers of a service of which something is on probation.
-pub(super) struct Company<'a> {
+/// The containers of a service that has a change on probation.
+pub(super) struct Neighbours<'a> {
     pub cx: &'a Context<'a>,
     pub service: &'a Service,
     pub record: &'a Record,
-    /// When the change was done.
+    /// The time of the change.
     pub changed: DateTime<Utc>,
 }
 
-/// What somebody else is to the one that went bad.
+/// The relation of a compose service to the one that failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Bond {
-    /// The sick one needs it, by `depends_on`.
-    Needed,
-    /// It needs the sick one, and may have failed for that.
-    Client,
-    /// Neither is said: it may be needed all the same, as many stacks do not say it.
-    Beside,
-    /// As before, and it was changed together with the sick one.
-    ChangedBeside,
+enum Relation {
+    /// The failed service needs it, according to `depends_on`.
+    Dependency,
+    /// It needs the failed service, and may have failed for that reason.
+    Dependent,
+    /// No dependency is declared. Many stacks omit them, so there may be one all the same.
+    Sibling,
+    /// No dependency is declared, and both are part of the same change.
+    ChangedSibling,
 }
 
-impl Company<'_> {
-    /// Whether something that the sick one may need is down, sick itself or has only just come up.
+impl Neighbours<'_> {
+    /// Returns true if a possible dependency of `failed` is down, unhealthy or newly started.
     ///
     /// # Errors
-    /// When the engine does not answer.
-    pub fn is_missed_by(&self, sick: &ServiceKey) -> Result<bool, Problem> {
-        let needed = self.below(sick);
-        for (project, past) in &self.record.projects {
+    /// Fails if the engine does not answer.
+    pub fn may_explain(&self, failed: &ServiceKey) -> Result<bool, Problem> {
+        let needed = self.dependencies(failed);
+        for (project, recorded) in &self.record.projects {
             let containers = self.cx.clients.engine()?.containers(project)?;
-            let is_gone = |name: &String| {
-                let known = past.services.get(name);
-                known.is_some_and(|known| !known.completed && !known.containers.is_empty())
-                    && !containers.iter().any(|one| one.compose_service == *name)
-            };
-            if needed.iter().any(|key| key.project == *project && is_gone(&key.service)) {
-                return Ok(true);
+            for key in needed.iter().filter(|key| key.project == *project) {
+                let known = recorded.services.get(&key.service);
+                if known.is_some_and(|known| !known.completed && !known.containers.is_empty())
+                    && !containers.iter().any(|c| c.compose_service == key.service)
+                {
+                    return Ok(true);
+                }
             }
-            for one in containers.iter().filter(|one| !is_temporary(&one.name)) {
-                let key = ServiceKey::new(project, &one.compose_service);
-                if key != *sick && self.is_unwell(one, self.bond(sick, &key, &needed))? {
+            for container in containers.iter().filter(|c| !is_temporary(&c.name)) {
+                let key = ServiceKey::new(project, &container.compose_service);
+                if key != *failed
+                    && self.is_suspect(container, self.relation(failed, &key, &needed))?
+                {
                     return Ok(true);
                 }
             }
@@ -65,78 +67,78 @@ impl Company<'_> {
         Ok(false)
     }
 
-    /// Whether a person stopped a container that has ended. The engine remembers that for a while only.
+    /// Returns true if a person stopped an exited container. The engine soon forgets that, so the
+    /// record is asked first.
     ///
     /// # Errors
-    /// When the engine does not answer.
-    pub fn stopped_by_hand(&self, seen: &Inspected) -> Result<bool, Problem> {
-        let known = self.record.stopped.get(&seen.id.0);
-        let is_known = known.is_some() && known == seen.finished_at.as_ref();
-        Ok(is_known || was_stopped(self.cx.clients, seen)?)
+    /// Fails if the engine does not answer.
+    pub fn stopped_by_hand(&self, inspected: &Inspected) -> Result<bool, Problem> {
+        let known = self.record.stopped.get(&inspected.id.0);
+        let is_known = known.is_some() && known == inspected.finished_at.as_ref();
+        Ok(is_known || was_stopped(self.cx.clients, inspected)?)
     }
 
-    fn bond(&self, sick: &ServiceKey, other: &ServiceKey, needed: &BTreeSet<ServiceKey>) -> Bond {
+    fn relation(
+        &self,
+        failed: &ServiceKey,
+        other: &ServiceKey,
+        needed: &BTreeSet<ServiceKey>,
+    ) -> Relation {
         let probation = self.record.probation.as_ref();
-        let changed = probation.and_then(|one| one.services.get(&other.project));
-        match () {
-            () if needed.contains(other) => Bond::Needed,
-            () if self.below(other).contains(sick) => Bond::Client,
-            () if changed.is_some_and(|names| names.contains(&other.service)) => {
-                Bond::ChangedBeside
-            }
-            () => Bond::Beside,
+        let changed = probation.and_then(|probation| probation.services.get(&other.project));
+        if needed.contains(other) {
+            Relation::Dependency
+        } else if self.dependencies(other).contains(failed) {
+            Relation::Dependent
+        } else if changed.is_some_and(|names| names.contains(&other.service)) {
+            Relation::ChangedSibling
+        } else {
+            Relation::Sibling
         }
     }
 
-    /// What a compose service depends on, and what that depends on, as its stacks were last resolved.
-    fn below(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
+    /// The direct and indirect dependencies of a compose service, according to the cached models.
+    fn dependencies(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
         let stacks = 0..self.service.stacks.len();
-        let mut below = BTreeSet::new();
+        let mut dependencies = BTreeSet::new();
         for stack in stacks.filter_map(|i| self.cx.state.cached(self.service.name.as_str(), i)) {
             let model = Model::new(&stack.model);
             if model.project() == key.project {
                 let names = model.below(&[&key.service]).into_iter();
-                below.extend(names.map(|name| ServiceKey::new(&key.project, &name)));
+                dependencies.extend(names.map(|name| ServiceKey::new(&key.project, &name)));
             }
         }
-        below
+        dependencies
     }
 
-    fn is_unwell(&self, one: &Container, bond: Bond) -> Result<bool, Problem> {
-        if bond == Bond::Client {
+    /// Returns true if the state of a neighbouring container may have caused the failure.
+    fn is_suspect(&self, container: &Container, relation: Relation) -> Result<bool, Problem> {
+        if relation == Relation::Dependent {
             return Ok(false);
         }
-        let Some(seen) = self.cx.clients.engine()?.inspect(&one.id)? else { return Ok(false) };
-        let has_ended = matches!(seen.state, State::Exited | State::Dead);
-        let by_hand = has_ended && self.stopped_by_hand(&seen)?;
-        Ok(is_missed(&seen, one.is_young(), by_hand, bond, self.changed))
-    }
-}
-
-/// Whether a container may be missed by another one that it is bound to.
-fn is_missed(
-    seen: &Inspected,
-    is_young: bool,
-    by_hand: bool,
-    bond: Bond,
-    changed: DateTime<Utc>,
-) -> bool {
-    let since = |at: Option<DateTime<Utc>>| at.is_some_and(|at| at > changed);
-    let is_new = is_young && since(seen.started_at);
-    let health = seen.health.as_ref().map(|health| &health.status);
-    match (&seen.state, bond) {
-        (_, Bond::Client) => false,
-        (State::Paused, _) => true,
-        (State::Exited | State::Dead, Bond::Needed | Bond::Beside) => {
-            since(seen.finished_at) && (by_hand || seen.exit_code != 0)
-        }
-        (State::Exited | State::Dead, Bond::ChangedBeside) => since(seen.finished_at) && by_hand,
-        (State::Running, Bond::Needed) => {
-            is_new || matches!(health, Some(HealthStatus::Starting | HealthStatus::Unhealthy))
-        }
-        // Who is started over and over by its restart policy is always new, perhaps for want of the sick one.
-        (State::Running, _) => is_new && seen.restart_count < RESTARTS_MAX,
-        (_, Bond::Needed) => true,
-        (_, Bond::Beside | Bond::ChangedBeside) => false,
+        let Some(inspected) = self.cx.clients.engine()?.inspect(&container.id)? else {
+            return Ok(false);
+        };
+        let has_ended = matches!(inspected.state, State::Exited | State::Dead);
+        let by_hand = has_ended && self.stopped_by_hand(&inspected)?;
+        let ended_since = inspected.finished_at.is_some_and(|at| at > self.changed);
+        let is_new =
+            container.is_young() && inspected.started_at.is_some_and(|at| at > self.changed);
+        let health = inspected.health.as_ref().map(|health| &health.status);
+        Ok(match (&inspected.state, relation) {
+            (_, Relation::Dependent) => false,
+            (State::Paused, _) => true,
+            (State::Exited | State::Dead, Relation::Dependency | Relation::Sibling) => {
+                ended_since && (by_hand || inspected.exit_code != 0)
+            }
+            (State::Exited | State::Dead, Relation::ChangedSibling) => ended_since && by_hand,
+            (State::Running, Relation::Dependency) => {
+                is_new || matches!(health, Some(HealthStatus::Starting | HealthStatus::Unhealthy))
+            }
+            // A container in a crash loop is always new, and the failed service may be the cause.
+            (State::Running, _) => is_new && inspected.restart_count < RESTARTS_MAX,
+            (_, Relation::Dependency) => true,
+            (_, Relation::Sibling | Relation::ChangedSibling) => false,
+        })
     }
 }

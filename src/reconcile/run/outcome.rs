@@ -97,7 +97,7 @@ fn not_reached(applied: &Applied) -> Option<Problem> {
     })?;
     Some(Problem::engine(
         Cause::NotReached,
-        format!("{} waits for a service that is not good yet", waiting.compose_service),
-        "the next run takes it up",
+        format!("{} waits for a service that is not ready yet", waiting.compose_service),
+        "the next run continues the change",
     ))
 }

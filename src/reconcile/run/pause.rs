@@ -1,5 +1,4 @@
-//! A service that a person paused: its run ends before it has begun. Nothing of it is looked at,
-//! pulled, moved, healed or written.
+//! The run of a paused service. It observes, pulls, moves, heals and records nothing.
 
 use chrono::Local;
 
@@ -10,40 +9,40 @@ use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::{Pause, pause};
 
-/// What a run says instead of running, if the service is paused.
+/// Returns the report that takes the place of a run, if the service is paused.
 ///
 /// # Errors
-/// When it cannot be told whether it is.
+/// Fails if the pause cannot be read.
 pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
     let name = service.name.as_str();
     let Some(pause) = pause::active(&cx.state, name, cx.clients.clock.now())? else {
         return Ok(None);
     };
-    let words = in_words(&pause);
+    let description = describe(&pause);
     let mut report = ServiceReport::new(name);
     report.result = Some(Outcome::Paused);
-    // What was recorded is all that is known: nobody is asked.
+    // The compose services come from the record, so that neither compose nor the engine is asked.
     let record = cx.state.record(name).unwrap_or_default();
     record.keep_secret();
     for (project, recorded) in record.projects {
-        let actions = recorded.services.into_iter().map(|(compose_service, known)| Action {
+        let actions = recorded.services.into_iter().map(|(compose_service, service)| Action {
             project: project.clone(),
             compose_service,
             step: Step::Nothing,
             pull: false,
             reason: Reason::Paused,
-            detail: words.clone(),
-            image: ImagePair { running: None, declared: Some(known.image) },
+            detail: description.clone(),
+            image: ImagePair { running: None, declared: Some(service.image) },
             containers: Vec::new(),
         });
         report.actions.extend(actions);
     }
-    report.notes.push(format!("{name} is paused {words}; `renew resume {name}` ends it"));
+    report.notes.push(format!("{name} is paused {description}; `renew resume {name}` ends it"));
     Ok(Some(report))
 }
 
-/// Removes a pause that is over. Where that cannot be, it is ignored all the same.
-pub fn sweep(cx: &Context<'_>, service: &Service) {
+/// Removes an expired pause. A failure does no harm, because such a pause is ignored.
+pub fn remove_expired(cx: &Context<'_>, service: &Service) {
     let name = service.name.as_str();
     match pause::remove_expired(&cx.state, name, cx.clients.clock) {
         Ok(true) => log::info!("{name}: its pause is over"),
@@ -52,9 +51,9 @@ pub fn sweep(cx: &Context<'_>, service: &Service) {
     }
 }
 
-/// Until when and why, as in `until 2026-11-21 16:00:00 +01:00: a new disk`.
+/// Describes the end and the reason of a pause: `until 2026-11-21 16:00:00 +01:00: a new disk`.
 #[must_use]
-pub fn in_words(pause: &Pause) -> String {
+pub fn describe(pause: &Pause) -> String {
     let until = match pause.until {
         Some(until) => {
             format!("until {}", until.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z"))

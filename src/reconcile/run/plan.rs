@@ -1,5 +1,5 @@
-//! The plan of a run: the planner's actions for a target and an observation, as far as the quorum gate
-//! allows them. Changes nothing.
+//! The plan of a run: the planner's actions for a target and an observation, as far as the quorum
+//! gate allows them. Changes nothing.
 
 use std::collections::BTreeSet;
 

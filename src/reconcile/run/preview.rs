@@ -102,7 +102,7 @@ fn notes(scope: RunScope<'_>, plan: &Plan<'_>, checks: &Checks) -> Vec<String> {
     }
     for ServiceKey { service: name, .. } in remarks.inactive {
         notes.push(format!(
-            "{name} runs and is not active: no profile of it is on; it is left alone"
+            "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));

@@ -1,188 +1,204 @@
-//! A change that was good and turns out to be bad soon after. Looked for at the beginning of a run, and
-//! only while a change is on probation; what is found is written down, and the plan does the rest.
+//! Finds changes that were verified and then failed within their probation. It only returns the
+//! record to the earlier release; the plan then rolls the containers back.
 
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::neighbours::Company;
+use super::failure::may_go_back;
+use super::neighbours::Neighbours;
 use super::scope::RunScope;
-use crate::config::value::choice::OnFailure;
+use crate::config::Service;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{HealthStatus, Inspected, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::RESTARTS_MAX;
 use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
-use crate::state::{Projects, Quarantine, Record, Release, ServiceRecord, releases};
+use crate::state::{Probation, Quarantine, Record, Release, releases};
 
-/// The record as it is after what is on probation was looked at. With the lock of a run it is stored.
+/// The failure of a compose service on probation.
+struct Fault {
+    key: ServiceKey,
+    cause: Cause,
+    message: String,
+}
+
+/// Returns the record, set back to the earlier release if a change on probation has failed. Stores
+/// such a record unless the run is a preview.
 ///
 /// # Errors
-/// When the engine does not answer.
+/// Fails if the engine does not answer, or the record cannot be stored.
 pub(super) fn review(scope: RunScope<'_>, record: Record) -> Result<Record, Problem> {
     let RunScope { cx, service, lock, is_rollback } = scope;
     if is_rollback {
         return Ok(record);
     }
-    let now = cx.clients.clock.now();
-    let Some(probation) = record.probation.clone().filter(|one| now < one.until) else {
+    let now = scope.now();
+    let Some(probation) = record.probation.as_ref().filter(|probation| now < probation.until)
+    else {
         return Ok(record);
     };
     let time = TimeDelta::from_std(service.verify.probation).unwrap_or(TimeDelta::MAX);
     let changed = probation.until.checked_sub_signed(time).unwrap_or(DateTime::UNIX_EPOCH);
     if changed > now {
-        // The clock was put back: nothing that happened since can be told from what was before.
+        // The clock was set back, so events before and after the change look alike.
         return Ok(record);
     }
-    let company = Company { cx, service, record: &record, changed };
-    let mut bad = Vec::new();
+    let neighbours = Neighbours { cx, service, record: &record, changed };
+    let mut faults = find_faults(&neighbours, probation, now)?;
+    let migrated = has_migrated(&record, probation);
+    faults.retain(|fault| may_go_back(service, &fault.key, migrated));
+    if faults.is_empty() {
+        return Ok(record);
+    }
+    let releases = releases::load(&cx.state, scope.name());
+    let Some(earlier) = releases.iter().rev().find(|release| release.id != record.release) else {
+        return Ok(record);
+    };
+    let record = go_back(record, &faults, earlier, service, migrated, now);
+    for fault in &faults {
+        log::warn!("{}: within its probation: {}", scope.name(), fault.message);
+    }
+    if let Some(lock) = lock {
+        cx.state.store(lock, &record)?;
+    }
+    Ok(record)
+}
+
+/// Finds the compose services on probation of which a recorded container failed by itself.
+fn find_faults(
+    neighbours: &Neighbours<'_>,
+    probation: &Probation,
+    now: DateTime<Utc>,
+) -> Result<Vec<Fault>, Problem> {
+    let mut faults = Vec::new();
     for (project, names) in &probation.services {
-        let containers = cx.clients.engine()?.containers(project)?;
+        let engine = neighbours.cx.clients.engine()?;
+        let containers = engine.containers(project)?;
         for name in names {
-            let mine = containers.iter().filter(|c| c.compose_service == *name);
-            for container in mine.filter(|c| !is_temporary(&c.name)) {
-                let known = record.service(&ServiceKey::new(project, name));
-                if !known.is_some_and(|known| known.containers.contains(&container.id.0)) {
+            let key = ServiceKey::new(project, name);
+            let Some(recorded) = neighbours.record.service(&key) else { continue };
+            for container in containers.iter().filter(|c| c.compose_service == *name) {
+                if is_temporary(&container.name) || !recorded.containers.contains(&container.id.0) {
                     continue;
                 }
-                let seen = cx.clients.engine()?.inspect(&container.id)?;
-                let older = probation.ran_before.contains(&container.id.0);
-                let Some(seen) = seen else { continue };
-                let key = ServiceKey::new(project, name);
-                if let Some((reason, message)) = fault(name, &seen, older, now)
-                    && !company.is_missed_by(&key)?
-                    && is_its_own(&company, &seen)?
+                let Some(inspected) = engine.inspect(&container.id)? else { continue };
+                let ran_before = probation.ran_before.contains(&container.id.0);
+                if let Some((cause, message)) = symptom(name, &inspected, ran_before, now)
+                    && !neighbours.may_explain(&key)?
+                    && failed_by_itself(neighbours, &inspected)?
                 {
-                    bad.push((key, reason, message));
+                    faults.push(Fault { key, cause, message });
                     break;
                 }
             }
         }
     }
-    // A migration that came with the change has been: what was written for it stays.
-    let of_change = probation.services.iter().flat_map(|(project, names)| {
-        names.iter().map(|name| record.service(&ServiceKey::new(project, name)))
-    });
-    let migrated = of_change.flatten().any(|one| one.completed);
-    let keeps = |key: &ServiceKey| match service.for_compose_service(&key.service).on_failure {
-        Some(OnFailure::Keep) => true,
-        Some(OnFailure::Rollback) => false,
-        None => migrated,
-    };
-    bad.retain(|(key, ..)| !keeps(key));
-    let earlier = releases::load(&cx.state, service.name.as_str());
-    let earlier = earlier.iter().rev().find(|release| release.id != record.release);
-    match (bad.first(), earlier) {
-        (Some(_), Some(earlier)) => {
-            let record = put_back(record, &bad, earlier, keeps, now);
-            for (_, _, message) in &bad {
-                log::warn!("{}: within its probation: {message}", service.name.as_str());
-            }
-            if let Some(lock) = lock {
-                cx.state.store(lock, &record)?;
-            }
-            Ok(record)
-        }
-        _ => Ok(record),
-    }
+    Ok(faults)
 }
 
-/// What speaks against a container that was good when its run ended. Of an older one restarts do not
-/// count: how many there were before nobody knows. Nor do they of one that has come to stay since.
-fn fault(name: &str, seen: &Inspected, older: bool, now: DateTime<Utc>) -> Option<(Cause, String)> {
-    let health = seen.health.as_ref().map(|health| &health.status);
-    let stays = seen.state == State::Running
-        && seen.started_at.is_some_and(|started| started <= now - SETTLING);
-    match (&seen.state, health) {
+/// Describes the failure of a container, if any. Restarts do not count if it has become stable, or
+/// if it `ran_before` the change: their number at that time is unknown.
+fn symptom(
+    name: &str,
+    inspected: &Inspected,
+    ran_before: bool,
+    now: DateTime<Utc>,
+) -> Option<(Cause, String)> {
+    let health = inspected.health.as_ref().map(|health| &health.status);
+    let is_stable = inspected.state == State::Running
+        && inspected.started_at.is_some_and(|started| started <= now - SETTLING);
+    match (&inspected.state, health) {
         (State::Running, Some(HealthStatus::Unhealthy)) => {
             Some((Cause::Unhealthy, format!("{name} became unhealthy soon after its change")))
         }
-        _ if !older && !stays && seen.restart_count >= RESTARTS_MAX => {
-            let message = format!("{name} restarted {} times after its change", seen.restart_count);
+        _ if !ran_before && !is_stable && inspected.restart_count >= RESTARTS_MAX => {
+            let message =
+                format!("{name} restarted {} times after its change", inspected.restart_count);
             Some((Cause::Restarting, message))
         }
-        // Ended by a signal it may have been by anybody's hand.
-        (State::Exited, _) if ![0, 137, 143].contains(&seen.exit_code) || seen.oom_killed => {
+        // 137 and 143 stand for KILL and TERM, which anybody may have sent.
+        (State::Exited, _)
+            if ![0, 137, 143].contains(&inspected.exit_code) || inspected.oom_killed =>
+        {
             let message =
-                format!("{name} exited with code {} soon after its change", seen.exit_code);
+                format!("{name} exited with code {} soon after its change", inspected.exit_code);
             Some((Cause::Exited, message))
         }
         _ => None,
     }
 }
 
-/// Whether a fault is the container's own: nobody stopped it, neither an engine that ended; and it was not
-/// started by a new engine, which starts all at once, whoever needs whom.
-fn is_its_own(company: &Company<'_>, seen: &Inspected) -> Result<bool, Problem> {
-    let Company { cx, changed, .. } = *company;
+/// Returns false if a person or an engine shutdown stopped the container, or if a restarted engine
+/// started it: that starts all containers at once, regardless of their dependencies.
+fn failed_by_itself(neighbours: &Neighbours<'_>, inspected: &Inspected) -> Result<bool, Problem> {
+    let Neighbours { cx, changed, .. } = *neighbours;
     let now = cx.clients.clock.now();
-    let has_ended = seen.state == State::Exited;
-    if has_ended && company.stopped_by_hand(seen)? {
+    let has_ended = inspected.state == State::Exited;
+    if has_ended && neighbours.stopped_by_hand(inspected)? {
         return Ok(false);
     }
-    // Not the engine of the pass: one that is about to end would still answer there.
+    // A new connection, because an engine that is shutting down still answers on the old one.
     let engine = cx.clients.connect_engine()?;
-    let started = seen.started_at.unwrap_or(now) - SETTLING;
-    let since = if has_ended { seen.finished_at } else { None };
+    let started = inspected.started_at.unwrap_or(now) - SETTLING;
+    let since = if has_ended { inspected.finished_at } else { None };
     was_there_since(&engine, since.unwrap_or(changed.max(started)), now)
 }
 
-type Bad = (ServiceKey, Cause, String);
+/// Returns true if the change on probation includes a completed one-shot.
+fn has_migrated(record: &Record, probation: &Probation) -> bool {
+    probation.services.iter().any(|(project, names)| {
+        let mut recorded =
+            names.iter().filter_map(|name| record.service(&ServiceKey::new(project, name)));
+        recorded.any(|service| service.completed)
+    })
+}
 
-/// The record with the earlier release in force, and with the one that was as what failed.
-fn put_back(
+/// Makes `earlier` the current release, and quarantines the compose services that differ from it.
+fn go_back(
     mut record: Record,
-    bad: &[Bad],
+    faults: &[Fault],
     earlier: &Release,
-    keeps: impl Fn(&ServiceKey) -> bool,
+    service: &Service,
+    migrated: bool,
     now: DateTime<Utc>,
 ) -> Record {
-    let of = |projects: &Projects| -> BTreeSet<ServiceKey> {
-        let all = projects.iter();
-        all.flat_map(|(p, past)| past.services.keys().map(|name| ServiceKey::new(p, name)))
-            .collect()
-    };
-    let all = &of(&record.projects) | &of(&earlier.projects);
-    let commit = record.commit.clone();
-    for key in all.into_iter().filter(|key| !keeps(key)) {
-        let (is, was) = (record.service(&key).cloned(), service_of(&earlier.projects, &key));
-        let same = match (&is, was) {
-            (Some(is), Some(was)) => is.runs_as(was),
-            (None, None) => true,
-            _ => false,
-        };
-        if same {
+    let mut keys = BTreeSet::new();
+    for (project, recorded) in record.projects.iter().chain(&earlier.projects) {
+        keys.extend(recorded.services.keys().map(|name| ServiceKey::new(project, name)));
+    }
+    for key in keys.into_iter().filter(|key| may_go_back(service, key, migrated)) {
+        let current = record.service(&key);
+        let previous =
+            earlier.projects.get(&key.project).and_then(|p| p.services.get(&key.service));
+        if current.zip(previous).is_some_and(|(current, previous)| current.runs_as(previous)) {
             continue;
         }
-        let own = bad.iter().find(|(other, ..)| *other == key);
-        let Some((first, reason, message)) = own.or(bad.first()) else { continue };
-        let failed = Quarantine {
-            target: is.clone().unwrap_or_default(),
-            absent: is.is_none(),
-            commit: commit.clone(),
+        let own = faults.iter().find(|fault| fault.key == key);
+        let Some(fault) = own.or(faults.first()) else { continue };
+        let entry = Quarantine {
+            target: current.cloned().unwrap_or_default(),
+            absent: current.is_none(),
+            commit: record.commit.clone(),
             since: now,
-            reason: reason.to_string(),
-            message: message.clone(),
-            with: own.is_none().then(|| first.clone()),
+            reason: fault.cause.to_string(),
+            message: fault.message.clone(),
+            with: own.is_none().then(|| fault.key.clone()),
             until: None,
             tries: 1,
             checked_locally: false,
         };
-        record.quarantine(&key, failed);
-        let project = record.projects.entry(key.project.clone()).or_default();
-        match was {
-            Some(was) => drop(project.services.insert(key.service.clone(), was.clone())),
-            None => drop(project.services.remove(&key.service)),
-        }
+        record.quarantine(&key, entry);
+        let services = &mut record.projects.entry(key.project).or_default().services;
+        match previous {
+            Some(previous) => services.insert(key.service, previous.clone()),
+            None => services.remove(&key.service),
+        };
     }
     record.release = earlier.id;
     earlier.commit.clone_into(&mut record.commit);
     record.probation = None;
     record.went_back = true;
     record
-}
-
-fn service_of<'p>(projects: &'p Projects, key: &ServiceKey) -> Option<&'p ServiceRecord> {
-    projects.get(&key.project)?.services.get(&key.service)
 }

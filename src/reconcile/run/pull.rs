@@ -87,8 +87,8 @@ fn early_starts(
     Ok(early)
 }
 
-/// Returns true if a network of the action's project is recreated, or if the new container takes over
-/// data. Both involve other containers, so they wait until all images are here.
+/// Returns true if a network of the action's project is recreated, or if the new container takes
+/// over data. Both involve other containers, so they wait until all images are here.
 fn involves_others(plan: &Plan<'_>, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     let key = action.key();
@@ -99,8 +99,8 @@ fn involves_others(plan: &Plan<'_>, action: &Action) -> bool {
         })
 }
 
-/// Records the pulls whose time limits the next one: `pull_policy` has a period, or the pull did not
-/// bring the digest that the registry had named.
+/// Records the pulls whose time limits the next one: `pull_policy` has a period, or the pull did
+/// not bring the digest that the registry had named.
 fn record_pull_times(
     scope: RunScope<'_>,
     plan: &Plan<'_>,
@@ -121,7 +121,7 @@ fn record_pull_times(
         let periodic =
             desired.is_some_and(|service| matches!(service.policy.fetch, Fetch::Every(_)));
         if withheld.is_some() {
-            log::info!("the registry has another image for {name}, and did not give it");
+            log::info!("the pull of {name} did not bring the image that the registry lists");
         }
         if periodic || withheld.is_some() {
             record.images.record_pull(name, local.id.as_str(), withheld, now);

@@ -1,5 +1,5 @@
-//! The two ends of a rollback: quarantining the failed target, and reporting the result. Between them
-//! an ordinary run restores the current release, so the run after a kill plans the very same.
+//! The two ends of a rollback: quarantining the failed target, and reporting the result. Between
+//! them an ordinary run restores the current release, so the run after a kill plans the very same.
 
 use super::applied::Applied;
 use super::checks;
@@ -16,8 +16,8 @@ use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::secrets::hide;
 use crate::state::{Quarantine, Record, ServiceRecord};
 
-/// Number of times that a change is retried as soon as the preflight no longer sees its obstacle. The
-/// limit is for obstacles that appear only once the old container is gone.
+/// Number of times that a change is retried as soon as the preflight no longer sees its obstacle.
+/// The limit is for obstacles that appear only once the old container is gone.
 const PROMPT_RETRIES_MAX: u32 = 3;
 
 /// Stores and returns the record with the failed targets in quarantine.
@@ -63,11 +63,11 @@ pub(super) fn quarantine(
     record.went_back = true;
 
     let name = scope.name();
-    let mut summary = format!("{} went bad", names(culprits.keys()));
+    let mut summary = format!("{} failed", names(culprits.keys()));
     if !companions.is_empty() {
-        summary += &format!(", {} came with it", names(companions.iter()));
+        summary = format!("{summary} (deployed together with {})", names(companions.iter()));
     }
-    log::warn!("{name}: {summary}, putting back what was in force");
+    log::warn!("{name}: {summary}; rolling back");
     if let Err(problem) = scope.cx.state.store(current.lock, &record) {
         // The target will be tried again some day, but the rollback must happen all the same.
         log::warn!("{name}: {problem}");
@@ -92,8 +92,7 @@ pub(super) fn conclude(
         && !matches!(problem.cause, Cause::Quarantined | Cause::RetriedLater)
     {
         let first = report.error.as_ref().map_or("", |error| &error.message);
-        let message =
-            format!("{first}; what was in force could not be put back: {}", problem.message);
+        let message = format!("{first}; the rollback failed too: {}", problem.message);
         let impossible = problem.cause == Cause::RollbackImpossible;
         let cause = if impossible { Cause::RollbackImpossible } else { Cause::RollbackFailed };
         report.error = Some(Problem::engine(cause, message, problem.resolution.clone()));
@@ -107,13 +106,13 @@ pub(super) fn conclude(
         failure.culprits.keys().chain(&failure.companions).filter(|key| {
             rollback.tried.iter().any(|action| action.compose_service == key.service)
         });
-    report.notes.push(format!("put back: {}", names(restored)));
+    report.notes.push(format!("went back: {}", names(restored)));
     if let Some(error) = &mut report.error {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(
             "push another target, or `renew retry {name}` tries this one again; \
-             `renew why {name}` has what its container wrote last"
+             `renew why {name}` shows the last output of its container"
         );
     }
     Outcome::RolledBack

@@ -19,8 +19,8 @@ pub struct RunScope<'a> {
     pub service: &'a Service,
     /// The lock of the service. A preview has none, and so stores nothing.
     pub lock: Option<&'a ServiceLock>,
-    /// True if the run rolls back the change of the run that started it. Such a run asks neither the
-    /// gate nor a script, ignores back-offs, and is never rolled back itself.
+    /// True if the run rolls back the change of the run that started it. Such a run asks neither
+    /// the gate nor a script, ignores back-offs, and is never rolled back itself.
     pub is_rollback: bool,
 }
 
@@ -72,8 +72,8 @@ impl<'a> RunScope<'a> {
     }
 }
 
-/// The record of a service whose lock is taken. Every step that changes something asks for one, so a
-/// preview cannot call such a step.
+/// The record of a service whose lock is taken. Every step that changes something asks for one, so
+/// a preview cannot call such a step.
 pub struct LockedRecord<'a> {
     /// The lock of the service.
     pub lock: &'a ServiceLock,

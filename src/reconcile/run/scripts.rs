@@ -19,7 +19,7 @@ use crate::sys::exec::{ExecError, Exit, Job, Output};
 use crate::sys::files::Files;
 use crate::{secrets, sys};
 
-/// So many of its last lines are told when a script fails.
+/// Number of last lines that are reported when a script fails.
 const LINES_MAX: usize = 5;
 /// Longer lines are cut.
 const LINE_CHARS_MAX: usize = 200;
@@ -28,7 +28,7 @@ const LINE_CHARS_MAX: usize = 200;
 pub struct Scripts<'a> {
     cx: &'a Context<'a>,
     service: &'a Service,
-    /// The commit of the release in force; empty before the first.
+    /// The commit of the current release; empty before the first.
     previous: String,
     agreed: Cell<bool>,
 }
@@ -43,9 +43,9 @@ impl<'a> Scripts<'a> {
     /// Asks `pre_script` whether the actions may be carried out, and returns its objection.
     ///
     /// # Errors
-    /// When we are asked to stop.
+    /// Fails if renew is asked to stop.
     pub fn before(&self, stacks: &Stacks, actions: &[Action]) -> Result<Option<Problem>, Problem> {
-        if let Some(problem) = self.barred() {
+        if let Some(problem) = self.forbidden() {
             return Ok(Some(problem));
         }
         let Some(path) = &self.service.pre_script else { return Ok(None) };
@@ -60,8 +60,8 @@ impl<'a> Scripts<'a> {
         }
     }
 
-    /// Why no script of the commit may run on this host, if there is any.
-    fn barred(&self) -> Option<Problem> {
+    /// The problem of a service that has scripts although `contained` forbids them.
+    fn forbidden(&self) -> Option<Problem> {
         let scripts = [&self.service.pre_script, &self.service.clean_script];
         let path =
             scripts.into_iter().flatten().next().filter(|_| !self.service.may_run_scripts())?;
@@ -73,40 +73,40 @@ impl<'a> Scripts<'a> {
         ))
     }
 
-    /// Whether `pre_script` ran and did not object: then `clean_script` runs whatever came of it.
+    /// Returns true if `pre_script` ran and did not object. Then `clean_script` runs in any case.
     #[must_use]
     pub fn agreed(&self) -> bool {
         self.agreed.get()
     }
 
-    /// What would keep `pre_script` from running at all.
+    /// The problem that would keep `pre_script` from starting.
     #[must_use]
     pub fn unusable(&self) -> Option<Problem> {
-        if let Some(problem) = self.barred() {
+        if let Some(problem) = self.forbidden() {
             return Some(problem);
         }
         let path = self.service.pre_script.as_ref()?;
-        self.lay_out("pre_script", path).err()
+        self.export("pre_script", path).err()
     }
 
-    /// Runs `clean_script` after a change. That it fails changes nothing.
+    /// Runs `clean_script` after a change. A failure is returned as a note and has no other effect.
     pub fn after(&self, stacks: &Stacks, actions: &[Action], result: Outcome) -> Option<String> {
         let path = self.service.clean_script.as_ref()?;
-        if let Some(problem) = self.barred() {
+        if let Some(problem) = self.forbidden() {
             return Some(problem.into_parts().message);
         }
         let mut env = self.env("clean_script", actions);
         env.push(("RENEW_RESULT", result.name().into()));
         let problem = self.run("clean_script", path, env, stacks).err()?;
-        let said = match problem.trouble {
+        let note = match problem.trouble {
             Trouble::Interrupted => format!("clean_script {}: {problem}", path.display()),
             _ => problem.into_parts().message,
         };
-        log::warn!("{}: {said}", self.service.name.as_str());
-        Some(said)
+        log::warn!("{}: {note}", self.service.name.as_str());
+        Some(note)
     }
 
-    /// The whole environment of a script; nothing of ours is inherited.
+    /// The whole environment of a script. It inherits nothing from renew.
     fn env(&self, key: &str, actions: &[Action]) -> Vec<(&'static str, OsString)> {
         let mut list = String::new();
         for action in actions {
@@ -135,8 +135,8 @@ impl<'a> Scripts<'a> {
         env: Vec<(&'static str, OsString)>,
         stacks: &Stacks,
     ) -> Result<(), Problem> {
-        let program = self.lay_out(key, path)?;
-        // It may print what lies beside it.
+        let program = self.export(key, path)?;
+        // The script may print secrets from the files beside it.
         stacks.keep_secret(self.cx.git.top(), self.cx.resolver.export()?.root());
         log::info!("{}: running {key} {}", self.service.name.as_str(), path.display());
         let mut job = Job::new(&program, self.service.timeouts.script);
@@ -144,7 +144,7 @@ impl<'a> Scripts<'a> {
         job.output = Output::Together;
         job.record = Some(self.cx.state.running(self.service.name.as_str()));
         job = env.into_iter().fold(job, |job, (name, value)| job.env(name, value));
-        let (how, said) = match self.cx.clients.exec.run(&job) {
+        let (ending, output) = match self.cx.clients.exec.run(&job) {
             Ok(done) if done.ok() => {
                 log::debug!("{key} said: {}", done.complaint());
                 return Ok(());
@@ -153,55 +153,55 @@ impl<'a> Scripts<'a> {
                 Exit::Code(code) => (format!("exited with code {code}"), done.complaint()),
                 Exit::Signal(signal) => (format!("was ended by signal {signal}"), done.complaint()),
             },
-            Err(ExecError::Deadline(_, limit, said)) => {
-                (format!("did not finish within {} s (timeouts.script)", limit.as_secs()), said)
+            Err(ExecError::Deadline(_, limit, output)) => {
+                (format!("did not finish within {} s (timeouts.script)", limit.as_secs()), output)
             }
             Err(ExecError::Cancelled) => return Err(Problem::interrupted()),
             Err(error) => return Err(self.cannot_run(key, path, &program, &error)),
         };
-        // Before lines are cut: half a secret would not be known for one.
-        let said = match last_lines(&secrets::hide(&said)) {
+        // Secrets are hidden first, because a secret that is cut in half would not be recognised.
+        let output = match last_lines(&secrets::hide(&output)) {
             lines if lines.is_empty() => "; it said nothing".to_owned(),
             lines => format!("; it said: {lines}"),
         };
         Err(Problem::new(
             Trouble::Refused,
             Cause::PreScript,
-            format!("{key} {} {how}{said}", self.named(path)),
-            "nothing was stopped, and the next run asks it again; \
-             if it is the script that is wrong, mend it in git",
+            format!("{key} {} {ending}{output}", self.label(path)),
+            "nothing was stopped, and the next run calls the script again; \
+             if the script is wrong, fix it in git",
         ))
     }
 
-    /// Where a script of the target lies with the files beside it, ready to be run.
-    fn lay_out(&self, key: &str, path: &Path) -> Result<PathBuf, Problem> {
-        let bad = |reason: Cause, what: &str, way_out: String| {
-            let message = format!("{key} {} {what}", self.named(path));
-            Err(Problem::setup(reason, message, way_out))
+    /// Exports a script of the target with the files beside it, and returns its executable path.
+    fn export(&self, key: &str, path: &Path) -> Result<PathBuf, Problem> {
+        let fail = |reason: Cause, what: &str, resolution: String| {
+            let message = format!("{key} {} {what}", self.label(path));
+            Err(Problem::setup(reason, message, resolution))
         };
         let export = self.cx.resolver.export()?;
         export.complete(self.cx.git)?;
-        // A link is followed as in the tree; the files beside the script are those beside the file itself.
+        // Links are followed as in the working tree, so the script runs from its real directory.
         let path = export.links().inside(&self.cx.git.base().join(path))?;
         let name = path.to_string_lossy();
         let Some(entry) = export.entry(&name) else {
-            let way_out = format!("correct {key}, or push the file");
-            return bad(Cause::ScriptMissing, "is not there", way_out);
+            let resolution = format!("correct {key}, or push the file");
+            return fail(Cause::ScriptMissing, "is not there", resolution);
         };
         let place = export.root().join(&path);
         if matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule | EntryKind::Link) {
-            let way_out = format!("name the file itself in {key}");
-            return bad(Cause::ScriptUnusable, "is a folder, not a file", way_out);
+            let resolution = format!("name the file itself in {key}");
+            return fail(Cause::ScriptUnusable, "is a folder, not a file", resolution);
         }
         if entry.kind == EntryKind::Program && place.is_file() {
             return Ok(place);
         }
-        // Too large to be laid out with the rest, or run by its first line alone.
+        // The script is too large for the export, or lacks the executable bit.
         let content = self.cx.git.content(entry)?;
         if entry.kind == EntryKind::File && !content.starts_with(b"#!") {
             let what = "is not executable and does not begin with `#!`";
-            let way_out = format!("run `git update-index --chmod=+x {name}` and push that");
-            return bad(Cause::ScriptUnusable, what, way_out);
+            let resolution = format!("run `git update-index --chmod=+x {name}` and push that");
+            return fail(Cause::ScriptUnusable, what, resolution);
         }
         write_program(&place, &content).map_err(|cause| {
             let message = format!("cannot write {key} to {}: {cause}", place.display());
@@ -212,9 +212,9 @@ impl<'a> Scripts<'a> {
 
     fn cannot_run(&self, key: &str, path: &Path, program: &Path, error: &ExecError) -> Problem {
         let dir = self.cx.state.temp();
-        let (why, way_out) = match error {
+        let (why, resolution) = match error {
             ExecError::NotFound(_) => (
-                "this host has no program as its first line names".to_owned(),
+                "the interpreter in its `#!` line is not installed".to_owned(),
                 "install that program, or name another in the script",
             ),
             _ if sys::fs::is_noexec(program) => (
@@ -226,12 +226,12 @@ impl<'a> Scripts<'a> {
             }
             other => (other.to_string(), ""),
         };
-        let message = format!("{key} {} cannot be run: {why}", self.named(path));
-        Problem::setup(Cause::ScriptUnusable, message, way_out)
+        let message = format!("{key} {} cannot be run: {why}", self.label(path));
+        Problem::setup(Cause::ScriptUnusable, message, resolution)
     }
 
-    /// As messages call a script.
-    fn named(&self, path: &Path) -> String {
+    /// The name of a script in messages.
+    fn label(&self, path: &Path) -> String {
         format!("{} of commit {}", path.display(), short(&self.cx.target.id))
     }
 }
@@ -242,17 +242,16 @@ fn write_program(place: &Path, content: &[u8]) -> io::Result<()> {
     Files::OWN.set_mode(place, 0o700)
 }
 
-/// The end of what a script said, in one line.
-fn last_lines(said: &str) -> String {
-    let lines: Vec<&str> = said.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let cut = |line: &&str| -> String {
-        match line.char_indices().nth(LINE_CHARS_MAX) {
+/// The last lines of a script's output, joined into one line.
+fn last_lines(output: &str) -> String {
+    let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let mut last = Vec::new();
+    for line in &lines[lines.len().saturating_sub(LINES_MAX)..] {
+        last.push(match line.char_indices().nth(LINE_CHARS_MAX) {
             Some((end, _)) => format!("{}…", &line[..end]),
             None => (*line).to_owned(),
-        }
-    };
-    let last: Vec<String> =
-        lines[lines.len().saturating_sub(LINES_MAX)..].iter().map(cut).collect();
+        });
+    }
     last.join("; ")
 }
 
@@ -261,16 +260,16 @@ mod tests {
     use super::last_lines;
 
     #[test]
-    fn only_the_end_of_what_was_said_is_told() {
+    fn only_the_end_of_the_output_is_reported() {
         let long = "x".repeat(300);
-        for (said, told) in [
+        for (output, expected) in [
             ("", String::new()),
             ("\n  \n", String::new()),
             ("one\n", "one".to_owned()),
             ("1\n2\n\n 3 \n4\n5\n6", "2; 3; 4; 5; 6".to_owned()),
             (long.as_str(), format!("{}…", "x".repeat(200))),
         ] {
-            assert_eq!(last_lines(said), told, "{said:?}");
+            assert_eq!(last_lines(output), expected, "{output:?}");
         }
     }
 }

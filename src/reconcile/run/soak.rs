@@ -1,5 +1,5 @@
-//! The second half of verifying: good containers must stay good for a while, and the service's own URL
-//! must answer. Changes no container.
+//! The second half of verifying: good containers must stay good for a while, and the service's own
+//! URL must answer. Changes no container.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::verify::{Subject, Verdict, Verdicts, restarting, soak};
 use crate::state::Record;
 
-/// Watches created and started containers for `verify.soak`, then asks `health.local_url`. The silence
-/// of a URL that never answered proves nothing.
+/// Watches created and started containers for `verify.soak`, then asks `health.local_url`. The
+/// silence of a URL that never answered proves nothing.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or the engine does not answer.
@@ -55,8 +55,9 @@ pub(super) fn watch(
     Ok(())
 }
 
-/// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A failure
-/// during an outage is no evidence: the attempts are excused, and the next run verifies them.
+/// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A
+/// failure during an outage is no evidence: the attempts are excused, and the next run verifies
+/// them.
 ///
 /// # Errors
 /// Fails with the error of `result`, or else with the outage.
@@ -85,8 +86,9 @@ pub(super) fn rule_out_outage(
     result.and(Err(outage))
 }
 
-/// Adds verdicts for containers in a crash loop that this run did not touch. A compose service without
-/// a record gets none, so that it is recorded as it runs; the first such problem is returned.
+/// Adds verdicts for containers in a crash loop that this run did not touch. A compose service
+/// without a record gets none, so that it is recorded as it runs; the first such problem is
+/// returned.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -103,7 +105,8 @@ pub(super) fn find_crash_loops(
         if verdicts.contains_key(&key) || target.effective().service(&key).is_none() {
             continue;
         }
-        // The exit code is only known between two starts. It is left out to keep the message stable.
+        // The exit code is only known between two starts. It is left out to keep the message
+        // stable.
         let problem = restarting(&key.service, &container.name, 0);
         let has_just_started = |other: &ServiceKey| observation.of(other).any(Container::is_young);
         if record.service(&key).is_none() {

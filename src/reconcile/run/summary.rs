@@ -1,4 +1,5 @@
-//! The report of a run: its beginning, its end with `clean_script`, and findings that need no action.
+//! The report of a run: its beginning, its end with `clean_script`, and findings that need no
+//! action.
 
 use super::applied::Applied;
 use super::plan::Plan;
@@ -27,7 +28,9 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
     for name in policy::unknown_names(scope.service, |name| target.stacks.declare(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
     }
-    report.baseline = baseline(scope, target, record);
+    if !scope.is_preview() {
+        report.baseline = baseline(scope, target, record);
+    }
     report
 }
 

@@ -71,7 +71,8 @@ impl Target {
         Ok(target)
     }
 
-    /// Observes containers and images. The images can lift a quarantine, so the fallback may change.
+    /// Observes containers and images. The images can lift a quarantine, so the fallback may
+    /// change.
     ///
     /// # Errors
     /// Fails if the engine does not answer.

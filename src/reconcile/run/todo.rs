@@ -62,7 +62,8 @@ impl<'a> Todo<'a> {
     }
 }
 
-/// Runs `pre_script` if a running container would stop in order to follow git. Returns its objection.
+/// Runs `pre_script` if a running container would stop in order to follow git. Returns its
+/// objection.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or git cannot compare the files.
@@ -130,8 +131,8 @@ fn obstacle_of(plan: &Plan<'_>, obstacles: &Obstacles<'_>, action: &Action) -> P
     let awaited = if obstacles.waits_for_files(action) {
         "files that cannot move yet"
     } else {
-        "what cannot be made now"
+        "another change that is blocked"
     };
     let message = format!("{} waits for {awaited}", key.service);
-    Problem::engine(Cause::NotReached, message, "the next run looks again")
+    Problem::engine(Cause::NotReached, message, "the next run checks again")
 }

@@ -54,7 +54,8 @@ pub(super) fn from_record(
     waits
 }
 
-/// The error of every run of `service` for as long as a failed target keeps a compose service waiting.
+/// The error of every run of `service` for as long as a failed target keeps a compose service
+/// waiting.
 pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
     let retry = format!("`renew retry {service}` tries it again now");
     if let Some((key, wait)) =
@@ -108,7 +109,7 @@ fn describe(entry: &Quarantine) -> String {
     let commit = short(&entry.commit);
     match (&entry.with, entry.until) {
         (Some(ServiceKey { service: other, .. }), _) => {
-            format!("undone with {other} since {since} ({commit}); it comes back with it")
+            format!("went back with {other} at {since} ({commit}) and is retried with it")
         }
         (None, Some(until)) => {
             let until = until.format("%Y-%m-%d %H:%M UTC");
