@@ -1,5 +1,6 @@
-//! Reading compose's resolved model: what the planner desires of each service, its definition hash,
-//! what it mounts of the repository, and what it waits for. Reads values only.
+//! Queries on compose's resolved model: definitions, mounts and dependencies of its services.
+//!
+//! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
 
 pub mod addresses;
 pub mod data;
@@ -8,6 +9,10 @@ pub mod ports;
 pub mod private_paths;
 pub mod privileges;
 pub mod variables;
+
+mod narrow;
+pub(super) mod parse;
+pub(super) mod sharing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -21,11 +26,11 @@ use crate::sys::path::normal;
 use crate::sys::sha256::sha256;
 use variables::plain;
 
-/// How long a container that nobody declares any more may take to stop: docker's own default.
+/// Docker's default time for a container to stop.
 pub const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// Keys of a service that are not part of its definition: the image is compared by itself, the rest says
-/// how to get, order (docker/compose `pkg/compose/hash.go` leaves the same ones out) or develop it.
+/// Keys of a service that are not part of its definition. The image is compared separately; the
+/// rest do not affect a container (docker/compose `pkg/compose/hash.go` omits them too).
 pub(super) const NOT_DEFINITION: &[&str] =
     &["image", "build", "pull_policy", "depends_on", "profiles", "scale", "develop"];
 
@@ -40,7 +45,7 @@ impl<'m> Model<'m> {
         Model(value)
     }
 
-    /// All of it.
+    /// The underlying JSON value.
     #[must_use]
     pub fn whole(&self) -> &'m Value {
         self.0
@@ -65,16 +70,16 @@ impl<'m> Model<'m> {
         declared.unwrap_or_else(|| format!("{}_{name}", self.project()))
     }
 
-    /// The engine's names of what [`Model::topology`] has.
+    /// Maps the keys of [`Model::topology`] to the engine's names.
     #[must_use]
     pub fn real_names(&self) -> BTreeMap<String, String> {
-        let real = |key: String| {
-            let (word, name) = key.split_once(' ')?;
-            let section = if word == "volume" { "volumes" } else { "networks" };
-            let real = self.real_name(section, name);
-            Some((key, real))
-        };
-        self.topology().into_keys().filter_map(real).collect()
+        let mut names = BTreeMap::new();
+        for key in self.topology().into_keys() {
+            let Some((kind, name)) = key.split_once(' ') else { continue };
+            let real = self.real_name(if kind == "volume" { "volumes" } else { "networks" }, name);
+            names.insert(key, real);
+        }
+        names
     }
 
     /// The engine's names of the networks that a service is in, external ones included.
@@ -96,16 +101,15 @@ impl<'m> Model<'m> {
         &self.0[section][name]
     }
 
-    /// The real names of the networks or volumes that a service uses and that somebody else makes.
+    /// The engine's names of the external networks or volumes that a service uses.
     #[must_use]
     pub fn external(&self, section: &str, service: &Value) -> Vec<String> {
-        let used = referred(&service[section]);
-        let external = |key: &String| self.0[section][key]["external"] == json!(true);
-        let mine = used.into_iter().filter(external);
-        mine.map(|key| self.real_name(section, &key)).collect()
+        let used = referred(&service[section]).into_iter();
+        let external = used.filter(|key| self.0[section][key]["external"] == true);
+        external.map(|key| self.real_name(section, &key)).collect()
     }
 
-    /// SHA-256 per top-level network and volume. External ones are not ours to define.
+    /// SHA-256 of each top-level network and volume that is not external.
     #[must_use]
     pub fn topology(&self) -> BTreeMap<String, String> {
         let mut hashes = BTreeMap::new();
@@ -119,27 +123,34 @@ impl<'m> Model<'m> {
         hashes
     }
 
-    /// Who waits for whom. Compose itself adds the services that namespaces and volumes are taken from,
-    /// unless they are called by the name of a container.
+    /// The dependencies of each service. Compose adds the services that share their namespaces or
+    /// volumes, but not those referred to by container name, so these are added here.
     #[must_use]
     pub fn depends_on(&self) -> Dependencies {
-        let condition = |value: &Value| match value["condition"].as_str() {
-            Some("service_healthy") => Condition::Healthy,
-            Some("service_completed_successfully") => Condition::Completed,
-            _ => Condition::Started,
-        };
-        self.services()
-            .map(|(name, service)| {
-                let declared = service["depends_on"].as_object().into_iter().flatten();
-                let declared = declared.map(|(other, how)| (other.clone(), condition(how)));
-                let by_name = self.named_parents(service).map(|other| (other, Condition::Started));
-                // What is said twice counts as declared.
-                (name.clone(), by_name.chain(declared).collect())
-            })
-            .collect()
+        let mut all = Dependencies::new();
+        for (name, service) in self.services() {
+            let dependencies = all.entry(name.clone()).or_default();
+            for tie in sharing::ties(service) {
+                if let Parent::Container(container) = tie.parent
+                    && let Some(owner) = self.container_owner(&container)
+                {
+                    dependencies.insert(owner.clone(), Condition::Started);
+                }
+            }
+            // A declared condition replaces an implied one.
+            for (other, options) in service["depends_on"].as_object().into_iter().flatten() {
+                let condition = match options["condition"].as_str() {
+                    Some("service_healthy") => Condition::Healthy,
+                    Some("service_completed_successfully") => Condition::Completed,
+                    _ => Condition::Started,
+                };
+                dependencies.insert(other.clone(), condition);
+            }
+        }
+        all
     }
 
-    /// The profiles that its services name. All of these are on: others are left out of a model.
+    /// The profiles of the active services.
     #[must_use]
     pub fn profiles(&self) -> Vec<String> {
         let named = self.services().flat_map(|(_, service)| service["profiles"].as_array());
@@ -147,27 +158,16 @@ impl<'m> Model<'m> {
         named.collect::<BTreeSet<String>>().into_iter().collect()
     }
 
-    /// The services of this stack that a service calls by the name of their container.
-    fn named_parents(&self, service: &Value) -> impl Iterator<Item = String> {
-        let owner = |container: String| {
-            let mut all = self.services();
-            let owns = |name: &str, other: &Value| {
-                is_name_of(
-                    &container,
-                    &ServiceKey::new(self.project(), name),
-                    container_name(other),
-                )
-            };
-            all.find(|(name, other)| owns(name, other)).map(|(name, _)| name.clone())
-        };
-        let named = sharing::of(service).into_iter().filter_map(|tie| match tie.parent {
-            Parent::Container(container) => owner(container),
-            Parent::Service(_) => None,
-        });
-        named.collect::<Vec<_>>().into_iter()
+    /// Finds the service of this stack that a container name belongs to.
+    fn container_owner(&self, container: &str) -> Option<&'m String> {
+        let (name, _) = self.services().find(|(name, service)| {
+            is_name_of(container, &ServiceKey::new(self.project(), name), container_name(service))
+        })?;
+        Some(name)
     }
 
-    /// One service as the planner wants it; `object` gives the git object id of a mounted path.
+    /// Describes one service for the planner. `sources` maps mounted paths to git object ids.
+    /// Symbolic links in bind sources are left for the caller to resolve.
     pub fn desired(
         &self,
         name: &str,
@@ -195,7 +195,7 @@ impl<'m> Model<'m> {
             lifetime: self.lifetime(name, service),
             policy,
             container_name: container_name(service).map(str::to_owned),
-            ties: sharing::of(service),
+            ties: sharing::ties(service),
         }
     }
 
@@ -206,7 +206,7 @@ impl<'m> Model<'m> {
         declared.unwrap_or_else(|| format!("{}-{name}", self.project()))
     }
 
-    /// How many containers a service is to have.
+    /// The number of containers that a service declares.
     #[must_use]
     pub fn replicas(&self, service: &Value) -> u32 {
         let declared = service["deploy"]["replicas"].as_u64().or_else(|| service["scale"].as_u64());
@@ -242,7 +242,7 @@ impl<'m> Model<'m> {
         self.services().flat_map(|(_, service)| self.mounted(service, top)).collect()
     }
 
-    /// The same of one service.
+    /// Paths inside the repository that one service mounts, or takes a config or secret from.
     #[must_use]
     pub fn mounted(&self, service: &Value, top: &Path) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
@@ -260,8 +260,8 @@ impl<'m> Model<'m> {
         paths
     }
 
-    /// A service that nobody restarts, that answers nobody, and that has no health to keep is meant
-    /// to end; so is one that others wait for to complete.
+    /// Classifies a service. It is a one-shot if another waits for its completion, or if it has no
+    /// permanent restart policy, no health check and no ports.
     fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
         let awaited = self.services().any(|(_, other)| {
             other["depends_on"][name]["condition"] == "service_completed_successfully"
@@ -281,22 +281,23 @@ impl<'m> Model<'m> {
         }
     }
 
-    /// How long the slowest of the named services may take to stop: `stop_grace_period`, 10 s when
-    /// not said (compose specification).
+    /// The longest `stop_grace_period` of the named services. The compose specification sets the
+    /// default of 10 s.
     #[must_use]
     pub fn longest_stop(&self, names: &[&str]) -> Duration {
-        let of = |service: &Value| {
-            service["stop_grace_period"]
-                .as_str()
-                .and_then(|text| crate::config::value::duration::parse(text).ok())
-                .unwrap_or(STOP_GRACE)
-        };
         let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
-        named.map(|(_, service)| of(service)).max().unwrap_or(STOP_GRACE)
+        named.map(|(_, service)| stop_grace(service)).max().unwrap_or(STOP_GRACE)
     }
 }
 
-/// Which keys differ between two definitions, each once and without its values.
+fn stop_grace(service: &Value) -> Duration {
+    service["stop_grace_period"]
+        .as_str()
+        .and_then(|text| crate::config::value::duration::parse(text).ok())
+        .unwrap_or(STOP_GRACE)
+}
+
+/// Lists the keys that differ between two definitions. Never shows their values.
 #[must_use]
 pub fn difference(before: &Value, after: &Value) -> String {
     let mut keys = BTreeSet::new();
@@ -349,12 +350,8 @@ pub fn inside(path: &str, top: &Path) -> Option<String> {
     (!inside.is_empty()).then(|| inside.to_owned())
 }
 
-mod narrow;
-pub(super) mod parse;
-pub(super) mod sharing;
-
-/// Whether the image of a service with a `build:` section is fetched all the same: git names it, and says
-/// in so many words when. Others build it.
+/// Returns true if a service's image is pulled despite a `build:` section. That takes an image name
+/// and an explicit `pull_policy` that pulls.
 #[must_use]
 fn is_fetched(service: &Value) -> bool {
     let policy = service["pull_policy"].as_str().unwrap_or_default();

@@ -13,7 +13,7 @@ use crate::config::{Config, tree_top};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
-use crate::reconcile::stack::upgrade::{Known, complete};
+use crate::reconcile::stack::upgrade::{PresentService, complete};
 use crate::state::{
     Attempt, Delays, Hold, Projects, Record, Release, ServiceLock, ServiceRecord, StateDir,
     releases,
@@ -208,7 +208,10 @@ fn gone_back(
         for (name, one) in &mut past.services {
             let now = is.get(project).and_then(|now| now.services.get(name));
             if let Some(now) = now.filter(|now| now.whole) {
-                complete(one, Known { definition: &now.definition, files: &now.files, top });
+                complete(
+                    one,
+                    PresentService { definition: &now.definition, files: &now.files, top },
+                );
             }
             if let Some(now) = now.filter(|now| now.runs_as(one) && now.replicas == one.replicas) {
                 one.clone_from(now);

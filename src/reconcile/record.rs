@@ -14,7 +14,6 @@ use crate::decide::plan::{
     ServiceKey, Step,
 };
 use crate::reconcile::observe::{Observation, networks};
-use crate::reconcile::resolve::spec::inputs;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::{Verdict, Verdicts};
@@ -333,7 +332,7 @@ pub fn made_from(
     past: Option<&ServiceRecord>,
     held: &Unmoved,
 ) -> Option<ServiceRecord> {
-    if stack.in_force.contains(name) {
+    if stack.recorded.contains(name) {
         return past.cloned();
     }
     let value = stack.model().services().find(|(other, _)| *other == name)?.1;
@@ -346,7 +345,7 @@ pub fn made_from(
             && (held.0.is_empty() || past.is_none_or(|past| past.whole)),
         env_sha256: declared.env.clone(),
         replicas: declared.replicas,
-        inputs: inputs(&stack.resolved, &stack.spec),
+        inputs: stack.inputs_to_record(),
         compose_version: stack.resolved.compose_version.clone(),
         ..ServiceRecord::default()
     })

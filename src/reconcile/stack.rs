@@ -1,6 +1,7 @@
 //! A resolved compose stack, and the desired state, policy and secrets derived from it.
 
 pub mod containment;
+pub mod desired;
 pub mod policy;
 pub mod providers;
 pub mod recorded;
@@ -17,42 +18,69 @@ use serde_json::Value;
 
 use crate::decide::plan::ServiceKey;
 use crate::reconcile::model::Model;
-use crate::reconcile::resolve::spec::StackSpec;
-use crate::state::Resolved;
+use crate::reconcile::resolve::spec::{StackSpec, inputs};
+use crate::state::{Resolved, ServiceRecord};
+use crate::sys::fs::Stamp;
 
 pub use stacks::Stacks;
 
-/// One resolved stack with the way it was asked for.
+/// One resolved stack.
 #[derive(Clone)]
 pub struct Stack {
-    /// As the configuration describes it.
+    /// The files, profiles and project from the configuration.
     pub spec: StackSpec,
-    /// As compose resolved it.
+    /// The model, and the files that compose read to resolve it.
     pub resolved: Resolved,
-    /// Compose services that are here as they were recorded, and not as git declares them.
-    pub in_force: BTreeSet<String>,
+    /// Compose services whose recorded definition replaces the one in git.
+    pub recorded: BTreeSet<String>,
+    /// Hash of compose's inputs at the time when this value was created.
+    inputs: String,
 }
 
 impl Stack {
-    /// The model.
+    /// Creates a stack. Reads and hashes the untracked files that compose read.
+    #[must_use]
+    pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
+        let inputs = inputs(&resolved, &spec);
+        Stack { spec, resolved, recorded: BTreeSet::new(), inputs }
+    }
+
+    /// Returns the hash of compose's inputs as the next run will compute it.
+    ///
+    /// A run can change an untracked input after resolving, for example by checking out a commit
+    /// that deletes `.env`. Only then are the files read again; otherwise this costs a `stat` each.
+    #[must_use]
+    pub fn inputs_to_record(&self) -> String {
+        if self.resolved.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp) {
+            return self.inputs.clone();
+        }
+        inputs(&self.resolved, &self.spec)
+    }
+
+    /// Returns true if another version of compose resolved `recorded` from the same inputs.
+    fn only_compose_changed(&self, recorded: &ServiceRecord) -> bool {
+        recorded.inputs == self.inputs && recorded.compose_version != self.resolved.compose_version
+    }
+
+    /// The resolved model.
     #[must_use]
     pub fn model(&self) -> Model<'_> {
         Model::new(&self.resolved.model)
     }
 
-    /// The directory compose takes for the project's: that of the first file.
+    /// The project directory, which is the folder of the first compose file.
     #[must_use]
     pub fn folder(&self, top: &Path) -> PathBuf {
         self.spec.folder_in(top)
     }
 
-    /// Its compose files in the working tree.
+    /// The paths of the compose files in the working tree.
     #[must_use]
     pub fn files(&self, top: &Path) -> Vec<PathBuf> {
         self.spec.files.iter().map(|file| top.join(file)).collect()
     }
 
-    /// The same as compose writes them in the labels of a container.
+    /// The compose files as compose lists them in a container's label.
     #[must_use]
     pub fn files_label(&self, top: &Path) -> String {
         let files = self.files(top);
@@ -67,9 +95,37 @@ impl Stack {
     }
 }
 
-/// The compose service that stacks declare under a name, with the stack that does.
+/// Finds the declaration of a compose service, and the stack that contains it.
 #[must_use]
 pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, &'s Value)> {
     let mut of_project = stacks.iter().filter(|stack| stack.project() == key.project);
     of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{Stack, StackSpec, Stamp};
+
+    #[test]
+    fn the_recorded_inputs_are_those_that_the_next_run_finds() {
+        let dir = tempfile::tempdir().unwrap();
+        let env = dir.path().join(".env");
+        let resolve = || {
+            let spec = StackSpec { files: Vec::new(), profiles: Vec::new(), project: None };
+            let resolved = json!({
+                "key": "", "made_at": "2026-01-01T00:00:00Z", "model": {}, "services": [],
+                "compose_version": "2.26.1", "sources": {}, "warnings": [], "env_sha256": "e",
+                "tracked": {}, "untracked": [[env, Stamp::of(&env)]],
+            });
+            Stack::with_hashed_inputs(spec, serde_json::from_value(resolved).unwrap())
+        };
+        std::fs::write(&env, "A=1").unwrap();
+        let stack = resolve();
+        assert_eq!(stack.inputs_to_record(), resolve().inputs);
+        std::fs::remove_file(&env).unwrap();
+        assert_ne!(stack.inputs, resolve().inputs);
+        assert_eq!(stack.inputs_to_record(), resolve().inputs);
+    }
 }

@@ -128,7 +128,7 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
 fn is_as_resolved(apply: &Apply<'_>, stack: &Stack) -> bool {
     apply.tree == Tree::Follows
         && apply.stacks.fallen_back.is_none()
-        && stack.in_force.is_empty()
+        && stack.recorded.is_empty()
         && untracked_unchanged(stack, &apply.top)
 }
 

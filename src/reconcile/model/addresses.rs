@@ -12,27 +12,27 @@ use crate::docker::engine::Network;
 /// An address that a container is to have in a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Address {
-    /// Of the network's.
+    /// An IPv4 or IPv6 address.
     Ip(IpAddr),
-    /// Of its interface.
+    /// A MAC address.
     Mac(String),
 }
 
 impl Address {
-    /// Whether an interface has it.
+    /// Returns true if the endpoint has this address.
     #[must_use]
-    pub fn is_of(&self, end: &Network) -> bool {
+    pub fn is_of(&self, endpoint: &Network) -> bool {
         match self {
-            Address::Ip(address) => end.addresses.contains(address),
-            Address::Mac(address) => end.mac.eq_ignore_ascii_case(address),
+            Address::Ip(address) => endpoint.addresses.contains(address),
+            Address::Mac(address) => endpoint.mac.eq_ignore_ascii_case(address),
         }
     }
 
-    /// Whether both cannot be had by one interface.
+    /// Returns true if both addresses are of the same kind, so that an interface can have only one.
     #[must_use]
     pub fn replaces(&self, other: &Address) -> bool {
         match (self, other) {
-            (Address::Ip(one), Address::Ip(other)) => one.is_ipv4() == other.is_ipv4(),
+            (Address::Ip(own), Address::Ip(other)) => own.is_ipv4() == other.is_ipv4(),
             (Address::Mac(_), Address::Mac(_)) => true,
             _ => false,
         }
@@ -48,32 +48,39 @@ impl fmt::Display for Address {
     }
 }
 
-/// Whether a compose service is to have an address of its own choice: then it is started before others.
+/// Returns true if a compose service has a fixed address. Such a service starts before others.
 #[must_use]
 pub fn fixes_an_address(model: Model<'_>, name: &str) -> bool {
     model.service(name).is_some_and(|declared| !fixed(model, declared).is_empty())
 }
 
-/// The addresses that a compose service fixes: in which network, by its name and its key, and which.
+/// Lists the fixed addresses of a compose service, each after its network's engine name and key.
 pub fn fixed(model: Model<'_>, declared: &Value) -> Vec<(String, String, Address)> {
-    let text = |value: &Value| value.as_str().map(plain).filter(|text| !text.is_empty());
     let mut all = Vec::new();
-    // The one of the service is for its first network: that of the highest priority, then by name.
+    // A service-level MAC address applies to the first network: by priority, then by name.
     let networks = referred(&declared["networks"]);
-    let priority = |key: &&String| declared["networks"][*key]["priority"].as_i64().unwrap_or(0);
-    let first = networks.iter().rev().max_by_key(priority);
+    let first = networks
+        .iter()
+        .rev()
+        .max_by_key(|key| declared["networks"][*key]["priority"].as_i64().unwrap_or(0));
     if let (Some(key), Some(mac)) = (first, text(&declared["mac_address"])) {
         all.push((model.real_name("networks", key), key.clone(), Address::Mac(mac)));
     }
     for key in networks {
-        let end = &declared["networks"][&key];
-        let ip = |field: &str| text(&end[field])?.parse().ok().map(Address::Ip);
-        let mac = text(&end["mac_address"]).map(Address::Mac);
+        let endpoint = &declared["networks"][&key];
+        let [ipv4, ipv6] = ["ipv4_address", "ipv6_address"]
+            .map(|field| text(&endpoint[field])?.parse().ok().map(Address::Ip));
+        let mac = text(&endpoint["mac_address"]).map(Address::Mac);
         let name = model.real_name("networks", &key);
-        let of_end = [ip("ipv4_address"), ip("ipv6_address"), mac];
-        all.extend(of_end.into_iter().flatten().map(|one| (name.clone(), key.clone(), one)));
+        for address in [ipv4, ipv6, mac].into_iter().flatten() {
+            all.push((name.clone(), key.clone(), address));
+        }
     }
     all
+}
+
+fn text(value: &Value) -> Option<String> {
+    value.as_str().map(plain).filter(|text| !text.is_empty())
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Data that containers write: named volumes, and files and folders of the host. Looks at paths of this host,
-//! and changes nothing.
+//! Data that containers write: named volumes, and files and folders of the host. Inspects host
+//! paths and changes nothing.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
@@ -21,7 +21,7 @@ pub enum Data {
 }
 
 impl Data {
-    /// Whether a container writes it by this mount.
+    /// Returns true if `mount` gives write access to this data.
     #[must_use]
     pub fn is_written_by(&self, mount: &ContainerMount) -> bool {
         written(mount).as_ref() == Some(self)
@@ -37,22 +37,25 @@ impl fmt::Display for Data {
     }
 }
 
-/// What one that is `declared` so writes.
+/// Lists the data that a declared compose service can write.
 #[must_use]
 pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
-    let volumes = declared["volumes"].as_array().into_iter().flatten();
-    let of = |volume: &Value| {
-        let source = volume["source"].as_str().map(plain).filter(|source| !source.is_empty())?;
-        match volume["type"].as_str()? {
-            "volume" => Some(Data::Volume(model.real_name("volumes", &source))),
-            "bind" => of_host(&source),
-            _ => None,
+    let mut data = Vec::new();
+    for volume in declared["volumes"].as_array().into_iter().flatten() {
+        let source = volume["source"].as_str().map(plain).unwrap_or_default();
+        if source.is_empty() || volume["read_only"] == true {
+            continue;
         }
-    };
-    volumes.filter(|volume| volume["read_only"] != true).filter_map(of).collect()
+        match volume["type"].as_str() {
+            Some("volume") => data.push(Data::Volume(model.real_name("volumes", &source))),
+            Some("bind") => data.extend(of_host(&source)),
+            _ => {}
+        }
+    }
+    data
 }
 
-/// What a container writes.
+/// Lists the data that a container can write.
 #[must_use]
 pub fn written_by(container: &Container) -> Vec<Data> {
     container.mounts.iter().filter_map(written).collect()
@@ -67,7 +70,7 @@ fn written(mount: &ContainerMount) -> Option<Data> {
     }
 }
 
-/// Nothing for sockets, pipes and devices: they keep nothing, and many talk through them at a time.
+/// Returns the data at a host path. Sockets, pipes and devices store none and are safe to share.
 fn of_host(path: &str) -> Option<Data> {
     let path = real(Path::new(path));
     let keeps = fs::metadata(&path).map_or(true, |meta| meta.is_file() || meta.is_dir());

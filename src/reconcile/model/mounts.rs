@@ -1,4 +1,4 @@
-//! The mounts that a model declares. Follows links on this host and reads no content.
+//! The mounts that a model declares. Only [`writable`] reads the disk, to follow symbolic links.
 
 use std::path::{Path, PathBuf};
 
@@ -11,22 +11,23 @@ use crate::sys::fs::real;
 use crate::sys::path::normal;
 
 impl Model<'_> {
-    /// What a service of a model mounts.
+    /// Lists the mounts of a service, with bind sources as they are written.
     #[must_use]
     pub fn mounts(&self, service: &Value) -> Mounts {
         let mut mounts = Mounts::default();
         for volume in service["volumes"].as_array().into_iter().flatten() {
-            let text = |key: &str| volume[key].as_str().map(plain).unwrap_or_default();
-            let source = match (volume["type"].as_str().unwrap_or_default(), text("source")) {
-                ("volume", name) if name.is_empty() => MountSource::Anonymous(String::new()),
-                ("volume", name) => MountSource::Volume(self.real_name("volumes", &name)),
-                ("bind", path) => MountSource::Bind(real_text(&path)),
-                (kind, _) => MountSource::Other(kind.to_owned()),
+            let source = volume["source"].as_str().map(plain).unwrap_or_default();
+            let target = volume["target"].as_str().map(plain).unwrap_or_default();
+            let source = match volume["type"].as_str().unwrap_or_default() {
+                "volume" if source.is_empty() => MountSource::Anonymous(String::new()),
+                "volume" => MountSource::Volume(self.real_name("volumes", &source)),
+                "bind" => MountSource::Bind(source),
+                kind => MountSource::Other(kind.to_owned()),
             };
-            mounts.declared.insert(clean(&text("target")), source);
+            mounts.declared.insert(clean(&target), source);
         }
         let in_memory = match &service["tmpfs"] {
-            Value::String(one) => vec![one.as_str()],
+            Value::String(entry) => vec![entry.as_str()],
             list => list.as_array().into_iter().flatten().filter_map(Value::as_str).collect(),
         };
         for entry in in_memory {
@@ -48,7 +49,7 @@ impl Model<'_> {
     }
 }
 
-/// What of this host the services of a model can write, by mounts or by volumes that are a folder of it.
+/// Lists the host paths that the services can write, through binds or volumes backed by a folder.
 pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for (_, service) in model.services() {
@@ -60,20 +61,19 @@ pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
                 Some("volume") => model.top("volumes", source)["driver_opts"]["device"].as_str(),
                 _ => None,
             };
-            let path = path.map(|path| PathBuf::from(plain(path)));
-            paths.extend(path.filter(|path| path.is_absolute()).map(|path| real(&path)));
+            if let Some(path) = path
+                && Path::new(path).is_absolute()
+            {
+                paths.push(real(Path::new(&plain(path))));
+            }
         }
     }
     paths
 }
 
-/// A path of a container as the engine tells it.
+/// Normalises a path inside a container to the form that the engine reports.
 pub fn clean(target: &str) -> String {
     normal(&Path::new("/").join(target)).to_string_lossy().into_owned()
-}
-
-fn real_text(path: &str) -> String {
-    real(Path::new(path)).to_string_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The part of a model that compose is shown to make some of its services.
+//! The part of a model that compose needs to create some of its services.
 
 use std::collections::BTreeSet;
 
@@ -7,28 +7,27 @@ use serde_json::{Value, json};
 use super::{Model, referred};
 
 impl Model<'_> {
-    /// The model with those networks and volumes alone that the named services use. Compose makes all that
-    /// a model has, or insists on it, also for services that it is told to leave alone: one that cannot be
-    /// had would keep everybody from being made.
+    /// Returns the model with only the networks and volumes that the named services use. Compose
+    /// creates or requires all of them, so an unavailable one would block unrelated services.
     #[must_use]
     pub fn narrowed_to(&self, names: &[&str]) -> Value {
         let mut model = self.0.clone();
         for section in ["networks", "volumes"] {
             let named = names.iter().filter_map(|name| self.service(name));
-            let used =
-                |key: &String| named.clone().any(|one| referred(&one[section]).contains(key));
+            let used: BTreeSet<String> =
+                named.flat_map(|service| referred(&service[section])).collect();
             if let Some(all) = model.get_mut(section).and_then(Value::as_object_mut) {
-                all.retain(|key, _| used(key));
+                all.retain(|key, _| used.contains(key));
             }
             let others = model["services"].as_object_mut().into_iter().flatten();
             for (_, other) in others.filter(|(name, _)| !names.contains(&name.as_str())) {
-                leave_out(other, section, used);
+                leave_out(other, section, &used);
             }
         }
         model
     }
 
-    /// What the named services depend on, and what that depends on, without themselves.
+    /// Returns the transitive dependencies of the named services, excluding those services.
     #[must_use]
     pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
         let mut found: BTreeSet<String> = BTreeSet::new();
@@ -47,32 +46,31 @@ impl Model<'_> {
         found
     }
 
-    /// Whether a container of a service only has to be started: compose puts configs and secrets that are
-    /// no files in before, and runs hooks around it.
+    /// Returns true if a container of the service can be started without compose. Compose is needed
+    /// to run hooks, and to copy in configs and secrets that are not files.
     pub fn is_simply_started(&self, name: &str) -> bool {
         let Some(service) = self.service(name) else { return false };
         let hooked = ["pre_start", "post_start", "provider", "models"];
-        let put_in = ["configs", "secrets"].into_iter().any(|section| {
-            let mut used = crate::reconcile::model::referred(&service[section]).into_iter();
+        let needs_copy = ["configs", "secrets"].into_iter().any(|section| {
+            let mut used = referred(&service[section]).into_iter();
             used.any(|source| self.top(section, &source)["file"].is_null())
         });
-        !put_in && !hooked.iter().any(|key| service.get(*key).is_some())
+        !needs_copy && !hooked.iter().any(|key| service.get(*key).is_some())
     }
 }
 
-/// Takes out of a service what it uses of a section, but for what is kept.
-fn leave_out(service: &mut Value, section: &str, is_kept: impl Fn(&String) -> bool) {
+/// Removes a service's references to the networks or volumes that are not in `kept`.
+fn leave_out(service: &mut Value, section: &str, kept: &BTreeSet<String>) {
     match service.get_mut(section) {
         Some(Value::Object(by_name)) => {
-            by_name.retain(|key, _| is_kept(key));
-            // Else compose would give it the default network, and make that.
+            by_name.retain(|key, _| kept.contains(key));
+            // Otherwise compose would create the default network for this service.
             if by_name.is_empty() {
                 service["network_mode"] = json!("none");
             }
         }
         Some(Value::Array(list)) => list.retain(|item| {
-            item["type"] != "volume"
-                || item["source"].as_str().is_none_or(|key| is_kept(&key.into()))
+            item["type"] != "volume" || item["source"].as_str().is_none_or(|key| kept.contains(key))
         }),
         _ => {}
     }

@@ -1,27 +1,23 @@
-//! What compose prints, as a model that can be worked with: JSON, and no more services than a host connects.
+//! Parsing of compose's output into a model with a bounded number of services.
 
 use serde_json::Value;
 
 use crate::problem::{Cause, Problem};
 
-/// So many ports has a bridge of Linux (`BR_MAX_PORTS` in its net/bridge/br_private.h), and so many containers
-/// a network of docker. Whoever compares the services of a stack with each other can count on it.
+/// The number of ports of a Linux bridge (`BR_MAX_PORTS` in net/bridge/br_private.h), and so of
+/// containers in a docker network. It bounds the code that compares services pairwise.
 const SERVICES_MAX: usize = 1024;
 
-/// Reads what `compose config --format json` printed, once `real` has put other paths into it.
+/// Parses the output of `compose config --format json`, after `real` has rewritten its paths.
 ///
 /// # Errors
-/// `compose_answer` when it is no such model; `compose_config` when it has too many services.
+/// `compose_answer` if the output is not a model; `compose_config` if it has too many services.
 pub fn read(text: &[u8], real: impl Fn(&str) -> String) -> Result<Value, Problem> {
-    let odd = |what: String| {
-        let message = format!("compose printed a model that is not {what}");
-        Problem::engine(Cause::ComposeAnswer, message, "check the compose plugin of this host")
-    };
-    let text = std::str::from_utf8(text).map_err(|_| odd("UTF-8".to_owned()))?;
+    let text = std::str::from_utf8(text).map_err(|_| malformed("UTF-8"))?;
     let model: Value =
-        serde_json::from_str(&real(text)).map_err(|cause| odd(format!("JSON: {cause}")))?;
+        serde_json::from_str(&real(text)).map_err(|cause| malformed(&format!("JSON: {cause}")))?;
     if !model.is_object() {
-        return Err(odd("an object".to_owned()));
+        return Err(malformed("an object"));
     }
     let n_services = model["services"].as_object().map_or(0, serde_json::Map::len);
     if n_services > SERVICES_MAX {
@@ -32,6 +28,11 @@ pub fn read(text: &[u8], real: impl Fn(&str) -> String) -> Result<Value, Problem
         ));
     }
     Ok(model)
+}
+
+fn malformed(expected: &str) -> Problem {
+    let message = format!("compose printed a model that is not {expected}");
+    Problem::engine(Cause::ComposeAnswer, message, "check the compose plugin of this host")
 }
 
 #[cfg(test)]

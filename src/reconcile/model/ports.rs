@@ -4,20 +4,22 @@ use serde_json::Value;
 
 use crate::sys::ports::{Port, Protocol};
 
-/// The ports of this host that a service wants, each as the choices there are.
+/// Lists, for each published port of a service, the host ports that the engine may choose from.
 pub fn wanted(declared: &Value) -> Vec<Vec<Port>> {
-    let one = |port: &Value| {
-        let protocol = Protocol::named(port["protocol"].as_str().unwrap_or("tcp"))?;
-        let address = port["host_ip"].as_str().and_then(|text| text.parse().ok());
-        let numbers = Port::numbers(port["published"].as_str()?)?;
-        Some(numbers.map(|number| Port { address, number, protocol }).collect())
-    };
-    let host_network = declared["network_mode"] == "host";
-    let ports = declared["ports"].as_array().into_iter().flatten();
-    ports.filter(|_| !host_network).filter_map(one).collect()
+    if declared["network_mode"] == "host" {
+        return Vec::new();
+    }
+    declared["ports"].as_array().into_iter().flatten().filter_map(candidates).collect()
 }
 
-/// The numbers of the ports of this host that a service wants.
+fn candidates(port: &Value) -> Option<Vec<Port>> {
+    let protocol = Protocol::named(port["protocol"].as_str().unwrap_or("tcp"))?;
+    let address = port["host_ip"].as_str().and_then(|text| text.parse().ok());
+    let numbers = Port::numbers(port["published"].as_str()?)?;
+    Some(numbers.map(|number| Port { address, number, protocol }).collect())
+}
+
+/// The numbers of all host ports that a service may publish.
 pub fn published(declared: &Value) -> impl Iterator<Item = u16> {
     wanted(declared).into_iter().flatten().map(|port| port.number)
 }

@@ -1,5 +1,5 @@
-//! What is renew's own is never handed to a container: a folder that renew cleans up would take the
-//! container's data with it. Reads models only.
+//! Refusal of containers that use renew's own folders, whose cleanup would delete the container's
+//! data. Changes nothing.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use crate::sys::temp::is_in_temp_dir;
 /// Refuses a model in which one of the named services uses a path that renew writes and removes.
 ///
 /// # Errors
-/// `private_path`, with the first one.
+/// Fails with `private_path`, naming the first such path.
 pub fn refuse_private<'n>(
     model: Model<'_>,
     names: impl IntoIterator<Item = &'n str>,
@@ -31,18 +31,21 @@ pub fn refuse_private<'n>(
     Ok(())
 }
 
-/// The first path in a definition that is ours: a temporary folder, wherever it is named, or a source
-/// of a mount in the folders of the state.
+/// Finds the first of renew's paths in a definition: a temporary folder in any string, or a mount
+/// source in a state folder.
 fn private(definition: &Value, state: &StateDir) -> Option<String> {
     match definition {
         Value::String(text) => is_in_temp_dir(text).then(|| text.clone()),
         Value::Array(items) => items.iter().find_map(|item| private(item, state)),
         Value::Object(fields) => {
-            let source = ["source", "file", "device"].iter().filter_map(|key| {
-                let path = plain(fields.get(*key)?.as_str()?);
-                state.keeps(Path::new(&path)).then_some(path)
-            });
-            source.into_iter().next().or_else(|| fields.values().find_map(|v| private(v, state)))
+            for key in ["source", "file", "device"] {
+                if let Some(path) = definition[key].as_str().map(plain)
+                    && state.keeps(Path::new(&path))
+                {
+                    return Some(path);
+                }
+            }
+            fields.values().find_map(|field| private(field, state))
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => None,
     }

@@ -1,11 +1,11 @@
-//! What a compose service asks for beyond a container of its own, read from compose's model: keys that reach
-//! out of the container, each with what it names. A key that is in no table here is asked for by its name, so that a
-//! newer compose opens no hole. It looks at nothing of the host, and allows nothing.
+//! The access beyond its own container that a compose service requests in the model.
+//!
+//! An unknown key counts as a request for that key, so that a newer compose opens no hole. This
+//! module does not inspect the host and allows nothing.
 
 mod build;
-mod networks;
+mod resources;
 mod tables;
-mod volumes;
 
 use std::collections::BTreeSet;
 
@@ -16,44 +16,77 @@ use super::variables::plain;
 use crate::config::value::choice::{Thing, Whole};
 use crate::config::value::privilege::Ask;
 
-pub use volumes::{Access, mounted_paths};
+use tables::{
+    DEFAULT_CAPABILITIES, HARMLESS, HOOK_KEYS, LOG_DRIVERS, NAMESPACED_SYSCTLS, SAFE_SECURITY_OPTS,
+    SECTIONS,
+};
 
-use tables::{HARMLESS, LOG_DRIVERS, OF_A_NAMESPACE, OF_HOOKS, SAFE, SECTIONS, USUAL};
-
-/// What was found so far.
+/// The requests collected so far.
 #[derive(Default)]
 struct Asks(BTreeSet<Ask>);
 
-/// Everything that an active compose service asks for. Paths are as they are written, also those in its own tree;
-/// networks, volumes and containers go by the engine's names, also those of its own.
+/// Lists all requests of an active compose service, including those for its own resources. Paths
+/// are as written; networks, volumes and containers have their engine names.
 #[must_use]
 pub fn asks(model: Model<'_>, name: &str) -> BTreeSet<Ask> {
     let mut asks = Asks::default();
     for (key, _) in members(model.whole()) {
         if !SECTIONS.contains(&key) {
-            asks.one(Thing::Key, key);
+            asks.add(Thing::Key, key);
         }
     }
     for (key, value) in model.service(name).into_iter().flat_map(members) {
-        asks.of_key(key, value, model);
+        asks.service_key(key, value, model);
     }
     asks.0
 }
 
+/// A container's access to a mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// Read-only access.
+    Read,
+    /// Read and write access.
+    Write,
+}
+
+/// Lists the host paths that a compose service mounts: binds, volumes backed by folders, and the
+/// files of its secrets and configs.
+#[must_use]
+pub fn mounted_paths(model: Model<'_>, service: &Value) -> Vec<(String, Access)> {
+    let (mut read, mut written) = (Asks::default(), Asks::default());
+    for mount in list(&service["volumes"]) {
+        let asks = if mount["read_only"] == true { &mut read } else { &mut written };
+        asks.mount(mount, model);
+    }
+    for key in ["secrets", "configs"] {
+        read.service_key(key, &service[key], model);
+    }
+    let mut paths = Vec::new();
+    for (asks, access) in [(read, Access::Read), (written, Access::Write)] {
+        for ask in asks.0 {
+            if let Ask::One(Thing::Path, path) = ask {
+                paths.push((path, access));
+            }
+        }
+    }
+    paths
+}
+
 impl Asks {
-    fn all(&mut self, whole: Whole) {
+    fn add_whole(&mut self, whole: Whole) {
         self.0.insert(Ask::All(whole));
     }
 
-    fn one(&mut self, thing: Thing, name: &str) {
+    fn add(&mut self, thing: Thing, name: &str) {
         self.0.insert(Ask::One(thing, name.to_owned()));
     }
 
-    fn of_key(&mut self, key: &str, value: &Value, model: Model<'_>) {
+    fn service_key(&mut self, key: &str, value: &Value, model: Model<'_>) {
         match key {
             key if HARMLESS.contains(&key) => {}
-            "privileged" => self.all(Whole::Privileged),
-            "use_api_socket" => self.all(Whole::DockerSocket),
+            "privileged" => self.add_whole(Whole::Privileged),
+            "use_api_socket" => self.add_whole(Whole::DockerSocket),
             "network_mode" => self.namespace(key, value, Whole::HostNetwork, &["none"]),
             "pid" => self.namespace(key, value, Whole::HostPid, &["private"]),
             "ipc" => self.namespace(key, value, Whole::HostIpc, &["none", "private", "shareable"]),
@@ -61,70 +94,75 @@ impl Asks {
             "userns_mode" => self.namespace(key, value, Whole::HostUserns, &["private"]),
             "cgroup" => self.namespace(key, value, Whole::HostCgroup, &["private"]),
             "cap_add" => {
-                let all = texts(value).into_iter().map(|one| Ask::capability(&one));
-                let is_usual = |ask: &Ask| USUAL.iter().any(|name| Ask::capability(name) == *ask);
-                self.0.extend(all.filter(|ask| !is_usual(ask)));
+                for name in texts(value) {
+                    let ask = Ask::capability(&name);
+                    if !DEFAULT_CAPABILITIES.iter().any(|default| Ask::capability(default) == ask) {
+                        self.0.insert(ask);
+                    }
+                }
             }
             "devices" => self.devices(value),
-            "device_cgroup_rules" => self.each(Thing::DeviceRule, value),
+            "device_cgroup_rules" => self.add_each(Thing::DeviceRule, value),
             "gpus" => self.reserved(value),
             "deploy" => self.deploy(value),
             "security_opt" => self.security(value),
             "sysctls" => {
-                let own = |name: &String| OF_A_NAMESPACE.iter().any(|own| name.starts_with(own));
-                let all = texts(&names(value)).into_iter().filter(|name| !own(name));
-                all.for_each(|name| self.one(Thing::Sysctl, &name));
+                for name in texts(&names(value)) {
+                    if !NAMESPACED_SYSCTLS.iter().any(|prefix| name.starts_with(prefix)) {
+                        self.add(Thing::Sysctl, &name);
+                    }
+                }
             }
             "runtime" if text(value) == "runc" => {}
-            "runtime" => self.each(Thing::Runtime, value),
+            "runtime" => self.add_each(Thing::Runtime, value),
             "volumes" => self.mounts(value, model),
             "volumes_from" => self.containers(value, "container:"),
             "external_links" => self.containers(value, ""),
             "networks" => self.networks(value, model),
             "configs" | "secrets" => self.files(key, value, model),
-            "env_file" | "label_file" => self.each(Thing::Path, &paths(value)),
+            "env_file" | "label_file" => self.add_each(Thing::Path, &paths(value)),
             "build" => self.build(value, model),
             "logging" => self.logs(value),
             "post_start" | "pre_stop" => self.hooks(key, value),
-            other => self.one(Thing::Key, other),
+            other => self.add(Thing::Key, other),
         }
     }
 
-    /// Every text in a list, or the only one.
-    fn each(&mut self, thing: Thing, value: &Value) {
-        texts(value).iter().for_each(|text| self.one(thing, text));
+    /// Adds a request for each string of a list, or for a single string.
+    fn add_each(&mut self, thing: Thing, value: &Value) {
+        texts(value).iter().for_each(|text| self.add(thing, text));
     }
 
-    /// What a key says whose namespace may be that of the host or of another container. Those of services of
-    /// the stack are its own.
+    /// Checks a key that can join a namespace of the host or of another container. Joining a
+    /// service of the same stack needs no permission.
     fn namespace(&mut self, key: &str, value: &Value, of_host: Whole, own: &[&str]) {
         let mode = text(value);
         match mode.split_once(':') {
             Some(("service", _)) => {}
-            Some(("container", name)) => self.one(Thing::Container, name),
-            _ if mode == "host" => self.all(of_host),
+            Some(("container", name)) => self.add(Thing::Container, name),
+            _ if mode == "host" => self.add_whole(of_host),
             _ if own.contains(&mode.as_str()) => {}
-            _ if key == "network_mode" => self.one(Thing::Network, &mode),
-            _ => self.one(Thing::Key, key),
+            _ if key == "network_mode" => self.add(Thing::Network, &mode),
+            _ => self.add(Thing::Key, key),
         }
     }
 
     fn devices(&mut self, value: &Value) {
         for device in list(value) {
             let source = if device.is_object() { text(&device["source"]) } else { text(device) };
-            self.one(Thing::Device, source.split(':').next().unwrap_or_default());
+            self.add(Thing::Device, source.split(':').next().unwrap_or_default());
         }
     }
 
-    /// Devices that a driver of the engine hands out: `gpus: all`, or a list of requests.
+    /// Checks the devices that an engine driver provides: `gpus: all`, or a list of requests.
     fn reserved(&mut self, value: &Value) {
-        if !list(value).any(|one| one.is_object()) {
-            return self.all(Whole::Gpus);
+        if !list(value).any(|entry| entry.is_object()) {
+            return self.add_whole(Whole::Gpus);
         }
         for request in list(value) {
             match request["driver"].as_str() {
-                Some("cdi") => self.each(Thing::Device, &request["device_ids"]),
-                _ => self.all(Whole::Gpus),
+                Some("cdi") => self.add_each(Thing::Device, &request["device_ids"]),
+                _ => self.add_whole(Whole::Gpus),
             }
         }
     }
@@ -139,11 +177,11 @@ impl Asks {
                         match key {
                             "cpus" | "memory" | "pids" => {}
                             "devices" => self.reserved(value),
-                            other => self.one(Thing::Key, &format!("deploy.resources.{other}")),
+                            other => self.add(Thing::Key, &format!("deploy.resources.{other}")),
                         }
                     }
                 }
-                other => self.one(Thing::Key, &format!("deploy.{other}")),
+                other => self.add(Thing::Key, &format!("deploy.{other}")),
             }
         }
     }
@@ -155,30 +193,30 @@ impl Asks {
                 true => option,
                 false => option.replacen(':', "=", 1),
             };
-            if !SAFE.contains(&option.as_str()) {
-                self.one(Thing::SecurityOpt, &option);
+            if !SAFE_SECURITY_OPTS.contains(&option.as_str()) {
+                self.add(Thing::SecurityOpt, &option);
             }
         }
     }
 
-    /// Containers by their names, as in `container:NAME:ro` behind `lead`, or `NAME:alias`.
+    /// Adds the containers named after the prefix `lead`, as in `container:NAME:ro`, `NAME:alias`.
     fn containers(&mut self, value: &Value, lead: &str) {
         for text in texts(value) {
             if let Some(name) = text.strip_prefix(lead) {
-                self.one(Thing::Container, name.split(':').next().unwrap_or_default());
+                self.add(Thing::Container, name.split(':').next().unwrap_or_default());
             }
         }
     }
 
-    /// Configs and secrets out of files.
+    /// Checks the configs or secrets of a service, which can come from host files.
     fn files(&mut self, section: &str, value: &Value, model: Model<'_>) {
-        for one in list(value) {
-            let Some(name) = one["source"].as_str().or(one.as_str()) else { continue };
+        for entry in list(value) {
+            let Some(name) = entry["source"].as_str().or(entry.as_str()) else { continue };
             for (key, value) in members(model.top(section, name)) {
                 match key {
                     "name" | "content" | "environment" | "labels" => {}
-                    "file" => self.each(Thing::Path, value),
-                    other => self.one(Thing::Key, &format!("{section}.{other}")),
+                    "file" => self.add_each(Thing::Path, value),
+                    other => self.add(Thing::Key, &format!("{section}.{other}")),
                 }
             }
         }
@@ -187,30 +225,30 @@ impl Asks {
     fn logs(&mut self, value: &Value) {
         let driver = text(&value["driver"]);
         if !LOG_DRIVERS.contains(&driver.as_str()) {
-            self.one(Thing::Driver, &driver);
+            self.add(Thing::Driver, &driver);
         }
     }
 
-    fn hooks(&mut self, of: &str, value: &Value) {
+    fn hooks(&mut self, hook: &str, value: &Value) {
         for (key, _) in list(value).flat_map(members) {
             match key {
-                key if OF_HOOKS.contains(&key) => {}
-                "privileged" => self.all(Whole::Privileged),
-                other => self.one(Thing::Key, &format!("{of}.{other}")),
+                key if HOOK_KEYS.contains(&key) => {}
+                "privileged" => self.add_whole(Whole::Privileged),
+                other => self.add(Thing::Key, &format!("{hook}.{other}")),
             }
         }
     }
 }
 
-/// The members of an object that say something and are not somebody's own.
+/// Iterates over the members of an object, without unset values and `x-` extensions.
 fn members(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let all = value.as_object().into_iter().flatten();
     let all = all.map(|(key, value)| (key.as_str(), value));
-    all.filter(|(key, value)| !key.starts_with("x-") && !says_nothing(value))
+    all.filter(|(key, value)| !key.starts_with("x-") && !is_unset(value))
 }
 
-/// Whether a value is the same as none.
-fn says_nothing(value: &Value) -> bool {
+/// Returns true if a value has the same effect as leaving its key out.
+fn is_unset(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(flag) => !flag,
@@ -221,18 +259,18 @@ fn says_nothing(value: &Value) -> bool {
     }
 }
 
-/// The items of a list, or the value itself where it is the only one.
+/// Iterates over the items of a list, or over a single value.
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
     let alone = (!value.is_array() && !value.is_null()).then_some(value);
     value.as_array().into_iter().flatten().chain(alone)
 }
 
-/// A text as it is meant; empty where there is none.
+/// Returns the unescaped string, or an empty one for any other value.
 fn text(value: &Value) -> String {
     value.as_str().map(plain).unwrap_or_default()
 }
 
-/// The texts in a list, or the only one.
+/// Returns the unescaped strings of a list or of a single value.
 fn texts(value: &Value) -> Vec<String> {
     list(value).filter_map(Value::as_str).map(plain).collect()
 }
@@ -243,20 +281,20 @@ fn names(value: &Value) -> Value {
         Some(fields) => fields.keys().cloned().collect(),
         None => {
             let texts = list(value).filter_map(Value::as_str);
-            texts.map(|one| one.split('=').next().unwrap_or_default()).collect()
+            texts.map(|entry| entry.split('=').next().unwrap_or_default()).collect()
         }
     }
 }
 
-/// Files that a key names: one, a list of them, or of objects with a `path`.
+/// Flattens a path, a list of paths, or a list of objects with a `path`, into a list of paths.
 #[must_use]
 pub fn paths(value: &Value) -> Value {
-    let of = |one: &Value| match one {
-        Value::Object(fields) => fields.get("path").map(paths).unwrap_or_default(),
-        other => other.clone(),
-    };
-    let nested: Vec<Value> = list(value).map(of).collect();
-    nested.iter().flat_map(list).cloned().collect()
+    let mut all = Vec::new();
+    for entry in list(value) {
+        let nested = if entry.is_object() { &paths(&entry["path"]) } else { entry };
+        all.extend(list(nested).cloned());
+    }
+    Value::Array(all)
 }
 
 #[cfg(test)]

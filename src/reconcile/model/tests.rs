@@ -1,4 +1,4 @@
-//! What is read out of resolved models.
+//! Tests of the queries on resolved models.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -130,7 +130,7 @@ fn a_difference_names_keys_and_hides_values() {
 #[test]
 fn what_a_service_takes_from_others_is_read_as_it_was_written() {
     let ties = |service: Value| -> String {
-        let words = super::sharing::of(&service).into_iter().map(|tie| {
+        let words = super::sharing::ties(&service).into_iter().map(|tie| {
             let parent = match tie.parent {
                 Parent::Service(name) => name,
                 Parent::Container(name) => format!("@{name}"),

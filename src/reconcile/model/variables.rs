@@ -1,6 +1,8 @@
-//! Configs and secrets out of variables. Compose prints the names of the variables and not what is in
-//! them, and does not take all back that it prints: what is missing is asked for, is a part of what is
-//! declared, and goes to compose in its environment, never in a file or an argument.
+//! Configs and secrets that come from variables.
+//!
+//! Compose prints only the names of these variables. [`learn`] writes a temporary file and runs
+//! compose to get the values, which become part of the definition. The values return to compose in
+//! its environment, never in a file or an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,25 +14,24 @@ use crate::problem::{Cause, Problem};
 use crate::sys::fs::replace;
 use crate::sys::temp::TempDir;
 
-/// Under which key the value stands beside the variable. Compose ignores `x-` everywhere.
+/// Key of a variable's value in the model. Compose ignores `x-` keys everywhere.
 const VALUE: &str = "x-value";
-/// Under which key compose answers.
+/// Top-level key under which compose prints the requested values.
 const ANSWERS: &str = "x-renew-values";
-/// What is made from variables.
+/// Sections whose entries can come from variables.
 const SECTIONS: &[&str] = &["configs", "secrets"];
 
-/// Compose writes a dollar of a model as two.
+/// Unescapes a string of a model, in which compose doubles every dollar sign.
 #[must_use]
 pub fn plain(text: &str) -> String {
     text.replace("$$", "$")
 }
 
-/// Asks compose for the values of the variables that configs and secrets are made from, and writes them
-/// into the model. Gives what compose warned about: a variable that nothing sets. A model without any
-/// costs nothing.
+/// Asks compose for the variables behind configs and secrets, and writes the values into the model.
+/// Returns compose's warnings about unset variables. Starts no process if there are no variables.
 ///
 /// # Errors
-/// When the question cannot be written below `temp`, or compose cannot answer it.
+/// Fails if the query cannot be written below `temp`, or compose fails.
 pub fn learn(
     compose: &Compose<'_>,
     scope: &Scope,
@@ -42,13 +43,12 @@ pub fn learn(
     if variables.is_empty() {
         return Ok(String::new());
     }
-    let ask = || {
-        let folder = TempDir::create_in(temp)?;
+    let query = TempDir::create_in(temp).and_then(|folder| {
         let path = folder.path().join("values.json");
         replace(&path, question(&variables).to_string().as_bytes())?;
-        std::io::Result::Ok((folder, path))
-    };
-    let (_folder, path) = ask().map_err(|cause| {
+        Ok((folder, path))
+    });
+    let (_folder, path) = query.map_err(|cause| {
         let message = format!("cannot write below {}: {cause}", temp.display());
         Problem::setup(Cause::TempDir, message, "free space or make it writable")
     })?;
@@ -61,59 +61,65 @@ pub fn learn(
 
 /// The variables that configs and secrets are made from.
 fn variables(model: &Value) -> BTreeSet<String> {
-    let each =
-        SECTIONS.iter().flat_map(|section| model[*section].as_object().into_iter().flatten());
-    let named = each.filter_map(|(_, one)| one["environment"].as_str());
+    let named = definitions(model).filter_map(|entry| entry["environment"].as_str());
     named.filter(|name| is_name(name)).map(str::to_owned).collect()
 }
 
-/// Whether compose can be asked for a variable of this name: others would mean something else in `${}`.
+/// Returns true for a valid variable name. Other text would have a special meaning in `${}`.
 fn is_name(name: &str) -> bool {
     !name.starts_with(|c: char| c.is_ascii_digit())
         && !name.is_empty()
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// A compose file whose answer has the values.
+/// Builds a compose file that makes compose print the values of the variables.
 fn question(variables: &BTreeSet<String>) -> Value {
     let each = variables.iter().map(|name| (name.clone(), json!(format!("${{{name}}}"))));
     json!({ ANSWERS: each.collect::<Map<_, _>>() })
 }
 
 fn enter(model: &mut Value, answers: &Value) {
-    for one in definitions(model) {
-        let name = one.get("environment").and_then(Value::as_str).unwrap_or_default();
+    for entry in definitions_mut(model) {
+        let name = entry.get("environment").and_then(Value::as_str).unwrap_or_default();
         if let Some(value) = answers.get(name).cloned() {
-            // Later versions of compose print it there.
-            one.remove("content");
-            one.insert(VALUE.to_owned(), value);
+            // Later versions of compose print the value as `content`.
+            entry.remove("content");
+            entry.insert(VALUE.to_owned(), value);
         }
     }
 }
 
-fn definitions(model: &mut Value) -> impl Iterator<Item = &mut Map<String, Value>> {
-    let sections = model.as_object_mut().into_iter().flat_map(|model| model.iter_mut());
-    let sections = sections.filter(|(name, _)| SECTIONS.contains(&name.as_str()));
-    let all = sections.filter_map(|(_, section)| section.as_object_mut());
-    all.flat_map(|section| section.values_mut()).filter_map(Value::as_object_mut)
+/// Iterates over the top-level configs and secrets.
+fn definitions(model: &Value) -> impl Iterator<Item = &Value> {
+    SECTIONS.iter().filter_map(|section| model[*section].as_object()).flat_map(Map::values)
 }
 
-/// The values in a model, which are to be hidden.
+fn definitions_mut(model: &mut Value) -> Vec<&mut Map<String, Value>> {
+    let mut all = Vec::new();
+    for (name, section) in model.as_object_mut().into_iter().flatten() {
+        if SECTIONS.contains(&name.as_str())
+            && let Some(section) = section.as_object_mut()
+        {
+            all.extend(section.values_mut().filter_map(Value::as_object_mut));
+        }
+    }
+    all
+}
+
+/// Returns the values of the variables in a model, for redaction.
 pub fn hidden(model: &Value) -> impl Iterator<Item = String> {
-    let each =
-        SECTIONS.iter().flat_map(|section| model[*section].as_object().into_iter().flatten());
-    each.filter_map(|(_, one)| one[VALUE].as_str().map(plain))
+    definitions(model).filter_map(|entry| entry[VALUE].as_str().map(plain))
 }
 
-/// Adds to a recorded definition without values those of another one. Returns whether there was any to add.
+/// Copies the values that a recorded definition lacks from `other`. Returns true if it added any.
 pub fn complete(definition: &mut Value, other: &Value) -> bool {
     let mut found = false;
     for section in SECTIONS {
-        for (name, one) in other[*section].as_object().into_iter().flatten() {
-            let Some(value) = one.get(VALUE) else { continue };
+        for (name, entry) in other[*section].as_object().into_iter().flatten() {
+            let Some(value) = entry.get(VALUE) else { continue };
             let old = definition.get_mut(*section).and_then(|all| all.get_mut(name));
             let Some(old) = old.and_then(Value::as_object_mut) else { continue };
-            if old.get("environment") == one.get("environment") && !old.contains_key(VALUE) {
+            if old.get("environment") == entry.get("environment") && !old.contains_key(VALUE) {
                 let printed = old.remove("content");
                 old.insert(VALUE.to_owned(), printed.unwrap_or_else(|| value.clone()));
                 found = true;
@@ -123,47 +129,51 @@ pub fn complete(definition: &mut Value, other: &Value) -> bool {
     found
 }
 
-/// A definition as it was without values: some versions of compose print those of configs by themselves.
+/// Returns the two forms in which an earlier renew may have recorded a definition: without values,
+/// and with the `content` of configs that some versions of compose print.
 #[must_use]
 pub fn as_before(definition: &Value) -> [Value; 2] {
     let mut silent = definition.clone();
-    definitions(&mut silent).for_each(|one| drop(one.remove(VALUE)));
+    for entry in definitions_mut(&mut silent) {
+        entry.remove(VALUE);
+    }
     let mut printed = silent.clone();
-    for (name, one) in definition["configs"].as_object().into_iter().flatten() {
-        if let Some(value) = one.get(VALUE) {
+    for (name, entry) in definition["configs"].as_object().into_iter().flatten() {
+        if let Some(value) = entry.get(VALUE) {
             printed["configs"][name]["content"] = value.clone();
         }
     }
     [silent, printed]
 }
 
-/// A model as compose takes it, and the variables to give it: each value has one of its own, since what is
-/// in force may have another one than what is declared. What depends on somebody who is not there, since
-/// a profile is off, does not.
+/// Returns a model that compose can read, and the variables to pass with it.
+///
+/// Each value gets its own variable, because the current release and the target may have different
+/// values for one name. Dependencies on services of inactive profiles are removed.
 #[must_use]
 pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     let mut model = model.clone();
     let mut variables = BTreeMap::new();
-    for one in definitions(&mut model) {
-        if let Some(Value::String(value)) = one.remove(VALUE) {
+    for entry in definitions_mut(&mut model) {
+        if let Some(Value::String(value)) = entry.remove(VALUE) {
             let name = format!("RENEW_VALUE_{}", variables.len());
-            one.insert("environment".to_owned(), json!(name));
+            entry.insert("environment".to_owned(), json!(name));
             variables.insert(name, plain(&value));
         }
     }
     let Some(services) = model["services"].as_object_mut() else { return (model, variables) };
     services.values_mut().for_each(make_readable);
-    let there: BTreeSet<String> = services.keys().cloned().collect();
-    for on in services.values_mut().filter_map(|one| one.get_mut("depends_on")) {
+    let active: BTreeSet<String> = services.keys().cloned().collect();
+    for on in services.values_mut().filter_map(|entry| entry.get_mut("depends_on")) {
         if let Some(on) = on.as_object_mut() {
-            on.retain(|name, _| there.contains(name));
+            on.retain(|name, _| active.contains(name));
         }
     }
     (model, variables)
 }
 
-/// Mends what compose prints of a service and does not read again (seen with 2.26): it leaves out a limit of zero,
-/// writes "unlimited" as a text, and the keys of block devices with capitals.
+/// Fixes output that compose cannot read back (seen with 2.26): it omits a limit of zero, prints
+/// "unlimited" as a string, and capitalises the keys of block devices.
 fn make_readable(service: &mut Value) {
     for place in ["/ulimits", "/build/ulimits"] {
         for limit in members_mut(service, place).filter_map(Value::as_object_mut) {

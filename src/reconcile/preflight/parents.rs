@@ -107,7 +107,7 @@ fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Prob
 
 /// Lists the references of a definition to containers by name.
 fn needs(declared: &Value) -> Vec<Need> {
-    let tied = sharing::of(declared).into_iter().filter_map(|tie| match tie.parent {
+    let tied = sharing::ties(declared).into_iter().filter_map(|tie| match tie.parent {
         Parent::Container(name) => Some(Need {
             parent: plain(&name),
             relation: tie.shared.phrase(),

@@ -91,7 +91,7 @@ impl<'a> Comparison<'a> {
     /// The current release of a compose service, as the installed compose reads it.
     fn current(&self, key: &ServiceKey) -> Option<ServiceRecord> {
         let recorded = self.record.service(key)?;
-        let definition_sha256 = self.target.stacks.reading(key, recorded);
+        let definition_sha256 = self.target.stacks.comparable_hash(key, recorded);
         Some(ServiceRecord { definition_sha256, ..recorded.clone() })
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
     for (project, names) in target.stacks.unset_variables() {
         report.notes.push(format!("{project}: nothing sets {}", names.join(", ")));
     }
-    for name in policy::unknown_names(scope.service, |name| target.stacks.declare(name)) {
+    for name in policy::unknown_names(scope.service, |name| target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
     }
     if !scope.is_preview() {

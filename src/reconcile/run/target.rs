@@ -14,8 +14,9 @@ use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::window;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::recorded::image_in_force;
-use crate::reconcile::stack::upgrade::read_anew;
+use crate::reconcile::stack::desired::read_desired;
+use crate::reconcile::stack::recorded::recorded_image;
+use crate::reconcile::stack::upgrade::upgrade_record;
 use crate::reconcile::takeover;
 use crate::state::Record;
 
@@ -47,7 +48,7 @@ impl Target {
         let RunScope { cx, service, .. } = scope;
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients)?;
         let stacks = stacks.with_renamed(record, cx.clients, scope.top())?;
-        let (changes, clock_problem) = match (stacks.to_come(), &stacks.fallen_back) {
+        let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
             (None, _) => window::changes(cx.clients, service, &stacks, record)?,
@@ -62,7 +63,7 @@ impl Target {
             deferred_until: None,
         };
         target.set_desired(scope, changes);
-        read_anew(record, &target.stacks, &target.desired, scope.top());
+        upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_rollback {
             cx.claim(service, &target.stacks)?;
             takeover::meet(cx, service, &target.stacks, &target.desired, record)?;
@@ -121,7 +122,7 @@ impl Target {
     }
 
     fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {
-        self.desired = self.stacks.desired(scope.service, scope.top(), &changes);
+        self.desired = read_desired(&self.stacks, scope.service, scope.top(), &changes);
         self.desired.directories = directories(scope.cx);
         exposure::enter(&self.exposures, &mut self.desired);
         if let Changes::Deferred(until) = changes {
@@ -152,10 +153,10 @@ impl Target {
         } else if *self.waits() != waits {
             let stacks = self
                 .stacks
-                .in_force(record, &waits, |past| image_in_force(scope.cx.clients, past))?;
+                .with_recorded(record, &waits, |past| recorded_image(scope.cx.clients, past))?;
             stacks.keep_secret(scope.top(), scope.top());
             let changes = self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred);
-            let mut desired = stacks.desired(scope.service, scope.top(), &changes);
+            let mut desired = read_desired(&stacks, scope.service, scope.top(), &changes);
             desired.directories = self.desired.directories.clone();
             self.fallback = Some(Fallback { stacks, desired, waits });
         }

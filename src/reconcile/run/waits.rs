@@ -84,7 +84,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
                 let is_due = entry.checked_locally && !scope.is_rollback;
                 failed.push(quarantine::QuarantinedTarget {
                     target: quarantine::ServiceTarget {
-                        definition: stacks.reading(&key, &entry.target),
+                        definition: stacks.comparable_hash(&key, &entry.target),
                         files: entry.target.files.clone(),
                         env: entry.target.env_sha256.clone(),
                         image_id: Some(entry.target.image_id.clone()).filter(|id| !id.is_empty()),

@@ -1,5 +1,5 @@
-//! What the stacks of a service may reach of this host where the configuration keeps them contained: their own tree,
-//! networks and volumes, and what is listed. Looks at paths of this host and at whose volumes are; changes nothing.
+//! The limits of a contained service: its own tree, networks and volumes, plus `contained.allow`.
+//! Inspects host paths and the labels of engine resources. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
@@ -27,41 +27,42 @@ use crate::sys;
 use crate::sys::fs::real;
 use crate::sys::path::normal;
 
-/// Where docker listens unless somebody says otherwise, links followed.
+/// Docker's default socket, with symbolic links resolved.
 const SOCKET: &str = "/run/docker.sock";
 
-/// What is a service's own, and what it may have besides.
+/// The resources that a contained service owns, and the further access that it is allowed.
 #[derive(Debug, Clone)]
 pub struct Contained {
     allow: Vec<Ask>,
-    /// Whether scripts of the commit are to run on the host.
+    /// True if the service runs scripts from the commit on the host.
     has_scripts: bool,
     top: PathBuf,
-    /// What lies in the tree and is not the stacks': git's folder, and renew's state.
+    /// Paths that the stacks do not own even inside the tree: git's folder and renew's state.
     closed: Vec<PathBuf>,
-    /// Where the engine listens.
+    /// The configured and the default socket of the engine.
     sockets: [PathBuf; 2],
-    /// What its stacks make, by the engine's names: `network NAME`, `volume NAME`, `container NAME`.
+    /// Resources that the stacks create, by engine name: `network NAME`, `volume NAME` and
+    /// `container NAME`.
     own: BTreeSet<String>,
-    /// What goes by such a name and is somebody else's.
+    /// Resources that are external or belong to another project, in the same form.
     foreign: BTreeSet<String>,
-    /// Folders of this host that its containers write. What lies below one may be a link by the time that the engine
-    /// follows it, and it does so at every start.
+    /// Host folders that the containers can write. A path below one may have become a symbolic link
+    /// by the time the engine follows it, which happens at every start.
     written: BTreeSet<PathBuf>,
 }
 
 impl Contained {
-    /// What holds for a service whose working tree is `top`; nothing where it may ask for anything. `closed` is
-    /// what lies there and is somebody else's.
+    /// Returns the limits of a service, or `None` if it is not contained. The service owns the
+    /// working tree at `top`, except for the `closed` paths.
     #[must_use]
-    pub fn of(
+    pub fn for_service(
         service: &Service,
         top: &Path,
         closed: [&Path; 2],
-        host: &Clients<'_>,
+        clients: &Clients<'_>,
     ) -> Option<Contained> {
         let allow = service.contained.clone()?;
-        let engine = host.docker_host().trim_start_matches("unix://");
+        let engine = clients.docker_host().trim_start_matches("unix://");
         Some(Contained {
             allow,
             has_scripts: service.pre_script.is_some() || service.clean_script.is_some(),
@@ -74,12 +75,12 @@ impl Contained {
         })
     }
 
-    /// Learns what a stack makes.
+    /// Notes the resources that a stack creates and the host paths that it writes.
     pub fn learn(&mut self, model: Model<'_>) {
         self.foreign.extend(external(model));
         let made = made_by(model).into_iter().chain(containers_of(model));
         self.own.extend(made);
-        self.own.retain(|what| !self.foreign.contains(what));
+        self.own.retain(|resource| !self.foreign.contains(resource));
         let written = model.services().flat_map(|(_, declared)| writes(model, declared));
         self.written.extend(written.filter_map(|data| match data {
             Data::Path(path) => Some(path),
@@ -87,32 +88,32 @@ impl Contained {
         }));
     }
 
-    /// Takes back what goes by the name of something that is there already and somebody else's: a volume that was
-    /// made by hand or for another project, a container of one. What was made for a project that only the commit
-    /// names, and that renew has never deployed, is nobody's.
+    /// Marks resources as foreign if they already exist and were created by hand or for another
+    /// project. A project that only the commit names, and that renew never deployed, owns nothing
+    /// that exists.
     ///
     /// # Errors
-    /// When the engine does not answer.
+    /// Fails if the engine does not answer.
     pub fn disown(
         &mut self,
         stacks: &[Stack],
         record: &Record,
-        host: &Clients<'_>,
+        clients: &Clients<'_>,
     ) -> Result<(), Problem> {
-        let is_known = |stack: &&Stack| {
+        let mut own_projects = BTreeSet::new();
+        for stack in stacks {
             let folder = stack.folder(&self.top);
             let folder = folder.file_name().unwrap_or_default().to_string_lossy();
-            stack.spec.project.is_some()
+            if stack.spec.project.is_some()
                 || normalised_project(&folder) == stack.project()
                 || record.projects.contains_key(stack.project())
-        };
-        let known: BTreeSet<&str> = stacks.iter().filter(is_known).map(Stack::project).collect();
-        let is_own = |labels: &BTreeMap<String, String>| {
-            labels.get("com.docker.compose.project").is_some_and(|of| known.contains(of.as_str()))
-        };
-        let engine = host.engine()?;
-        for what in self.own.clone() {
-            let labels = match what.split_once(' ') {
+            {
+                own_projects.insert(stack.project());
+            }
+        }
+        let engine = clients.engine()?;
+        for resource in self.own.clone() {
+            let labels = match resource.split_once(' ') {
                 Some(("volume", name)) => engine.volume_labels(name)?,
                 Some(("network", name)) => engine.network(name)?.map(|found| found.labels),
                 Some(("container", name)) if is_joined(stacks, name) => {
@@ -120,33 +121,35 @@ impl Contained {
                 }
                 _ => None,
             };
-            if labels.is_some_and(|labels| !is_own(&labels)) {
-                self.own.remove(&what);
-                self.foreign.insert(what);
+            let Some(labels) = labels else { continue };
+            let project = labels.get("com.docker.compose.project");
+            if !project.is_some_and(|project| own_projects.contains(project.as_str())) {
+                self.own.remove(&resource);
+                self.foreign.insert(resource);
             }
         }
         Ok(())
     }
 
-    /// The same for what is made again as it was in force: no script has a say in that, and what these stacks made
-    /// then is their own still.
+    /// Returns the limits for healing the current release. Healing runs no script, and the service
+    /// still owns the resources of that release.
     #[must_use]
-    pub fn healing(&self, in_force: &[Stack]) -> Contained {
+    pub fn healing(&self, current: &[Stack]) -> Contained {
         let mut healing = Contained { has_scripts: false, ..self.clone() };
-        in_force.iter().for_each(|stack| healing.learn(stack.model()));
+        current.iter().for_each(|stack| healing.learn(stack.model()));
         healing
     }
 
-    /// What a compose service asks for and may not have, as `contained.allow` names it.
+    /// Lists the refused requests of a compose service, in the syntax of `contained.allow`.
     #[must_use]
     pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
-        // What is in force was made from other files.
-        let reached = stack.resolved.reached.as_ref().filter(|_| !stack.in_force.contains(name));
+        // A recorded definition came from other files than the target's.
+        let reached = stack.resolved.reached.as_ref().filter(|_| !stack.recorded.contains(name));
         let asked = self.asked(stack.model(), reached, name);
         asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
     }
 
-    /// What one asks for beyond what is its own, allowed or not.
+    /// Lists the requests of a compose service for resources that it does not own, allowed or not.
     #[must_use]
     pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
         let mut asked = BTreeSet::new();
@@ -158,9 +161,9 @@ impl Contained {
         for ask in asks(model, name).into_iter().chain(reached) {
             match &ask {
                 Ask::One(Thing::Path, path) => {
-                    // A program may follow a link before it climbs, or only afterwards as the engine does.
-                    self.path(path, &mut asked);
-                    self.path(&normal(Path::new(path)).to_string_lossy(), &mut asked);
+                    // A program may resolve `..` after following links, or before, like the engine.
+                    self.check_path(path, &mut asked);
+                    self.check_path(&normal(Path::new(path)).to_string_lossy(), &mut asked);
                 }
                 Ask::One(thing, name) if self.own.contains(&format!("{} {name}", thing.word())) => {
                 }
@@ -170,8 +173,8 @@ impl Contained {
         asked
     }
 
-    /// Whether the configuration allows something. A path that it names stands for all below, wherever links
-    /// lead, but for what lies in a folder that a container writes: that has to be named itself.
+    /// Returns true if the configuration allows a request. An allowed path covers all paths below
+    /// it, with links resolved. A path inside a folder that a container writes needs its own entry.
     #[must_use]
     pub fn allows(&self, asked: &Ask) -> bool {
         if let Ask::One(Thing::Path, path) = asked
@@ -186,51 +189,54 @@ impl Contained {
         self.written.iter().any(|written| path != written && path.starts_with(written))
     }
 
-    /// A path of this host. Whoever can reach the engine's socket has all of the host, whatever the path to it.
-    fn path(&self, path: &str, asked: &mut BTreeSet<Ask>) {
-        // The engine stands in the root when it reads a path that is not absolute.
-        let said = Path::new("/").join(path);
-        let place = real(&said);
+    /// Adds the requests that a host path implies. Any path that exposes the engine's socket gives
+    /// control of the whole host.
+    fn check_path(&self, path: &str, asked: &mut BTreeSet<Ask>) {
+        // The engine resolves relative paths against the root.
+        let declared = Path::new("/").join(path);
+        let place = real(&declared);
         if self.sockets.iter().any(|socket| socket.starts_with(&place)) {
             asked.insert(Ask::All(Whole::DockerSocket));
         }
-        let climbs = |path: &Path| path.components().any(|part| part == Component::ParentDir);
-        let is_shut = |closed: &PathBuf| closed.starts_with(&place) || place.starts_with(closed);
         let is_own = place.starts_with(&self.top)
-            && !climbs(&place)
-            && !self.closed.iter().any(is_shut)
+            && !has_parent_dir(&place)
+            && !self
+                .closed
+                .iter()
+                .any(|closed| closed.starts_with(&place) || place.starts_with(closed))
             && !self.may_become_a_link(&place);
         if is_own || self.sockets.contains(&place) {
             return;
         }
-        let shown: PathBuf = match () {
-            // It goes through what is not there yet, and may come out anywhere.
-            () if climbs(&place) => PathBuf::from("/"),
-            () if climbs(&said) || said.starts_with(&self.top) => place,
-            () => said.components().collect(),
+        let shown = if has_parent_dir(&place) {
+            // The path passes through a folder that does not exist yet, so it may lead anywhere.
+            PathBuf::from("/")
+        } else if has_parent_dir(&declared) || declared.starts_with(&self.top) {
+            place
+        } else {
+            declared.components().collect()
         };
         asked.insert(Ask::One(Thing::Path, shown.to_string_lossy().into_owned()));
     }
 }
 
-/// What the stacks of a service ask for beyond what is their own, allowed or not, by compose service: as the files
-/// are in the working tree. Only compose is asked, so of volumes it is not known whose they are. Nothing of a
-/// service that is not contained.
+/// Lists [`Contained::asked`] for each compose service in the working tree. Does not query the
+/// engine, so the owners of existing volumes are unknown. Empty if the service is not contained.
 ///
 /// # Errors
-/// When there is no compose, or it cannot resolve them.
+/// Fails if compose is missing or cannot resolve a stack.
 pub fn asked_for(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     config: &Config,
     service: &Service,
 ) -> Result<BTreeMap<String, BTreeSet<Ask>>, Problem> {
     let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
     let git = top.join(".git");
     let closed = [config.state_dir.as_path(), &git];
-    let Some(mut contained) = Contained::of(service, &top, closed, host) else {
+    let Some(mut contained) = Contained::for_service(service, &top, closed, clients) else {
         return Ok(BTreeMap::new());
     };
-    let (compose, temp) = (host.compose()?, sys::trust::temp_dir());
+    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
     let mut stacks = Vec::new();
     for files in &service.stacks {
         let files: Vec<PathBuf> = files.iter().map(|file| here.join(file)).collect();
@@ -265,30 +271,37 @@ pub fn asked_for(
     Ok(asked)
 }
 
-/// The networks and volumes that a model declares and does not take from others, by the engine's names. A name
-/// that would mean something else to the engine (`host`, `container:…`, a path) is nobody's.
+fn has_parent_dir(path: &Path) -> bool {
+    path.components().any(|part| part == Component::ParentDir)
+}
+
+/// Lists the networks and volumes that a model creates, by engine name.
 fn made_by(model: Model<'_>) -> BTreeSet<String> {
-    let is_name = |name: &str| {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-        name.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && name.chars().all(is_plain)
-            && !["bridge", "default", "host", "none"].contains(&name)
-    };
-    let named = model.real_names().into_iter().filter(|(_, real)| is_name(real));
+    let named = model.real_names().into_iter().filter(|(_, real)| is_ordinary_name(real));
     named.filter_map(|(key, real)| Some(format!("{} {real}", key.split_once(' ')?.0))).collect()
 }
 
-/// The networks and volumes that a model takes from others.
-fn external(model: Model<'_>) -> Vec<String> {
-    let of = |section: &str, kind: &str| -> Vec<String> {
-        let all = model.whole()[section].as_object().into_iter().flatten();
-        let all = all.filter(|(_, one)| one["external"] == true);
-        all.map(|(key, _)| format!("{kind} {}", model.real_name(section, key))).collect()
-    };
-    [of("networks", "network"), of("volumes", "volume")].concat()
+/// Returns false for names with a special meaning to the engine: `host`, `container:…`, a path.
+fn is_ordinary_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
+        && !["bridge", "default", "host", "none"].contains(&name)
 }
 
-/// Whether some service calls a container by its name.
+/// Lists the external networks and volumes of a model, by engine name.
+fn external(model: Model<'_>) -> Vec<String> {
+    let mut resources = Vec::new();
+    for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
+        for (key, entry) in model.whole()[section].as_object().into_iter().flatten() {
+            if entry["external"] == true {
+                resources.push(format!("{kind} {}", model.real_name(section, key)));
+            }
+        }
+    }
+    resources
+}
+
+/// Returns true if a compose service refers to the container by name.
 fn is_joined(stacks: &[Stack], name: &str) -> bool {
     let joined = Ask::One(Thing::Container, name.to_owned());
     stacks.iter().any(|stack| {
@@ -297,7 +310,7 @@ fn is_joined(stacks: &[Stack], name: &str) -> bool {
     })
 }
 
-/// Whether an entry of `contained.allow` allows something.
+/// Returns true if an entry of `contained.allow` covers a request.
 #[must_use]
 pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
     match (allowed, asked) {
@@ -312,12 +325,12 @@ pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
     }
 }
 
-/// Why compose services are refused that ask for more than they may have; nothing if none of them does.
+/// Returns the problem to report if any of the compose services has a refused request.
 #[must_use]
 pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = ServiceKey>) -> Option<Problem> {
     let (mut asked, mut all) = (Vec::new(), BTreeSet::new());
     for key in keys {
-        let beyond = desired.service(&key).map_or(&[][..], |one| one.policy.beyond.as_slice());
+        let beyond = desired.service(&key).map_or(&[][..], |service| &service.policy.beyond);
         if !beyond.is_empty() {
             asked.push(format!("{} asks this host for {}", key.service, beyond.join(", ")));
             all.extend(beyond);

@@ -1,4 +1,4 @@
-//! What the configuration allows for one compose service, in the planner's words. Decides nothing.
+//! Translation of the configuration into the planner's policy. Decides nothing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use crate::config::value::choice;
 use crate::config::{ImageCheck, Reason, Service};
-use crate::decide::plan::{Changes, Desired, DesiredService, Fetch, Policy, ServiceKey, Waits};
+use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
 use crate::reconcile::source::worktree::Moving;
 
-/// How a compose service may be treated while the changes of its service may be made at `changes`.
+/// Returns the policy of a compose service. `changes` applies unless its mode is `observe`.
 #[must_use]
-pub fn of(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
+pub fn for_compose_service(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
     let effective = service.for_compose_service(compose_service);
     Policy {
         on_image: effective.recreate_on.contains(Reason::Image),
@@ -29,32 +29,34 @@ pub fn of(service: &Service, compose_service: &str, changes: &Changes) -> Policy
     }
 }
 
-/// What holds for containers that no compose service stands behind.
+/// Returns the permission to change containers that no compose service declares.
 #[must_use]
-pub fn of_orphans(service: &Service, changes: &Changes) -> Changes {
+pub fn for_orphans(service: &Service, changes: &Changes) -> Changes {
     match service.policy.mode {
         choice::Mode::Apply => changes.clone(),
         choice::Mode::Observe => Changes::Observed,
     }
 }
 
-/// When the image of a compose service is fetched: as git says with `pull_policy`, and never for a tag
-/// that moved where `image_check` is `local`.
+/// Returns the rule for pulling the image of a compose service. It follows `pull_policy`, except
+/// that `image_check: local` never pulls a moved tag.
 #[must_use]
 pub fn fetch(service: &Service, compose_service: &str, declared: &Value) -> Fetch {
-    let said =
-        fetch_said(declared["pull_policy"].as_str(), declared["pull_refresh_after"].as_str());
+    let fetch = parse_pull_policy(
+        declared["pull_policy"].as_str(),
+        declared["pull_refresh_after"].as_str(),
+    );
     match service.for_compose_service(compose_service).image_check {
-        ImageCheck::Local if said.follows() => Fetch::Missing,
-        ImageCheck::Local | ImageCheck::Registry => said,
+        ImageCheck::Local if fetch.follows() => Fetch::Missing,
+        ImageCheck::Local | ImageCheck::Registry => fetch,
     }
 }
 
-/// As compose means it (compose-go `types/types.go`, `GetPullPolicy`; docker/compose
-/// `pkg/compose/pull.go`, `mustPull`), but for one thing: where git says nothing, compose fetches only
-/// what is missing, and renew follows the tag.
-fn fetch_said(policy: Option<&str>, refresh_after: Option<&str>) -> Fetch {
-    let every = |period: &str| period_of(period).map_or(Fetch::Follow, Fetch::Every);
+/// Parses `pull_policy` as compose does (compose-go `types/types.go`, `GetPullPolicy`;
+/// docker/compose `pkg/compose/pull.go`, `mustPull`). Only the default differs: compose pulls
+/// missing images, while renew follows the tag.
+fn parse_pull_policy(policy: Option<&str>, refresh_after: Option<&str>) -> Fetch {
+    let every = |period: &str| parse_period(period).map_or(Fetch::Follow, Fetch::Every);
     match policy {
         None | Some("" | "always") => Fetch::Follow,
         Some("never" | "build") => Fetch::Never,
@@ -65,8 +67,8 @@ fn fetch_said(policy: Option<&str>, refresh_after: Option<&str>) -> Fetch {
     }
 }
 
-/// `2w`, `1d12h`: weeks, days, hours, minutes and seconds.
-fn period_of(text: &str) -> Option<Duration> {
+/// Parses a period of weeks, days, hours, minutes and seconds, such as `2w` or `1d12h`.
+fn parse_period(text: &str) -> Option<Duration> {
     let (mut seconds, mut number) = (0_u64, None);
     for c in text.chars() {
         let unit = match c {
@@ -87,7 +89,7 @@ fn period_of(text: &str) -> Option<Duration> {
     (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
 }
 
-/// Which files of a service may move with what is planned, while some of it may wait.
+/// Returns the files that may move to the target. Files that only waiting services mount stay.
 #[must_use]
 pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     if waits.all.is_some() {
@@ -107,10 +109,12 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     if moving.is_empty() && nothing_changes {
         return Moving::Nothing;
     }
-    let paths = |list: Vec<&DesiredService>| -> BTreeSet<String> {
-        list.into_iter().flat_map(|service| service.files.keys().cloned()).collect()
-    };
-    Moving::AllBut(&paths(staying) - &paths(moving))
+    let mut paths: BTreeSet<String> =
+        staying.iter().flat_map(|service| service.files.keys()).cloned().collect();
+    for path in moving.iter().flat_map(|service| service.files.keys()) {
+        paths.remove(path);
+    }
+    Moving::AllBut(paths)
 }
 
 /// Compose services that `per_service` names and no compose file has.
@@ -123,7 +127,7 @@ pub fn unknown_names(service: &Service, known: impl Fn(&str) -> bool) -> Vec<Str
 mod tests {
     use std::time::Duration;
 
-    use super::fetch_said;
+    use super::parse_pull_policy;
     use crate::decide::plan::Fetch;
 
     #[test]
@@ -149,9 +153,9 @@ mod tests {
             ("refresh", Fetch::Follow),
             ("something newer", Fetch::Missing),
         ] {
-            assert_eq!(fetch_said(Some(policy), None), expected, "{policy}");
+            assert_eq!(parse_pull_policy(Some(policy), None), expected, "{policy}");
         }
-        assert_eq!(fetch_said(None, None), Fetch::Follow, "a moving tag is followed");
-        assert_eq!(fetch_said(Some("refresh"), Some("12h")), hours(12));
+        assert_eq!(parse_pull_policy(None, None), Fetch::Follow, "a moving tag is followed");
+        assert_eq!(parse_pull_policy(Some("refresh"), Some("12h")), hours(12));
     }
 }

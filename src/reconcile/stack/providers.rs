@@ -6,10 +6,10 @@ use super::Stack;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
 
-/// So many containers of a compose service are known by their names; a file may ask for any number.
+/// Limit on the container names listed per compose service, since `replicas` is unbounded.
 const NUMBERED_MAX: u32 = 100;
 
-/// What compose makes for the containers of a stack, as `network NAME` and `volume NAME`.
+/// Lists the resources that compose creates for a stack, as `network NAME` and `volume NAME`.
 #[must_use]
 pub fn made_by(stack: &Stack) -> BTreeSet<String> {
     used_by(stack, false)
@@ -17,16 +17,19 @@ pub fn made_by(stack: &Stack) -> BTreeSet<String> {
 
 /// The containers of a stack, as `container NAME`.
 pub fn containers_of(model: Model<'_>) -> Vec<String> {
-    let names = model.services().flat_map(|(name, service)| {
-        let fixed = service["container_name"].as_str().map(plain);
-        let numbered = move |n| format!("{}-{name}-{n}", model.project());
-        let count = model.replicas(service).min(NUMBERED_MAX);
-        (1..=count).map(move |n| fixed.clone().unwrap_or_else(|| numbered(n)))
-    });
-    names.map(|name| format!("container {name}")).collect()
+    let mut containers = Vec::new();
+    for (name, service) in model.services() {
+        for number in 1..=model.replicas(service).min(NUMBERED_MAX) {
+            containers.push(match service["container_name"].as_str() {
+                Some(fixed) => format!("container {}", plain(fixed)),
+                None => format!("container {}-{name}-{number}", model.project()),
+            });
+        }
+    }
+    containers
 }
 
-/// What they take from others, likewise.
+/// Lists the external resources that a stack uses, as `network NAME` and `volume NAME`.
 #[must_use]
 pub fn taken_by(stack: &Stack) -> BTreeSet<String> {
     used_by(stack, true)
@@ -36,11 +39,13 @@ fn used_by(stack: &Stack, external: bool) -> BTreeSet<String> {
     let model = stack.model();
     let mut used = BTreeSet::new();
     for (_, service) in model.services().filter(|(_, service)| model.replicas(service) > 0) {
-        for (section, word) in [("networks", "network"), ("volumes", "volume")] {
-            let is_external = |key: &String| model.top(section, key)["external"] == true;
-            let names = referred(&service[section]).into_iter();
-            let names = names.filter(|key| is_external(key) == external);
-            used.extend(names.map(|key| format!("{word} {}", model.real_name(section, &key))));
+        for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
+            for key in referred(&service[section]) {
+                let is_external = model.top(section, &key)["external"] == true;
+                if is_external == external {
+                    used.insert(format!("{kind} {}", model.real_name(section, &key)));
+                }
+            }
         }
     }
     used

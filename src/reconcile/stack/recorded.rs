@@ -1,9 +1,9 @@
-//! What is in force instead of what git declares: while changes wait, what is healed is made again
-//! as it was recorded, and not as the target has it.
+//! Recorded definitions laid over the declared ones. While a change waits, healing recreates a
+//! container from the current release and not from the target.
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{Stack, Stacks};
 use crate::decide::plan::{ServiceKey, Waits};
@@ -18,12 +18,12 @@ use crate::sys::sha256::sha256;
 const SECTIONS: &[&str] = &["networks", "volumes", "configs", "secrets"];
 
 impl Stacks {
-    /// The same stacks with the recorded definitions in the place of the declared ones, for those that
-    /// wait and differ. `image` says by which reference a recorded image is to be had.
+    /// Returns a copy in which waiting compose services have their recorded definitions. `image`
+    /// returns a usable reference to a recorded image.
     ///
     /// # Errors
-    /// Those of `image`.
-    pub fn in_force(
+    /// Passes on the errors of `image`.
+    pub fn with_recorded(
         &self,
         record: &Record,
         waits: &Waits,
@@ -34,29 +34,31 @@ impl Stacks {
         let mut placed: BTreeSet<ServiceKey> = BTreeSet::new();
         for stack in &mut list {
             let project = stack.project().to_owned();
-            let (Some(recorded), Some(meant)) =
+            let (Some(recorded), Some(remembered)) =
                 (record.projects.get(&project), memory.projects.get(&project))
             else {
                 continue;
             };
             for (name, past) in &recorded.services {
                 let key = ServiceKey::new(&project, name);
-                let (Some(meant), Some(wait)) = (meant.services.get(name), waits.get(&key)) else {
+                let (Some(remembered), Some(wait)) =
+                    (remembered.services.get(name), waits.get(&key))
+                else {
                     continue;
                 };
                 let declared = stack.model().service(name).is_some();
-                // What git no longer declares goes where the rest of its project is.
-                let left = !self.declare_in(&key);
-                if !past.definition["service"].is_object() || !(declared || left) {
+                // A service that git no longer declares joins the first stack of its project.
+                let removed = !self.declares_in(&key);
+                if !past.definition["service"].is_object() || !(declared || removed) {
                     continue;
                 }
                 let image = if wait.restores() { image(past)? } else { past.image.clone() };
                 let differs = !declared
                     || wait.restores()
-                    || differs(stack, name, past, &meant.definition, &image);
+                    || differs(stack, name, past, &remembered.definition, &image);
                 if differs && placed.insert(key) {
                     overlay(&mut stack.resolved.model, name, past, &image);
-                    stack.in_force.insert(name.clone());
+                    stack.recorded.insert(name.clone());
                     if !declared {
                         stack.resolved.services.insert(name.clone());
                     }
@@ -70,13 +72,13 @@ impl Stacks {
     }
 }
 
-/// The reference by which the image of a recorded container is to be had now: as declared while that
-/// still means it, else its id, and where it is gone the digest under which a registry has it.
+/// Returns a reference to a recorded image: the declared one if it still points to that image, else
+/// the image id, or a registry digest if the image is gone.
 ///
 /// # Errors
-/// When the engine does not answer.
-pub fn image_in_force(host: &Clients<'_>, past: &ServiceRecord) -> Result<String, Problem> {
-    let engine = host.engine()?;
+/// Fails if the engine does not answer.
+pub fn recorded_image(clients: &Clients<'_>, past: &ServiceRecord) -> Result<String, Problem> {
+    let engine = clients.engine()?;
     let id_of = |text: &str| -> Result<Option<String>, Problem> {
         let Ok(reference) = Reference::parse(text) else { return Ok(None) };
         Ok(engine.image(&reference)?.map(|image| image.id.0))
@@ -90,29 +92,26 @@ pub fn image_in_force(host: &Clients<'_>, past: &ServiceRecord) -> Result<String
     }
 }
 
-/// Whether one compose service is declared otherwise than recorded; `meant` is its recorded
-/// definition as compose reads it now.
-fn differs(stack: &Stack, name: &str, past: &ServiceRecord, meant: &str, image: &str) -> bool {
+/// Returns true if a compose service is declared differently from its record. `hash` is that of
+/// the recorded definition, adjusted to the installed compose.
+fn differs(stack: &Stack, name: &str, past: &ServiceRecord, hash: &str, image: &str) -> bool {
     let model = stack.model();
-    let Some((_, value)) = model.services().find(|(other, _)| *other == name) else {
-        return false;
-    };
+    let Some(value) = model.service(name) else { return false };
     model.image(name, value) != image
         || model.replicas(value) != past.replicas
-        || sha256(&model.definition(value).to_string()) != meant
+        || sha256(&model.definition(value).to_string()) != hash
 }
 
-/// One recorded compose service in a resolved model, with all it refers to.
+/// Writes a recorded compose service into a model, with the top-level entries that it refers to.
 fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
-    let declared = model["services"][name].as_object().cloned().unwrap_or_default();
+    let mut whole = model["services"][name].as_object().cloned().unwrap_or_default();
     let recorded = past.definition["service"].as_object().cloned().unwrap_or_default();
-    // The image is there; what compose would do to get another is of no use.
-    let kept = |(key, _): &(String, Value)| {
+    // The image exists, so compose must not build or pull another.
+    whole.retain(|key, _| {
         NOT_DEFINITION.contains(&key.as_str()) && !["build", "pull_policy"].contains(&key.as_str())
-    };
-    let mut whole: Map<String, Value> = declared.into_iter().filter(kept).collect();
+    });
     whole.extend(recorded);
-    // Who says that it is never fetched means the one before, too.
+    // A policy that forbids pulling also applies to the recorded image.
     if let Some(policy @ ("never" | "build")) = model["services"][name]["pull_policy"].as_str() {
         whole.insert("pull_policy".to_owned(), json!(policy));
     }

@@ -1,7 +1,7 @@
-//! What a service knows and nobody may say: the values of env files, environments, secrets and configs, and what is
-//! in addresses. `secrets` hides them in all that the run says. Reads files, and says nothing itself.
+//! Collection of the values to redact: env files, environments, secrets, configs and credentials in
+//! URLs. Reads files and logs nothing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::Stack;
 use crate::config::Service;
@@ -10,12 +10,12 @@ use crate::reconcile::resolve::secrets::of_env_file;
 use crate::secrets::Secrets;
 use crate::sys::fs::read_bounded;
 
-/// Nothing that people write into an env file or a secret comes near.
+/// Size limit for an env file or a secret, far above any realistic size.
 const BYTES_MAX: u64 = 1 << 20;
-/// Where names stand that are no variables: compose interpolates values alone.
+/// Sections whose keys are literal names, since compose interpolates only values.
 const NAMING: &[&str] = &["services", "networks", "volumes", "secrets", "configs"];
 
-/// What the configuration has in the addresses of a service.
+/// Collects the secrets in the configured URLs of a service.
 #[must_use]
 pub fn of_service(service: &Service) -> Secrets {
     let mut secrets = Secrets::default();
@@ -25,15 +25,11 @@ pub fn of_service(service: &Service) -> Secrets {
     secrets
 }
 
-/// Everything in a stack that may be a secret: the environment of its services, its secrets, its configs that are
-/// not in git, and the `.env` of its folder, since that may have come into a command or a label. What belongs to
-/// the tree at `top` is read at `place`, where that is laid out.
+/// Collects the possible secrets of a stack: environments, secrets, configs outside of git, and
+/// `.env`, whose values may appear in a command or a label. Files of the working tree at `top` are
+/// read below `place`.
 #[must_use]
 pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
-    let laid_out = |file: &Path| match file.strip_prefix(top) {
-        Ok(inside) => place.join(inside),
-        Err(_) => file.to_path_buf(),
-    };
     let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
     for (_, service) in stack.model().services() {
         for (name, value) in service["environment"].as_object().into_iter().flatten() {
@@ -43,11 +39,14 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     variables::hidden(model).for_each(|value| secrets.add(&value));
     secrets.join(of_env_file(&read(&stack.folder(place).join(".env"))));
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
-        for one in model[section].as_object().into_iter().flat_map(|all| all.values()) {
-            let file = one["file"].as_str().map(variables::plain);
-            let file = file.filter(|file| is_secret || !Path::new(file).starts_with(top));
-            let text = file.map(|file| read(&laid_out(file.as_ref()))).unwrap_or_default();
-            for text in [text.as_str(), one["content"].as_str().unwrap_or_default()] {
+        for entry in model[section].as_object().into_iter().flat_map(|all| all.values()) {
+            let file = entry["file"].as_str().map(variables::plain).map(PathBuf::from);
+            let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
+                Some((_, Ok(inside))) if is_secret => read(&place.join(inside)),
+                Some((outside, Err(_))) => read(outside),
+                Some((_, Ok(_))) | None => String::new(),
+            };
+            for text in [text.as_str(), entry["content"].as_str().unwrap_or_default()] {
                 match is_secret {
                     true => text.lines().chain([text]).for_each(|line| secrets.add(line)),
                     false => secrets.join(of_env_file(text)),
@@ -60,37 +59,37 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     secrets
 }
 
-/// Many a password is the name of what it opens. What stands in git as a name is said all the same: of compose
-/// services and what is declared beside them, of their folder, and of images.
+/// Exempts public names from redaction, because a password often equals the name of its service.
+/// These are the names of top-level entries, the project, its folder and the images.
 fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
     for section in NAMING {
         let named =
             stack.resolved.model[*section].as_object().into_iter().flat_map(|all| all.keys());
         named.for_each(|name| secrets.spare(name));
     }
-    // It may have come out of a variable, and docker shows it to everybody.
+    // The project name may come from a variable, but docker shows it to everybody.
     secrets.spare(stack.project());
     if let Some(folder) = stack.folder(top).file_name() {
         secrets.spare(&folder.to_string_lossy());
     }
     let model = stack.model();
     let mut images = model.services().filter_map(|(_, service)| service["image"].as_str());
-    if !images.any(|image| words(image).any(|word| secrets.has(word))) {
+    if !images.any(|image| tokens(image).any(|token| secrets.has(token))) {
         return;
     }
-    // It may have come into the image out of a variable: what counts is how it is written.
+    // A variable may have put a secret into an image name, so only literal text is exempt.
     for text in stack.files(top).iter().map(|file| read(file)) {
         for image in text.lines().filter_map(|line| line.split_once("image:")) {
-            words(&without_variables(image.1)).for_each(|word| secrets.spare(word));
+            tokens(&without_variables(image.1)).for_each(|token| secrets.spare(token));
         }
     }
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty())
+fn tokens(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|token| !token.is_empty())
 }
 
-/// What is left of `a/${B:-c}:$D` is `a/ :`.
+/// Replaces each variable, such as `${B:-c}` or `$D`, with a space.
 fn without_variables(text: &str) -> String {
     let mut parts = text.split('$');
     let first = parts.next().unwrap_or_default().to_owned();
@@ -110,12 +109,12 @@ fn read(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{without_variables, words};
+    use super::{tokens, without_variables};
 
     #[test]
     fn only_what_is_written_is_a_name() {
         let left =
-            |text: &str| words(&without_variables(text)).map(str::to_owned).collect::<Vec<_>>();
+            |text: &str| tokens(&without_variables(text)).map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(left(" \"a/${B:-c}:$D-e\" # $f"), ["a", "e"]);
         assert_eq!(left("${open"), Vec::<String>::new());
     }

@@ -1,20 +1,14 @@
 //! All stacks of one service, from the cache or resolved again. If the target does not resolve, the
-//! last model that did stands in; that model may never have run, so nothing of it is deployed.
+//! last resolved model replaces it. That model may never have run, so it is not deployed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use serde_json::Value;
-
+use super::Stack;
 use super::containment::Contained;
-use super::providers::{made_by, taken_by};
 use super::secrets::of_stack;
-use super::{Stack, policy};
 use crate::config::Service;
-use crate::decide::plan::{
-    Changes, Desired, DesiredService, DesiredStack, FilesAction, Memory, Orphans, Policy, Renamed,
-    ServiceKey,
-};
+use crate::decide::plan::{Memory, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
@@ -22,23 +16,23 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::Env;
-use crate::reconcile::resolve::spec::{StackSpec, inputs};
+use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
 use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
 use crate::sys::sha256::sha256;
 
-/// All stacks of a service, and why they are not those of the target, if they are not.
+/// All stacks of a service.
 pub struct Stacks {
-    /// In the order of the configuration.
+    /// The stacks, in the order of the configuration.
     pub list: Vec<Stack>,
     /// The secret env file beside the repository.
     pub env: Env,
-    /// The target does not resolve: the list is what last did.
+    /// The reason why the target does not resolve. If set, `list` has the last resolved models.
     pub fallen_back: Option<Problem>,
-    /// Projects in force that go by another name now. Each has a stack of its own at the end of the list, in
-    /// which git declares nothing.
+    /// Recorded projects that the target renames. Each old name has a stack without services at the
+    /// end of `list`.
     pub renamed: Vec<Renamed>,
-    /// What of the host they may reach, if not anything.
+    /// The limits on access to the host, if the service is contained.
     pub contained: Option<Contained>,
 }
 
@@ -46,22 +40,22 @@ impl Stacks {
     /// Resolves every stack of a service.
     ///
     /// # Errors
-    /// When a stack does not resolve and never did, or we are asked to stop.
+    /// Fails if a stack does not resolve and has no earlier model, or if the run is interrupted.
     pub fn resolve(
         service: &Service,
         resolver: &Resolver<'_>,
         state: &StateDir,
         lock: Option<&ServiceLock>,
-        host: &Clients<'_>,
+        clients: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
         let mut list = Vec::new();
-        let (env, mut fallen_back) = match Env::read(service.env_file.as_deref(), host) {
+        let (env, mut fallen_back) = match Env::read(service.env_file.as_deref(), clients) {
             Ok(env) => (env, None),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => (Env::Lost, Some(problem)),
         };
-        let lost = fallen_back.clone();
-        let now = host.clock.now();
+        let env_problem = fallen_back.clone();
+        let now = clients.clock.now();
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec {
                 files: files.iter().map(|file| resolver.git().base().join(file)).collect(),
@@ -69,48 +63,47 @@ impl Stacks {
                 project: service.compose_project_name.clone(),
             };
             let cached = state.cached(service.name.as_str(), index);
-            let holds = |kept: &&Resolved| {
-                let is_told = service.contained.is_none() || kept.reached.is_some();
-                kept.spec == spec.key_text()
-                    && is_told
-                    && kept.is_valid(&resolver.key(&spec, &env), now)
-            };
-            if let Some(kept) = &cached {
-                resolver.reuse_version(kept);
+            if let Some(cached) = &cached {
+                resolver.reuse_version(cached);
             }
-            let held = cached.as_ref().filter(|_| lost.is_none()).filter(holds);
-            let look = || {
+            let valid = cached.filter(|cached| {
+                env_problem.is_none()
+                    && cached.spec == spec.key_text()
+                    && (service.contained.is_none() || cached.reached.is_some())
+                    && cached.is_valid(&resolver.key(&spec, &env), now)
+            });
+            let run_compose = || {
                 let resolved = resolver.resolve(&spec, &env, now)?;
                 match &service.contained {
                     Some(_) => resolver.with_reached(resolved, &spec, &env),
                     None => Ok(resolved),
                 }
             };
-            let fresh = || host.while_prefetching_info(look);
-            let resolve = || lost.clone().map_or_else(fresh, Err);
-            let resolved = match held {
-                Some(kept) => kept.clone(),
-                None => match resolve() {
-                    Ok(fresh) => {
-                        keep(state, lock, index, &fresh);
-                        fresh
-                    }
-                    Err(problem) => {
-                        let last = state.last_resolved(service.name.as_str(), &spec.key_text());
-                        let Some(last) = last else { return Err(problem) };
-                        fallen_back = Some(problem);
-                        last
-                    }
-                },
+            let result = match (&env_problem, valid) {
+                (Some(problem), _) => Err(problem.clone()),
+                (None, Some(cached)) => Ok(cached),
+                (None, None) => clients
+                    .while_prefetching_info(run_compose)
+                    .inspect(|fresh| cache(state, lock, index, fresh)),
             };
-            list.push(Stack { spec, resolved, in_force: BTreeSet::new() });
+            let resolved = match result {
+                Ok(resolved) => resolved,
+                Err(problem) => {
+                    let last = state.last_resolved(service.name.as_str(), &spec.key_text());
+                    let Some(last) = last else { return Err(problem) };
+                    fallen_back = Some(problem);
+                    last
+                }
+            };
+            list.push(Stack::with_hashed_inputs(spec, resolved));
         }
         let git = resolver.git();
-        let mut contained = Contained::of(service, git.top(), [git.git_dir(), state.root()], host);
+        let mut contained =
+            Contained::for_service(service, git.top(), [git.git_dir(), state.root()], clients);
         if let Some(contained) = &mut contained {
             list.iter().for_each(|stack| contained.learn(stack.model()));
             let record = state.record(service.name.as_str())?;
-            contained.disown(&list, &record, host)?;
+            contained.disown(&list, &record, clients)?;
         }
         let stacks = Stacks { list, env, fallen_back, renamed: Vec::new(), contained };
         let top = git.top();
@@ -118,86 +111,35 @@ impl Stacks {
         Ok(stacks)
     }
 
-    /// Has hidden what they know, in all that this run says. Their files are those at `place`: the tree at `top`
-    /// itself, or a commit that is laid out.
+    /// Registers the secrets of the stacks for redaction. Reads repository files below `place`,
+    /// which is the working tree at `top` or an export.
     pub fn keep_secret(&self, top: &Path, place: &Path) {
         self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, place)));
     }
 
-    /// What the planner desires.
-    #[must_use]
-    pub fn desired(&self, service: &Service, top: &Path, changes: &Changes) -> Desired {
-        let orphans = if service.remove_orphans { Orphans::Remove } else { Orphans::Keep };
-        let name = service.name.as_str().to_owned();
-        let changes_of_orphans = policy::of_orphans(service, changes);
-        let mut desired =
-            Desired { service: name, orphans, changes: changes_of_orphans, ..Desired::default() };
-        desired.renamed.clone_from(&self.renamed);
-        for stack in &self.list {
-            let model = stack.model();
-            let services = model.services().map(|(name, value)| {
-                let fetch = policy::fetch(service, name, value);
-                let beyond = self.contained.as_ref().map(|one| one.refused(stack, name));
-                let beyond = beyond.unwrap_or_default();
-                let policy = Policy { fetch, beyond, ..policy::of(service, name, changes) };
-                let sources = &stack.resolved.sources;
-                let env = stack.resolved.env_sha256.clone();
-                let declared = model.desired(name, value, policy, sources, top);
-                let mut declared = DesiredService { env, ..declared };
-                let mounted = model.mounted(value, top);
-                let behind =
-                    mounted.iter().filter_map(|path| stack.resolved.behind.as_ref()?.get(path));
-                for path in behind.flatten() {
-                    let content = sources.get(path).map(|content| (path.clone(), content.clone()));
-                    declared.files.extend(content);
-                }
-                if let FilesAction::Signal(_) = declared.policy.files {
-                    let single = |path: &&String| top.join(path).is_file();
-                    let files = declared.files.keys().filter(single).cloned();
-                    declared.policy.single_files = files.collect();
-                }
-                (name.clone(), declared)
-            });
-            desired.stacks.push(DesiredStack {
-                project: model.project().to_owned(),
-                services: services.collect(),
-                topology: model.topology(),
-                real_names: model.real_names(),
-                takes: taken_by(stack),
-                makes: made_by(stack),
-                directory: crate::sys::fs::real(&stack.folder(top)).to_string_lossy().into_owned(),
-            });
-            let known = desired.known_services.entry(model.project().to_owned()).or_default();
-            known.extend(stack.resolved.services.iter().cloned());
-        }
-        desired
-    }
-
-    /// What is remembered, in terms of these stacks: differences are put in words, and where only
-    /// compose changed, its new reading is taken as what was meant all along. So is a rotation that is
-    /// not through while the env file cannot be read: nothing restarts before it can.
+    /// Converts a record into the planner's memory, with a description of each difference.
+    ///
+    /// A definition counts as unchanged if only compose's version changed. So does an unfinished
+    /// rotation while the env file is unreadable, so that nothing restarts. Reads no disk.
     #[must_use]
     pub fn memory(&self, record: &Record) -> Memory {
         let mut memory = record.memory();
         for stack in &self.list {
             let model = stack.model();
-            let inputs = inputs(&stack.resolved, &stack.spec);
             let Some(past) = memory.projects.get_mut(model.project()) else { continue };
             let Some(recorded) = record.projects.get(model.project()) else { continue };
             for (name, value) in model.services() {
                 let Some(old) = recorded.services.get(name) else { continue };
                 let Some(remembered) = past.services.get_mut(name) else { continue };
                 let definition = model.definition(value);
-                let by_compose_alone =
-                    old.inputs == inputs && old.compose_version != stack.resolved.compose_version;
                 if old.runs_as_declared(&sha256(&definition.to_string())) {
-                    // Somebody has put into git what was made otherwise.
+                    // Git now declares the definition that the container already had.
                     remembered.definition.clone_from(&old.definition_sha256);
                     remembered.unlike.clear();
                 }
                 let env = &stack.resolved.env_sha256;
                 let waits = self.env.is_lost() && remembered.env != *env;
-                if by_compose_alone || waits {
+                if stack.only_compose_changed(old) || waits {
                     remembered.definition = sha256(&definition.to_string());
                     if waits {
                         remembered.env.clone_from(env);
@@ -210,32 +152,31 @@ impl Stacks {
         memory
     }
 
-    /// The hash of a recorded definition as compose reads it now: where only compose changed, what is
-    /// declared is what was meant.
+    /// Returns the hash of a recorded definition, or of the declared one if only compose's version
+    /// changed. Reads no disk.
     #[must_use]
-    pub fn reading(&self, key: &ServiceKey, recorded: &ServiceRecord) -> String {
-        let stacks = self.list.iter().filter(|stack| stack.project() == key.project);
-        let by_compose_alone = |stack: &&Stack| {
-            recorded.unlike.is_none()
-                && recorded.inputs == inputs(&stack.resolved, &stack.spec)
-                && recorded.compose_version != stack.resolved.compose_version
-        };
-        let declared = stacks.filter(by_compose_alone).find_map(|stack| {
-            stack.model().service(&key.service).map(|value| stack.model().definition(value))
-        });
-        let read = |definition: Value| sha256(&definition.to_string());
-        declared.map_or_else(|| recorded.definition_sha256.clone(), read)
+    pub fn comparable_hash(&self, key: &ServiceKey, recorded: &ServiceRecord) -> String {
+        for stack in &self.list {
+            if stack.project() == key.project
+                && recorded.unlike.is_none()
+                && stack.only_compose_changed(recorded)
+                && let Some(declared) = stack.model().service(&key.service)
+            {
+                return sha256(&stack.model().definition(declared).to_string());
+            }
+        }
+        recorded.definition_sha256.clone()
     }
 
-    /// Whether a compose service is in any of them, inactive profiles included.
+    /// Returns true if any stack declares the compose service, even in an inactive profile.
     #[must_use]
-    pub fn declare(&self, name: &str) -> bool {
+    pub fn declares(&self, name: &str) -> bool {
         self.list.iter().any(|stack| stack.resolved.services.iter().any(|known| known == name))
     }
 
-    /// The same in one project.
+    /// Like [`Stacks::declares`], but within one project.
     #[must_use]
-    pub fn declare_in(&self, key: &ServiceKey) -> bool {
+    pub fn declares_in(&self, key: &ServiceKey) -> bool {
         let mut of_project = self.list.iter().filter(|stack| stack.project() == key.project);
         of_project.any(|stack| stack.resolved.services.contains(&key.service))
     }
@@ -246,7 +187,7 @@ impl Stacks {
         self.list.iter().map(|stack| stack.project().to_owned()).collect()
     }
 
-    /// Who waits for whom, by project.
+    /// The dependencies between compose services, by project.
     #[must_use]
     pub fn depends_on(&self) -> BTreeMap<String, Dependencies> {
         let mut all: BTreeMap<String, Dependencies> = BTreeMap::new();
@@ -259,12 +200,13 @@ impl Stacks {
     /// Paths of the repository that the stacks use.
     #[must_use]
     pub fn paths(&self) -> BTreeSet<String> {
-        let used = |stack: &Stack| {
-            let listed = stack.spec.files.iter().map(|file| file.to_string_lossy().into_owned());
-            let read = stack.resolved.tracked.keys().chain(stack.resolved.sources.keys()).cloned();
-            listed.chain(read).chain(stack.resolved.submodules.clone()).collect::<Vec<_>>()
-        };
-        self.list.iter().flat_map(used).collect()
+        let mut paths = BTreeSet::new();
+        for Stack { spec, resolved, .. } in &self.list {
+            paths.extend(spec.files.iter().map(|file| file.to_string_lossy().into_owned()));
+            paths.extend(resolved.tracked.keys().chain(resolved.sources.keys()).cloned());
+            paths.extend(resolved.submodules.iter().cloned());
+        }
+        paths
     }
 
     /// Returns the paths that the stacks use of the working tree at `top`.
@@ -282,12 +224,11 @@ impl Stacks {
         used
     }
 
-    /// What has to come about before anything changes, if the stacks are not those of the target.
+    /// The condition that changes wait for, if the target does not resolve.
     #[must_use]
-    pub fn to_come(&self) -> Option<&'static str> {
-        let what =
-            if self.env.is_lost() { "the env file can be read" } else { "the target resolves" };
-        self.fallen_back.as_ref().map(|_| what)
+    pub fn deferred_until(&self) -> Option<&'static str> {
+        self.fallen_back.as_ref()?;
+        Some(if self.env.is_lost() { "the env file can be read" } else { "the target resolves" })
     }
 
     /// The variables that nothing defines, by project.
@@ -301,9 +242,8 @@ impl Stacks {
     }
 }
 
-/// Keeps what compose made of a stack. Without it the next run asks compose again; a full disk must
-/// not keep anything from being healed.
-fn keep(state: &StateDir, lock: Option<&ServiceLock>, index: usize, fresh: &Resolved) {
+/// Caches a resolved stack. A failure is only logged, because a full disk must not prevent healing.
+fn cache(state: &StateDir, lock: Option<&ServiceLock>, index: usize, fresh: &Resolved) {
     let Some(lock) = lock else { return };
     if let Err(problem) = state.cache(lock, index, fresh) {
         log::warn!("{problem}");

@@ -1,6 +1,7 @@
-//! What former versions of renew wrote down, read as this one would have written it: an upgrade is no change.
-//! They knew neither whether a mounted file may be executed, nor what lies behind links of the repository,
-//! nor what is in the variables that configs and secrets are made from. All that counts as it is now.
+//! Conversion of records from earlier versions of renew, so that an upgrade causes no drift.
+//!
+//! Those versions did not record executable bits, the targets of links in the repository, or the
+//! variables behind configs and secrets. The present values are assumed for all three.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,118 +17,117 @@ use crate::state::{Record, ServiceRecord};
 use crate::sys::fs::Stamp;
 use crate::sys::sha256::sha256;
 
-/// What is written down of a compose service in the form of this version.
+/// A compose service as this version of renew describes it.
 #[derive(Debug, Clone, Copy)]
-pub struct Known<'k> {
-    /// Its definition.
+pub struct PresentService<'k> {
+    /// The definition.
     pub definition: &'k Value,
-    /// The content of what it mounts.
+    /// Content ids of the mounted files, by path.
     pub files: &'k BTreeMap<String, String>,
     /// The root of the repository.
     pub top: &'k Path,
 }
 
-/// Reads a record anew, once it is known what git declares. What last did, where the target does not
-/// resolve, may be of a former version itself and proves nothing.
-pub fn read_anew(record: &mut Record, stacks: &Stacks, desired: &Desired, top: &Path) {
+/// Completes the old entries of a record from the target. Does nothing if the target does not
+/// resolve, because the last resolved model may come from an earlier version too.
+pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, top: &Path) {
     if stacks.fallen_back.is_some() {
         return;
     }
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
         for (name, value) in stack.model().services() {
             let Some(declared) = declared.services.get(name) else { continue };
-            let mut all = of_service(record, stack.project(), name).peekable();
+            let mut all = incomplete_entries(record, stack.project(), name).peekable();
             if all.peek().is_none() {
                 continue;
             }
             let definition = &stack.model().definition(value);
-            let known = Known { definition, files: &declared.files, top };
+            let known = PresentService { definition, files: &declared.files, top };
             let former = former_inputs(stack, top);
-            for one in all {
-                if one.inputs == former {
-                    one.inputs = inputs(&stack.resolved, &stack.spec);
+            for entry in all {
+                if entry.inputs == former {
+                    entry.inputs.clone_from(&stack.inputs);
                 }
-                complete(one, known);
+                complete(entry, known);
             }
         }
     }
 }
 
-/// All that former versions wrote down of a compose service.
-fn of_service<'r>(
+/// Returns the current, attempted and quarantined entries of a compose service that are incomplete.
+fn incomplete_entries<'r>(
     record: &'r mut Record,
     project: &str,
     name: &str,
 ) -> impl Iterator<Item = &'r mut ServiceRecord> {
-    let in_force = record.projects.get_mut(project).and_then(|past| past.services.get_mut(name));
+    let current = record.projects.get_mut(project).and_then(|past| past.services.get_mut(name));
     let begun = record.attempts.get_mut(project).and_then(|all| all.get_mut(name));
     let failed = record.quarantine.get_mut(project).and_then(|all| all.get_mut(name));
-    let all = in_force.into_iter().chain(begun.map(|attempt| &mut attempt.goal));
+    let all = current.into_iter().chain(begun.map(|attempt| &mut attempt.goal));
     let all = all.chain(failed.into_iter().flatten().map(|failed| &mut failed.target));
-    all.filter(|one| !one.whole)
+    all.filter(|entry| !entry.whole)
 }
 
-/// Adds to what a former version wrote down of a compose service what it did not know, from what is known
-/// of the same service now.
-pub fn complete(one: &mut ServiceRecord, known: Known<'_>) {
-    if one.whole {
+/// Fills the gaps in an old entry from the present description of the same compose service.
+pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
+    if entry.whole {
         return;
     }
     let declared = sha256(&known.definition.to_string());
-    if one.definition.is_null() {
-        // Of what failed only the hash is kept.
+    if entry.definition.is_null() {
+        // A quarantined target keeps only the hash of its definition.
         let mut former = variables::as_before(known.definition).into_iter();
-        if former.any(|former| sha256(&former.to_string()) == one.definition_sha256) {
-            one.definition_sha256.clone_from(&declared);
+        if former.any(|former| sha256(&former.to_string()) == entry.definition_sha256) {
+            entry.definition_sha256.clone_from(&declared);
         }
-    } else if variables::complete(&mut one.definition, known.definition) {
-        one.definition_sha256 = sha256(&one.definition.to_string());
+    } else if variables::complete(&mut entry.definition, known.definition) {
+        entry.definition_sha256 = sha256(&entry.definition.to_string());
     }
-    if one.definition != *known.definition
-        && differs_by_the_root(&one.definition, known.definition, &in_a_model(known.top))
+    if entry.definition != *known.definition
+        && differs_by_the_root(&entry.definition, known.definition, &escaped(known.top))
     {
-        one.definition.clone_from(known.definition);
-        one.definition_sha256.clone_from(&declared);
+        entry.definition.clone_from(known.definition);
+        entry.definition_sha256.clone_from(&declared);
     }
-    let same = one.definition_sha256 == declared;
+    let same = entry.definition_sha256 == declared;
     for (path, content) in known.files {
-        let of_old = one.files.get(path);
-        if of_old.map_or(same, |old| content.strip_suffix(PROGRAM) == Some(old)) {
-            one.files.insert(path.clone(), content.clone());
+        let recorded = entry.files.get(path);
+        if recorded.map_or(same, |old| content.strip_suffix(PROGRAM) == Some(old)) {
+            entry.files.insert(path.clone(), content.clone());
         }
     }
-    one.whole = same && one.files == *known.files;
+    entry.whole = same && entry.files == *known.files;
 }
 
 /// A path as compose prints it.
-fn in_a_model(path: &Path) -> String {
+fn escaped(path: &Path) -> String {
     path.to_string_lossy().replace('$', "$$")
 }
 
-/// Whether all that differs is how a former version wrote the root of the repository: `PWD` had a slash too
-/// many at its end there.
+/// Returns true if the values are equal apart from the trailing slash that an earlier version put
+/// in `PWD` at the root of the repository.
 fn differs_by_the_root(former: &Value, now: &Value, top: &str) -> bool {
     match (former, now) {
         (Value::Object(former), Value::Object(now)) => {
-            let same = |(key, value): (&String, &Value)| {
-                now.get(key).is_some_and(|now| differs_by_the_root(value, now, top))
-            };
-            former.len() == now.len() && former.iter().all(same)
+            former.len() == now.len()
+                && former.iter().all(|(key, value)| {
+                    now.get(key).is_some_and(|now| differs_by_the_root(value, now, top))
+                })
         }
         (Value::Array(former), Value::Array(now)) => {
             let mut pairs = former.iter().zip(now);
-            former.len() == now.len() && pairs.all(|(one, now)| differs_by_the_root(one, now, top))
+            former.len() == now.len()
+                && pairs.all(|(entry, now)| differs_by_the_root(entry, now, top))
         }
         (Value::String(former), Value::String(now)) => {
-            former == now || without_the_fault(former, top) == *now
+            former == now || without_extra_slash(former, top) == *now
         }
         _ => former == now,
     }
 }
 
-/// A value without the slash too many behind the root: at its end, before another slash, or before what cannot
-/// go on with a name.
-fn without_the_fault(former: &str, top: &str) -> String {
+/// Removes the slash after each occurrence of `top`, unless a file name follows it.
+fn without_extra_slash(former: &str, top: &str) -> String {
     let in_a_name = |c: char| c.is_alphanumeric() || "._-$".contains(c);
     let mut value = String::new();
     let mut rest = former;
@@ -142,14 +142,14 @@ fn without_the_fault(former: &str, top: &str) -> String {
     value + rest
 }
 
-/// The hash of what compose read, as former versions reckoned it: an `.env` of the commit counted as one
-/// beside it, too.
+/// Hashes compose's inputs as earlier versions did: a tracked `.env` also counted as untracked.
+/// Reads the untracked files.
 fn former_inputs(stack: &Stack, top: &Path) -> String {
     let own = stack.folder(top).join(".env");
     let mut read = stack.resolved.clone();
     if !read.untracked.iter().any(|(path, _)| *path == own) {
         read.untracked.push((own, Stamp::Absent));
-        read.untracked.sort_by(|(one, _), (other, _)| one.cmp(other));
+        read.untracked.sort_by(|(left, _), (right, _)| left.cmp(right));
     }
     inputs(&read, &stack.spec)
 }
@@ -161,7 +161,7 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::{Known, complete, sha256};
+    use super::{PresentService, complete, sha256};
     use crate::decide::plan::ServiceKey;
     use crate::state::{Record, ServiceRecord};
 
@@ -198,13 +198,13 @@ mod tests {
         let program = format!("{}+x", mounted["run.sh"]);
         mounted.insert("run.sh".to_owned(), program);
         mounted.insert("releases/one".to_owned(), "3".repeat(40));
-        for (one, definition, files) in
+        for (entry, definition, files) in
             [(db, &with_values, &BTreeMap::new()), (web, &web.definition, &mounted)]
         {
-            let mut one = one.clone();
-            complete(&mut one, Known { definition, files, top: top() });
-            assert!(one.whole && one.files == *files && one.definition == *definition);
-            assert_eq!(one.definition_sha256, sha256(&definition.to_string()));
+            let mut entry = entry.clone();
+            complete(&mut entry, PresentService { definition, files, top: top() });
+            assert!(entry.whole && entry.files == *files && entry.definition == *definition);
+            assert_eq!(entry.definition_sha256, sha256(&definition.to_string()));
         }
     }
 
@@ -212,7 +212,7 @@ mod tests {
     fn what_was_not_known_is_as_it_is_now() {
         let of_now = files(&[("run.sh", "1+x"), ("conf", "2"), ("behind/conf", "3")]);
         let definition = json!({ "service": { "command": ["a"] } });
-        let known = Known { definition: &definition, files: &of_now, top: top() };
+        let known = PresentService { definition: &definition, files: &of_now, top: top() };
         for (was, becomes, whole) in [
             (&[("run.sh", "1"), ("conf", "2")][..], &of_now, true),
             (
@@ -226,9 +226,9 @@ mod tests {
                 false,
             ),
         ] {
-            let mut one = former(&definition, was);
-            complete(&mut one, known);
-            assert_eq!((&one.files, one.whole), (becomes, whole), "{was:?}");
+            let mut entry = former(&definition, was);
+            complete(&mut entry, known);
+            assert_eq!((&entry.files, entry.whole), (becomes, whole), "{was:?}");
         }
         // Another definition may mount something else.
         let mut other = former(&json!({ "service": { "command": ["b"] } }), &[("run.sh", "1")]);
@@ -261,10 +261,10 @@ mod tests {
             let of =
                 |value: &str| json!({ "service": { "environment": { "A": value }, "b": ["/"] } });
             let (was_of, is_of) = (of(was), of(is));
-            let mut one = former(&was_of, &[]);
-            let known = Known { definition: &is_of, files: &BTreeMap::new(), top: top() };
-            complete(&mut one, known);
-            assert_eq!((one.definition == is_of, one.whole), (same, same), "{was} {is}");
+            let mut entry = former(&was_of, &[]);
+            let known = PresentService { definition: &is_of, files: &BTreeMap::new(), top: top() };
+            complete(&mut entry, known);
+            assert_eq!((entry.definition == is_of, entry.whole), (same, same), "{was} {is}");
         }
     }
 
@@ -277,19 +277,19 @@ mod tests {
             json!({ "service": {}, "configs": { "key": secret }, "secrets": { "f": { "file": "/f" } } })
         };
         let (now, none) = (with(&json!({ "x-value": "new" })), BTreeMap::new());
-        let known = Known { definition: &now, files: &none, top: top() };
+        let known = PresentService { definition: &now, files: &none, top: top() };
         for (was, whole) in [
             (json!({}), true),
             // Later versions of compose printed what was in it.
             (json!({ "content": "new" }), true),
             (json!({ "content": "old" }), false),
         ] {
-            let mut in_force = former(&with(&was), &[]);
-            let mut failed = ServiceRecord { definition: Value::Null, ..in_force.clone() };
-            complete(&mut in_force, known);
+            let mut current = former(&with(&was), &[]);
+            let mut failed = ServiceRecord { definition: Value::Null, ..current.clone() };
+            complete(&mut current, known);
             complete(&mut failed, known);
-            assert_eq!((in_force.whole, failed.whole), (whole, whole), "{was}");
-            assert!(in_force.definition["configs"]["key"]["x-value"].is_string());
+            assert_eq!((current.whole, failed.whole), (whole, whole), "{was}");
+            assert!(current.definition["configs"]["key"]["x-value"].is_string());
         }
     }
 }

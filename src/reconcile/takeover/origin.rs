@@ -1,7 +1,7 @@
 //! What containers that renew has no record of may have been made from: a stack as a commit declares it, or as
 //! their own labels say. Compose's hash of a service tells. Changes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde_json::Value;
@@ -18,8 +18,8 @@ use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::resolve::{Resolver, Revision};
+use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::state::Resolved;
 
 /// Where compose notes which env files it was given.
 const ENV_FILES: &str = "com.docker.compose.project.environment_file";
@@ -124,11 +124,11 @@ impl Origin {
             Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
         resolver.reuse_version(&stack.resolved);
         let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
-        let stack = Stack { spec: stack.spec.clone(), resolved, in_force: BTreeSet::new() };
+        let stack = Stack::with_hashed_inputs(stack.spec.clone(), resolved);
         let (list, renamed) = (vec![stack.clone()], Vec::new());
         let (fallen_back, contained) = (None, None);
         let stacks = Stacks { list, env: env.clone(), fallen_back, renamed, contained };
-        let desired = stacks.desired(service, cx.git.top(), &Changes::Allowed);
+        let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
         let declared = desired.stacks.into_iter().next().unwrap_or_default();
         Origin::new(cx, (stack, declared), &commit.id, strangers)
     }
@@ -167,8 +167,8 @@ pub fn by_label(cx: &Context<'_>, stack: &Stack, stranger: &Stranger) -> Option<
         let (text, _) = compose.config(&scope, DEADLINE)?;
         let mut model: Value = serde_json::from_slice(&text).unwrap_or_default();
         variables::learn(&compose, &scope, &mut model, cx.resolver.temp(), DEADLINE)?;
-        let resolved = Resolved { model, ..stack.resolved.clone() };
-        let stack = Stack { resolved, ..stack.clone() };
+        let mut stack = stack.clone();
+        stack.resolved.model = model;
         let of_it = std::slice::from_ref(stranger);
         Origin::new(cx, (stack, DesiredStack::default()), "", of_it)
     };

@@ -1,5 +1,5 @@
-//! What an image is built of. renew builds none, but a person is told to, and does as the commit says. Allows
-//! nothing.
+//! The requests in a `build:` section. renew builds no image, but it tells the operator to, and
+//! that build follows the commit. Allows nothing.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::config::value::choice::{Thing, Whole};
 use crate::reconcile::model::Model;
 use crate::sys::path::normal;
 
-/// Keys that are about the image alone.
+/// Keys that affect only the image.
 const HARMLESS: &[&str] = &[
     "args",
     "dockerfile_inline",
@@ -43,43 +43,44 @@ impl Asks {
                         self.folder(&file.to_string_lossy());
                     }
                 }
-                // One of a remote context lies there.
+                // The Dockerfile of a remote context is remote too.
                 "dockerfile" => {}
                 "additional_contexts" => match value.as_object() {
-                    Some(all) => all.values().for_each(|one| self.folder(&text(one))),
-                    None => texts(value).iter().for_each(|one| {
-                        self.folder(one.split_once('=').map_or("", |(_, context)| context));
+                    Some(all) => all.values().for_each(|entry| self.folder(&text(entry))),
+                    None => texts(value).iter().for_each(|entry| {
+                        self.folder(entry.split_once('=').map_or("", |(_, context)| context));
                     }),
                 },
                 "cache_from" | "cache_to" => {
-                    let all = texts(value);
-                    let parts = all.iter().flat_map(|one| one.split(','));
-                    let values = parts.filter_map(|part| part.split_once('='));
-                    values.for_each(|(_, value)| self.folder(value));
+                    for entry in texts(value) {
+                        for (_, path) in entry.split(',').filter_map(|part| part.split_once('=')) {
+                            self.folder(path);
+                        }
+                    }
                 }
-                "entitlements" => texts(value).iter().for_each(|one| self.entitlement(one)),
+                "entitlements" => texts(value).iter().for_each(|entry| self.entitlement(entry)),
                 "network" => {
                     self.namespace("network_mode", value, Whole::HostNetwork, &["none", "default"])
                 }
-                "privileged" => self.all(Whole::Privileged),
+                "privileged" => self.add_whole(Whole::Privileged),
                 "secrets" => self.files("secrets", value, model),
-                other => self.one(Thing::Key, &format!("build.{other}")),
+                other => self.add(Thing::Key, &format!("build.{other}")),
             }
         }
     }
 
-    /// A folder or file of the host; what is not absolute is an address, an image, or another stage.
+    /// Adds a host path. A value that is not absolute is a URL, an image or another stage.
     fn folder(&mut self, path: &str) {
         if path.starts_with('/') {
-            self.one(Thing::Path, path);
+            self.add(Thing::Path, path);
         }
     }
 
     fn entitlement(&mut self, name: &str) {
         match name {
-            "network.host" => self.all(Whole::HostNetwork),
-            "security.insecure" => self.all(Whole::Privileged),
-            other => self.one(Thing::Key, &format!("build.entitlements.{other}")),
+            "network.host" => self.add_whole(Whole::HostNetwork),
+            "security.insecure" => self.add_whole(Whole::Privileged),
+            other => self.add(Thing::Key, &format!("build.entitlements.{other}")),
         }
     }
 }

@@ -1,6 +1,6 @@
-//! What a compose service may say without asking for anything of the host.
+//! The keys and values of a compose service that request nothing from the host.
 
-/// Keys of a service that change nothing outside of its container, or only how it is made, named and reached.
+/// Keys of a service that affect only its container, or how that is created, named and reached.
 pub(super) const HARMLESS: &[&str] = &[
     "attach",
     "blkio_config",
@@ -61,7 +61,7 @@ pub(super) const HARMLESS: &[&str] = &[
 ];
 
 /// The capabilities that every container has unless it drops them (moby, `oci/caps/defaults.go`).
-pub(super) const USUAL: &[&str] = &[
+pub(super) const DEFAULT_CAPABILITIES: &[&str] = &[
     "AUDIT_WRITE",
     "CHOWN",
     "DAC_OVERRIDE",
@@ -78,21 +78,21 @@ pub(super) const USUAL: &[&str] = &[
     "SYS_CHROOT",
 ];
 
-/// Kernel settings of which each container has its own (docker-run(1), `--sysctl`). The engine takes them for no
-/// other.
-pub(super) const OF_A_NAMESPACE: &[&str] =
+/// Prefixes of the sysctls that each container has its own copy of (docker-run(1), `--sysctl`). The
+/// engine refuses them in a namespace shared with the host.
+pub(super) const NAMESPACED_SYSCTLS: &[&str] =
     &["fs.mqueue.", "kernel.msg", "kernel.sem", "kernel.shm", "net."];
 
-/// Top-level keys of a model that are asked for where a service refers to them, or never.
+/// Top-level keys that are harmless, or are checked where a service refers to them.
 pub(super) const SECTIONS: &[&str] =
     &["configs", "name", "networks", "secrets", "services", "version", "volumes"];
 
-/// Keys of a hook that are about the container alone.
-pub(super) const OF_HOOKS: &[&str] = &["command", "environment", "user", "working_dir"];
+/// Keys of a hook that affect only the container.
+pub(super) const HOOK_KEYS: &[&str] = &["command", "environment", "user", "working_dir"];
 
 /// Entries of `security_opt` that weaken nothing.
-pub(super) const SAFE: &[&str] =
+pub(super) const SAFE_SECURITY_OPTS: &[&str] =
     &["apparmor=docker-default", "no-new-privileges", "no-new-privileges=true", "seccomp=builtin"];
 
-/// Log drivers that keep what a container says on this host.
+/// Log drivers that keep a container's output on this host.
 pub(super) const LOG_DRIVERS: &[&str] = &["", "journald", "json-file", "local", "none"];

@@ -1,5 +1,5 @@
-//! What each key of a compose file asks for, in every form that it has: one line a case. Most of it compose prints in
-//! its long form; newer and older ones differ.
+//! The requests of each compose key, in every syntax. Compose mostly prints the long syntax, but
+//! its versions differ.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use super::{HARMLESS, asks};
 use crate::config::value::privilege::Ask;
 use crate::reconcile::model::Model;
 
-/// What a service with these keys asks for, beside the top-level keys `top`.
+/// Lists the requests of `service` in a model with the top-level keys `top`.
 fn asked(service: &Value, top: &Value) -> Vec<String> {
     let mut model = json!({ "name": "p", "services": { "s": service } });
     for (key, value) in top.as_object().into_iter().flatten() {

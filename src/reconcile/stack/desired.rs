@@ -1,0 +1,81 @@
+//! The planner's desired state, built from resolved stacks and the paths of this host. Changes
+//! nothing.
+
+use std::path::Path;
+
+use super::providers::{made_by, taken_by};
+use super::{Stack, Stacks, policy};
+use crate::config::Service;
+use crate::decide::plan::{
+    Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans, Policy,
+};
+use crate::sys::fs::real;
+
+/// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
+/// the result can change when the working tree at `top` moves.
+#[must_use]
+pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Changes) -> Desired {
+    let mut desired = Desired {
+        service: service.name.as_str().to_owned(),
+        orphans: if service.remove_orphans { Orphans::Remove } else { Orphans::Keep },
+        changes: policy::for_orphans(service, changes),
+        renamed: stacks.renamed.clone(),
+        ..Desired::default()
+    };
+    for stack in &stacks.list {
+        let mut declared = declared_stack(stack, service, top, changes);
+        declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
+        for (name, compose_service) in &mut declared.services {
+            if let Some(contained) = &stacks.contained {
+                compose_service.policy.beyond = contained.refused(stack, name);
+            }
+            inspect_mounts(compose_service, top);
+        }
+        desired.stacks.push(declared);
+        let known = desired.known_services.entry(stack.project().to_owned()).or_default();
+        known.extend(stack.resolved.services.iter().cloned());
+    }
+    desired
+}
+
+/// Builds the part that follows from the model and the configuration. Reads no disk.
+fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Changes) -> DesiredStack {
+    let (model, sources) = (stack.model(), &stack.resolved.sources);
+    let mut desired = DesiredStack {
+        project: model.project().to_owned(),
+        topology: model.topology(),
+        real_names: model.real_names(),
+        takes: taken_by(stack),
+        makes: made_by(stack),
+        ..DesiredStack::default()
+    };
+    for (name, value) in model.services() {
+        let fetch = policy::fetch(service, name, value);
+        let policy = Policy { fetch, ..policy::for_compose_service(service, name, changes) };
+        let mut declared = model.desired(name, value, policy, sources, top);
+        declared.env.clone_from(&stack.resolved.env_sha256);
+        let mounted = model.mounted(value, top);
+        let link_targets =
+            mounted.iter().filter_map(|path| stack.resolved.behind.as_ref()?.get(path));
+        for path in link_targets.flatten() {
+            if let Some(content) = sources.get(path) {
+                declared.files.insert(path.clone(), content.clone());
+            }
+        }
+        desired.services.insert(name.clone(), declared);
+    }
+    desired
+}
+
+/// Resolves the symbolic links in bind sources, and finds the mounts that are single files.
+fn inspect_mounts(service: &mut DesiredService, top: &Path) {
+    for source in service.mounts.declared.values_mut() {
+        if let MountSource::Bind(path) = source {
+            *path = real(Path::new(path)).to_string_lossy().into_owned();
+        }
+    }
+    if let FilesAction::Signal(_) = service.policy.files {
+        let files = service.files.keys().filter(|path| top.join(path).is_file());
+        service.policy.single_files = files.cloned().collect();
+    }
+}
