@@ -84,6 +84,8 @@ fn join(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
 }
 
+/// Escapes a fixed set of characters. `Debug` also escapes other combining marks and invisible
+/// characters, but by Unicode tables that change with the compiler.
 fn escape(text: &str) -> String {
     let mut escaped = String::new();
     for c in text.chars() {

@@ -83,7 +83,11 @@ fn write_paths<'m>(
     moves: &Moves<'_>,
     moving: &[&'m Move],
 ) -> Result<Vec<&'m Move>, Problem> {
-    clear_submodules(git, moving, moves.save_as)?;
+    for change in moving {
+        if let Some(store) = updates::removed_store(git, change) {
+            clear_submodule(git, &change.name, &store, moves.save_as)?;
+        }
+    }
     let (mut free, mut failing) = (moving.to_vec(), Vec::new());
     if let Err(problem) = check_out(git, &free, moves.target) {
         let may_be_filter =
@@ -98,7 +102,7 @@ fn write_paths<'m>(
         free.retain(|change| !failing.contains(change));
         check_out(git, &free, moves.target)?;
     }
-    move_submodules(git, &free, moves.target, moves.save_as)?;
+    move_submodules(git, moves, &free)?;
     Ok(failing)
 }
 
@@ -171,16 +175,7 @@ fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(
     index::update(git, feed)
 }
 
-/// Deletes the tracked files of removed submodules. Untracked files and commits are kept.
-fn clear_submodules(git: &Git<'_>, moving: &[&Move], save_as: &str) -> Result<(), Problem> {
-    for change in moving {
-        if let Some(store) = updates::removed_store(git, change) {
-            clear_submodule(git, &change.name, &store, save_as)?;
-        }
-    }
-    Ok(())
-}
-
+/// Deletes the tracked files of a removed submodule. Untracked files and commits are kept.
 fn clear_submodule(
     git: &Git<'_>,
     path: &OsStr,
@@ -205,13 +200,9 @@ fn clear_submodule(
     connected::disconnect(git, path, store)
 }
 
-/// Brings submodules to the commits that the target names. `save_as` is for local work in them.
-fn move_submodules(
-    git: &Git<'_>,
-    moving: &[&Move],
-    target: &Commit,
-    save_as: &str,
-) -> Result<(), Problem> {
+/// Brings submodules to the commits that the target names.
+fn move_submodules(git: &Git<'_>, moves: &Moves<'_>, moving: &[&Move]) -> Result<(), Problem> {
+    let Moves { target, save_as, .. } = *moves;
     for SubmoduleUpdate { change, commit, module, address, name } in
         updates::list(git, moving, target)?
     {

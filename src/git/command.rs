@@ -92,7 +92,7 @@ impl Git<'_> {
     }
 
     /// Like [`Git::run`], with standard input.
-    pub(super) fn run_with_input<S: AsRef<OsStr>>(
+    fn run_with_input<S: AsRef<OsStr>>(
         &self,
         args: &[S],
         stdin: Option<Vec<u8>>,
@@ -132,7 +132,7 @@ impl Git<'_> {
             job.record.clone_from(&self.record);
         }
         job.identity = self.identity;
-        let done = self.exec.run(&job).map_err(|error| exec_problem(&error, args))?;
+        let done = self.exec.run(&job).map_err(|error| exec_problem(&error, &verb))?;
         match done.exit {
             Exit::Code(_) => Ok(done),
             Exit::Signal(_) => Err(self.failed(args, &done)),
@@ -232,23 +232,17 @@ impl Git<'_> {
                 "install git 2.29 or newer (`git --version` tells which one is there)",
             ));
         }
-        if GitMessage::DubiousOwnership.is_in(complaint) {
-            return Some(Problem::setup(
-                Cause::GitFailed,
-                format!("git {verb} in {top} failed: {complaint}"),
-                format!(
-                    "let {top} and its .git belong to one user, and run renew as that user or as root"
-                ),
-            ));
-        }
-        if GitMessage::Locked.is_in(complaint) {
-            return Some(Problem::setup(
-                Cause::GitLocked,
-                format!("git {verb} in {top} failed: {complaint}"),
-                "another git works here, or one was killed: if none runs, remove that lock file",
-            ));
-        }
-        GitMessage::Corrupt.is_in(complaint).then(|| self.damaged(verb, complaint))
+        let (cause, resolution) = if GitMessage::DubiousOwnership.is_in(complaint) {
+            let fix = "belong to one user, and run renew as that user or as root";
+            (Cause::GitFailed, format!("let {top} and its .git {fix}"))
+        } else if GitMessage::Locked.is_in(complaint) {
+            let fix =
+                "another git works here, or one was killed: if none runs, remove that lock file";
+            (Cause::GitLocked, fix.to_owned())
+        } else {
+            return GitMessage::Corrupt.is_in(complaint).then(|| self.damaged(verb, complaint));
+        };
+        Some(Problem::setup(cause, format!("git {verb} in {top} failed: {complaint}"), resolution))
     }
 
     /// Builds the problem for a damaged repository, with instructions for a manual repair.
@@ -298,8 +292,8 @@ fn verb<S: AsRef<OsStr>>(args: &[S]) -> String {
     rest.first().map(|arg| arg.as_ref().to_string_lossy().into_owned()).unwrap_or_default()
 }
 
-fn exec_problem<S: AsRef<OsStr>>(error: &ExecError, args: &[S]) -> Problem {
-    let what = format!("git {}: {error}", verb(args));
+fn exec_problem(error: &ExecError, verb: &str) -> Problem {
+    let what = format!("git {verb}: {error}");
     match error {
         ExecError::Cancelled => Problem::interrupted(),
         ExecError::NotFound(_) => Problem::setup(

@@ -66,7 +66,8 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
         let path = name.to_string_lossy().into_owned();
         let change = Move { path, to, indexed, on_disk: None, name, in_place: false };
-        if updates::is_possible(git, &change, target)? {
+        // A submodule whose commit is not available cannot move.
+        if !updates::list(git, &[&change], target)?.is_empty() {
             moves.push(change);
         }
     }
@@ -100,14 +101,11 @@ pub(super) fn raw_diff(git: &Git<'_>, args: &[&str]) -> Result<Vec<RawLine>, Pro
     };
     let mut with_magic = git.clone();
     with_magic.env.push(("GIT_LITERAL_PATHSPECS".to_owned(), "0".into()));
-    let excluded = submodules.iter().map(|path| {
-        let mut excluded = OsString::from(":(exclude,literal)");
-        excluded.push(path);
-        excluded
-    });
-    let done = with_magic
-        .check(&args_with(&["--", "."]).into_iter().chain(excluded).collect::<Vec<_>>())?;
-    let mut lines = parse_raw(&done.stdout);
+    let mut outside = args_with(&["--", "."]);
+    for path in &submodules {
+        outside.push(OsString::from_iter([OsStr::new(":(exclude,literal)"), path]));
+    }
+    let mut lines = parse_raw(&with_magic.check(&outside)?.stdout);
     let index_only = args_with(&["--cached", "--"]).into_iter().chain(submodules);
     lines.extend(parse_raw(&git.check(&index_only.collect::<Vec<_>>())?.stdout));
     Ok(lines)

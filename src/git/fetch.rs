@@ -1,13 +1,13 @@
 //! Fetches the remote branch: into the repository for a run, into a temporary folder for a plan.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::handle::Git;
 use super::objects::Commit;
-use super::unreachable::{self, no_such_branch};
+use super::unreachable::{self, check_fetch, no_such_branch, remote_label, run_remote};
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::exec::{Done, Exit};
+use crate::sys::exec::Exit;
 use crate::sys::temp::TempDir;
 
 /// A fetch that leaves `FETCH_HEAD`, tags, other branches and submodules alone.
@@ -50,12 +50,7 @@ pub struct RemotePreview<'a> {
 pub fn remote_branch(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Problem> {
     git.check_remote_allowed()?;
     let refspec = format!("+refs/heads/{branch}:refs/remotes/{remote}/{branch}");
-    let done = run_fetch(git, remote, &[], &["--", remote, &refspec])?;
-    if done.ok() {
-        Ok(())
-    } else {
-        Err(unreachable::problem(git, &unreachable::remote_label(git, remote), branch, &done))
-    }
+    run_fetch(git, remote, branch, &[], &["--", remote, &refspec])
 }
 
 /// Fetches the remote branch unless it is still at `known`, a commit that the repository has.
@@ -81,20 +76,17 @@ pub fn if_changed(
 fn remote_id(git: &Git<'_>, remote: &str, branch: &str) -> Result<String, Problem> {
     git.check_remote_allowed()?;
     let full = format!("refs/heads/{branch}");
-    let done = git
-        .run(&["ls-remote", "--exit-code", "--", remote, &full])
-        .map_err(|problem| unreachable::name_remote_on_timeout(git, remote, problem))?;
+    let done = run_remote(git, remote, &["ls-remote", "--exit-code", "--", remote, &full])?;
     let text = done.text();
     // A pattern also matches the end of longer names.
     let id = text.lines().filter_map(|line| line.split_once('\t')).find(|(_, r)| *r == full);
-    match (id, done.exit) {
-        (Some((id, _)), _) => Ok(id.to_owned()),
-        (None, Exit::Code(0) | NO_SUCH_REF) => {
-            Err(no_such_branch(&unreachable::remote_label(git, remote), branch))
-        }
-        (None, _) => {
-            Err(unreachable::problem(git, &unreachable::remote_label(git, remote), branch, &done))
-        }
+    if let Some((id, _)) = id {
+        return Ok(id.to_owned());
+    }
+    let label = remote_label(git, remote);
+    match done.exit {
+        Exit::Code(0) | NO_SUCH_REF => Err(no_such_branch(&label, branch)),
+        Exit::Code(_) | Exit::Signal(_) => Err(unreachable::problem(git, &label, branch, &done)),
     }
 }
 
@@ -147,24 +139,13 @@ fn fetch_to_temp(
 ) -> Result<Commit, Problem> {
     let full = format!("refs/heads/{branch}");
     git.env.push(("GIT_OBJECT_DIRECTORY".into(), temp_store.to_path_buf()));
-    git.alternates.push(objects_dir(git));
+    git.alternates.push(git.common_dir().join("objects"));
     // Keep one pack: unpacking would update the times of objects that the repository already has.
     let pack = ["-c", "fetch.unpackLimit=1"];
-    let done = run_fetch(git, remote, &pack, &["--refmap=", "--", remote, &full])?;
-    if !done.ok() {
-        return Err(unreachable::problem(
-            git,
-            &unreachable::remote_label(git, remote),
-            branch,
-            &done,
-        ));
-    }
+    run_fetch(git, remote, branch, &pack, &["--refmap=", "--", remote, &full])?;
     git.commit(id)?.ok_or_else(|| {
-        Problem::setup(
-            Cause::GitFetch,
-            format!("{remote}/{branch} moved while it was fetched"),
-            "try again",
-        )
+        let message = format!("{remote}/{branch} moved while it was fetched");
+        Problem::setup(Cause::GitFetch, message, "try again")
     })
 }
 
@@ -172,15 +153,10 @@ fn fetch_to_temp(
 fn run_fetch(
     git: &Git<'_>,
     remote: &str,
+    branch: &str,
     options: &[&str],
     args: &[&str],
-) -> Result<Done, Problem> {
+) -> Result<(), Problem> {
     let setting = format!("remote.{remote}.followRemoteHEAD=never");
-    git.run(&[options, &["-c", &setting], &FETCH[..], args].concat())
-        .map_err(|problem| unreachable::name_remote_on_timeout(git, remote, problem))
-}
-
-/// The object store, which a linked working tree shares with its main one.
-fn objects_dir(git: &Git<'_>) -> PathBuf {
-    git.common_dir().join("objects")
+    check_fetch(git, remote, branch, &[options, &["-c", &setting], &FETCH[..], args].concat())
 }

@@ -144,11 +144,8 @@ impl<'a> Git<'a> {
     /// Refuses to contact the remote if the repository is distrusted or its credentials are
     /// unusable.
     pub(super) fn check_remote_allowed(&self) -> Result<(), Problem> {
-        self.distrust
-            .as_ref()
-            .or(self.credentials.unavailable.as_ref())
-            .cloned()
-            .map_or(Ok(()), Err)
+        let refusal = self.distrust().or(self.credentials.unavailable.as_ref());
+        refusal.cloned().map_or(Ok(()), Err)
     }
 
     /// The git directory that linked working trees share; their own names it

@@ -35,11 +35,8 @@ impl Login {
     pub(super) fn new(git: &Git<'_>, position: usize, remote: &str, url: &str) -> Option<Login> {
         let (address, mut settings) = login_of(url, remote)?;
         // `repo.token_file` takes precedence over a user without a password.
-        let has_token = git
-            .credentials
-            .settings
-            .iter()
-            .any(|setting| setting.starts_with("credential.helper=!"));
+        let configured = &git.credentials.settings;
+        let has_token = configured.iter().any(|entry| entry.starts_with("credential.helper=!"));
         if has_token && user_of(url).is_some_and(|user| !user.contains(':')) {
             settings.retain(|setting| !setting.starts_with("credential."));
         }

@@ -82,10 +82,7 @@ impl Git<'_> {
     /// When git cannot read it.
     pub fn content(&self, entry: TreeEntry<'_>) -> Result<Vec<u8>, Problem> {
         let mut whole = Vec::new();
-        self.contents(&[entry], |_, content| {
-            whole = content.to_vec();
-            Ok::<(), Problem>(())
-        })?;
+        self.read_objects([entry.oid].into_iter(), |_, content| whole = content.to_vec())?;
         Ok(whole)
     }
 

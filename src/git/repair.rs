@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use super::handle::Git;
 use super::objects::is_id;
-use super::unreachable;
+use super::unreachable::check_fetch;
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
@@ -39,11 +39,8 @@ pub fn retry_if_damaged<'a, T>(
 fn repair(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Problem> {
     let common = git.common_dir();
     let fail = |cause: io::Error| {
-        Problem::setup(
-            Cause::GitFailed,
-            format!("cannot write in {}: {cause}", common.display()),
-            "check the disk",
-        )
+        let message = format!("cannot write in {}: {cause}", common.display());
+        Problem::setup(Cause::GitFailed, message, "check the disk")
     };
     // Checked before anything is created: a distrusted repository is not repaired.
     git.check_remote_allowed()?;
@@ -83,28 +80,15 @@ fn fetch_fresh_copy<'a>(
     let (files, config) = (git.files(), fresh.git_dir.join("config"));
     let linked = files.remove(&config).and_then(|()| files.link(&common.join("config"), &config));
     linked.map_err(|cause| {
-        Problem::setup(
-            Cause::GitFailed,
-            format!("cannot link to {}: {cause}", common.join("config").display()),
-            "check the disk",
-        )
+        let message = format!("cannot link to {}: {cause}", common.join("config").display());
+        Problem::setup(Cause::GitFailed, message, "check the disk")
     })?;
     // One pack: its objects are checked on the way in, and it is found before loose objects.
     let keep = ["-c", "fetch.unpackLimit=1", "-c", "core.fsync=all"];
     let args = ["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--", remote];
     let refspec = format!("+refs/heads/{branch}:refs/remotes/{remote}/{branch}");
-    let done = fresh
-        .run(&[&keep[..], &args, &[&refspec]].concat())
-        .map_err(|problem| unreachable::name_remote_on_timeout(&fresh, remote, problem))?;
-    match done.ok() {
-        true => Ok(fresh),
-        false => Err(unreachable::problem(
-            &fresh,
-            &unreachable::remote_label(&fresh, remote),
-            branch,
-            &done,
-        )),
-    }
+    check_fetch(&fresh, remote, branch, &[&keep[..], &args, &[&refspec]].concat())?;
+    Ok(fresh)
 }
 
 /// Moves an unreadable index aside, and rebuilds it from HEAD.

@@ -20,13 +20,26 @@ struct ExpandedTree {
     unavailable: BTreeMap<String, Problem>,
 }
 
-/// Lists the paths of a tree, including those in submodules if the handle follows them.
+/// Lists the paths of a tree, including those in submodules if the handle follows them. An
+/// unavailable submodule stays a single entry, and the listing records the reason.
 ///
 /// # Errors
 /// `git_tree_malformed` when it has a path that no tree of git may have, `git_tree_too_large` when
 /// it is made to fill disks; or git cannot read the tree.
 pub fn list(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
-    expand_submodules(git, tree, list_without_submodules(git, tree)?)
+    let own = list_without_submodules(git, tree)?;
+    if git.submodules.is_none() || own.entries().all(|entry| entry.kind != EntryKind::Submodule) {
+        return Ok(own);
+    }
+    let address = gitmodules::base_url(git)?;
+    let above = ParentRepository { place: PathBuf::new(), address, path: String::new(), depth: 0 };
+    let mut whole = ExpandedTree::default();
+    add_repository(git, &own, &above, &mut whole)?;
+    let listing = Listing::parse(whole.text.into_bytes())
+        .map_err(|flaw| malformed(tree, &flaw.to_string()))?;
+    let mut listing = listing.within_limits(tree)?;
+    (listing.submodules, listing.unavailable) = (whole.submodules, whole.unavailable);
+    Ok(listing)
 }
 
 /// Lists and checks the paths of a tree, with submodules as single entries.
@@ -59,26 +72,6 @@ fn check_names(git: &Git<'_>, tree: &str, listing: &Listing) -> Result<(), Probl
         }
     })?;
     flaw.map_or(Ok(()), |flaw| Err(malformed(tree, &flaw.to_string())))
-}
-
-/// Replaces each submodule entry with the submodule's files. An unavailable submodule keeps its
-/// entry, and the listing records the reason.
-///
-/// # Errors
-/// When the tree of a submodule is refused, the result is too large, or renew is interrupted.
-fn expand_submodules(git: &Git<'_>, tree: &str, own: Listing) -> Result<Listing, Problem> {
-    if git.submodules.is_none() || own.entries().all(|entry| entry.kind != EntryKind::Submodule) {
-        return Ok(own);
-    }
-    let address = gitmodules::base_url(git)?;
-    let above = ParentRepository { place: PathBuf::new(), address, path: String::new(), depth: 0 };
-    let mut whole = ExpandedTree::default();
-    add_repository(git, &own, &above, &mut whole)?;
-    let listing = Listing::parse(whole.text.into_bytes())
-        .map_err(|flaw| malformed(tree, &flaw.to_string()))?;
-    let mut listing = listing.within_limits(tree)?;
-    (listing.submodules, listing.unavailable) = (whole.submodules, whole.unavailable);
-    Ok(listing)
 }
 
 /// Adds the entries of a repository and, recursively, of its submodules.

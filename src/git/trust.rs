@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use chrono::Local;
 
 use super::handle::Git;
-use super::permissions::{self, Protection};
+use super::permissions::{self, FileReader, Protection};
 use super::signature::{
     SignatureFlaw, SignatureFormat, SignedCommit, openpgp_flaw, openpgp_is_good, split_signature,
     ssh_flaw,
@@ -58,16 +58,11 @@ impl AllowedSigners {
             Problem::setup(Cause::AllowedSigners, format!("{FIELD} {shown} {why}"), resolution)
         };
         // The tools get a copy that renew reads, so only write access matters.
-        permissions::check(
-            FIELD,
-            path,
-            Protection::Public,
-            permissions::FileReader::current_process(),
-        )
-        .map_err(|mut problem| {
+        let reader = FileReader::current_process();
+        if let Err(mut problem) = permissions::check(FIELD, path, Protection::Public, reader) {
             problem.cause = Cause::AllowedSigners;
-            problem
-        })?;
+            return Err(problem);
+        }
         if fs::canonicalize(path).is_ok_and(|real| git.inside(&real).is_some()) {
             return Err(bad(
                 "lies in the working tree: a commit could bring its own signers",

@@ -1,4 +1,4 @@
-//! Explains a failed fetch so that an operator can act on it. Never contacts the remote.
+//! Runs commands that contact a remote, and explains their failures to an operator. Never retries.
 
 use super::handle::Git;
 use super::redact;
@@ -17,13 +17,26 @@ pub(super) fn remote_label(git: &Git<'_>, remote: &str) -> String {
     }
 }
 
-/// Adds the remote to the message of a timeout.
-pub(super) fn name_remote_on_timeout(git: &Git<'_>, remote: &str, problem: Problem) -> Problem {
-    if problem.cause != Cause::GitTimeout {
-        return problem;
+/// Runs a command that contacts `remote`, and adds the remote to the message of a timeout.
+pub(super) fn run_remote(git: &Git<'_>, remote: &str, args: &[&str]) -> Result<Done, Problem> {
+    match git.run(args) {
+        Err(problem) if problem.cause == Cause::GitTimeout => {
+            let message = format!("remote {}: {}", remote_label(git, remote), problem.message);
+            Err(problem.with_message(message))
+        }
+        outcome => outcome,
     }
-    let message = format!("remote {}: {}", remote_label(git, remote), problem.message);
-    problem.with_message(message)
+}
+
+/// Runs a fetch of `branch` from `remote`, and explains its failure.
+pub(super) fn check_fetch(
+    git: &Git<'_>,
+    remote: &str,
+    branch: &str,
+    args: &[&str],
+) -> Result<(), Problem> {
+    let done = run_remote(git, remote, args)?;
+    if done.ok() { Ok(()) } else { Err(problem(git, &remote_label(git, remote), branch, &done)) }
 }
 
 /// Builds the problem for a failed fetch. `remote` is a [`remote_label`].

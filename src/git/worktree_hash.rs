@@ -68,17 +68,15 @@ pub(super) fn hash_paths<'p>(
             Ok(_) | Err(_) => {}
         }
     }
-    let mut found = BTreeMap::new();
-    add_files(git, files, &mut found)?;
+    let mut found = hash_regular_files(git, files)?;
     add_links(git, &links, &mut found)?;
     Ok(found)
 }
 
-fn add_files<'p>(
+fn hash_regular_files<'p>(
     git: &Git<'_>,
     files: Vec<(&'p OsStr, &Blob, Option<Stamp>)>,
-    into: &mut BTreeMap<&'p OsStr, DiskHash>,
-) -> Result<(), Problem> {
+) -> Result<BTreeMap<&'p OsStr, DiskHash>, Problem> {
     let names: Vec<&OsStr> = files.iter().map(|(name, _, _)| *name).collect();
     let filtered = match hash_files(git, &names, HashMode::Filtered) {
         // Hash the raw bytes: the file never went through the failing filter, or its id is
@@ -88,21 +86,21 @@ fn add_files<'p>(
         }
         hashed => hashed?,
     };
-    let mut other = Vec::new();
+    let (mut hashes, mut other) = (BTreeMap::new(), Vec::new());
     for ((name, expected, stamp), oid) in files.into_iter().zip(filtered) {
         if oid != expected.oid {
             other.push((name, expected));
         }
-        into.insert(name, DiskHash { oid, stamp });
+        hashes.insert(name, DiskHash { oid, stamp });
     }
     let names: Vec<&OsStr> = other.iter().map(|(name, _)| *name).collect();
     let raw = hash_files(git, &names, HashMode::Raw)?;
     for ((name, expected), oid) in other.iter().zip(raw) {
-        if let Some(found) = into.get_mut(name).filter(|_| oid == expected.oid) {
+        if let Some(found) = hashes.get_mut(name).filter(|_| oid == expected.oid) {
             found.oid = oid;
         }
     }
-    Ok(())
+    Ok(hashes)
 }
 
 /// The object ids of files, in the order of their names.

@@ -6,7 +6,7 @@ use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::env;
@@ -73,10 +73,8 @@ impl BoundedResolver {
     /// The system's resolver. All values of this process share one limit.
     #[must_use]
     pub fn system() -> BoundedResolver {
-        static SLOTS: Mutex<Option<Arc<Slots>>> = Mutex::new(None);
-        let mut shared = SLOTS.lock().unwrap_or_else(PoisonError::into_inner);
-        let slots = shared.get_or_insert_with(|| Arc::new(Slots::new(LOOKUPS_MAX))).clone();
-        BoundedResolver { lookup: Arc::new(ask_system), slots }
+        static SLOTS: LazyLock<Arc<Slots>> = LazyLock::new(|| Arc::new(Slots::new(LOOKUPS_MAX)));
+        BoundedResolver { lookup: Arc::new(ask_system), slots: SLOTS.clone() }
     }
 
     /// Another resolver, with at most `most` look-ups in flight.

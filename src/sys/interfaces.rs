@@ -36,6 +36,7 @@ impl OwnAddresses {
 
     /// Exactly these blocks, besides what [`OwnAddresses::contains`] knows by itself.
     #[must_use]
+    #[cfg(test)]
     pub fn from_blocks(blocks: Vec<Cidr>) -> OwnAddresses {
         OwnAddresses { blocks }
     }

@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn who_is_in_whose_way() {
-        for (protocol, other, meet) in [
+        for (first, other, meet) in [
             ("", "127.0.0.1", true),
             ("0.0.0.0", "127.0.0.1", true),
             ("127.0.0.1", "::", true),
@@ -229,15 +229,10 @@ mod tests {
             ("127.0.0.1", "127.0.0.2", false),
             ("127.0.0.1", "::1", false),
         ] {
-            let [protocol, other] =
-                [protocol, other].map(|address| port(address, 80, Protocol::Tcp));
-            assert_eq!(
-                (protocol.overlaps(&other), other.overlaps(&protocol)),
-                (meet, meet),
-                "{protocol:?}"
-            );
-            assert!(!protocol.overlaps(&Port { number: 81, ..other }));
-            assert!(!protocol.overlaps(&Port { protocol: Protocol::Udp, ..other }));
+            let [first, other] = [first, other].map(|address| port(address, 80, Protocol::Tcp));
+            assert_eq!((first.overlaps(&other), other.overlaps(&first)), (meet, meet), "{first:?}");
+            assert!(!first.overlaps(&Port { number: 81, ..other }));
+            assert!(!first.overlaps(&Port { protocol: Protocol::Udp, ..other }));
         }
     }
 

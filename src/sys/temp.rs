@@ -130,8 +130,8 @@ pub fn is_in_temp_dir(text: &str) -> bool {
 
 /// The process that made a temporary name, if it is one.
 fn creator_pid(name: &str) -> Option<u32> {
-    let (_, creator_pid) = name.rsplit_once(PID_MARK)?;
-    let (pid, _) = creator_pid.split_once('-').unwrap_or((creator_pid, ""));
+    let (_, suffix) = name.rsplit_once(PID_MARK)?;
+    let (pid, _) = suffix.split_once('-').unwrap_or((suffix, ""));
     pid.parse().ok()
 }
 

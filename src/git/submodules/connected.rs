@@ -146,8 +146,7 @@ pub(in crate::git) fn disconnect(git: &Git<'_>, path: &OsStr, store: &Path) -> R
 
 /// Returns true unless others could make root's git run programs through this store.
 pub(in crate::git) fn is_trusted(git: &Git<'_>, store: &Path) -> bool {
-    let judged = settings::check_submodule(git, store);
-    judged.inspect_err(|problem| log::debug!("{problem}")).is_ok()
+    settings::check_submodule(git, store).inspect_err(|problem| log::debug!("{problem}")).is_ok()
 }
 
 /// Returns a handle for a store alone, without its working tree.
@@ -167,10 +166,7 @@ pub(super) fn open_store<'a>(git: &Git<'a>, dir: &Path) -> Git<'a> {
 fn tree_of(files: Files, store: &Path) -> Option<PathBuf> {
     let text = files.read(&store.join("config"), BYTES_MAX).ok()?;
     let text = String::from_utf8_lossy(&text);
-    let named = text.lines().find_map(|line| {
-        let value = line.trim().strip_prefix("worktree")?.trim_start().strip_prefix('=')?;
-        Some(value.trim().trim_matches('"').to_owned())
-    })?;
+    let named = text.lines().find_map(|line| gitmodules::value_of(line, "worktree"))?;
     Some(normal(&store.join(named)))
 }
 

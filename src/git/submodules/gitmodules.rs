@@ -14,10 +14,8 @@ pub(super) const BYTES_MAX: u64 = 1 << 20;
 /// Returns the configured URL of the remote, which is the base of relative submodule URLs.
 pub(in crate::git) fn base_url(git: &Git<'_>) -> Result<String, Problem> {
     let Some(options) = &git.submodules else { return Ok(String::new()) };
-    let key = format!(
-        "remote.{}.url",
-        if options.inside.is_empty() { &options.remote } else { "origin" }
-    );
+    let remote = if options.inside.is_empty() { &options.remote } else { "origin" };
+    let key = format!("remote.{remote}.url");
     Ok(git.run(&["config", "--get", &key])?.text().trim_end().to_owned())
 }
 
@@ -79,11 +77,14 @@ pub(in crate::git) fn parse_declared(text: &str) -> BTreeMap<String, (String, St
 
 /// The paths that a `.gitmodules` names, whatever else is in it.
 pub(in crate::git) fn paths_in(text: &str) -> Vec<OsString> {
-    let paths = text.lines().filter_map(|line| {
-        let value = line.trim().strip_prefix("path")?.trim_start().strip_prefix('=')?;
-        Some(OsString::from(value.trim().trim_matches('"').trim_end_matches('/')))
-    });
+    let values = text.lines().filter_map(|line| value_of(line, "path"));
+    let paths = values.map(|value| OsString::from(value.trim_end_matches('/')));
     paths.filter(|path| !path.is_empty() && is_plain(Path::new(path))).collect()
+}
+
+/// Returns the unquoted value of a configuration line that sets `key`.
+pub(super) fn value_of<'t>(line: &'t str, key: &str) -> Option<&'t str> {
+    Some(line.trim().strip_prefix(key)?.trim_start().strip_prefix('=')?.trim().trim_matches('"'))
 }
 
 #[cfg(test)]

@@ -47,15 +47,6 @@ pub(in crate::git) fn removed_store(git: &Git<'_>, change: &Move) -> Option<Path
     }
 }
 
-/// Returns true if the commit that the target names for a submodule is available.
-pub(in crate::git) fn is_possible(
-    git: &Git<'_>,
-    change: &Move,
-    target: &Commit,
-) -> Result<bool, Problem> {
-    Ok(!list(git, &[change], target)?.is_empty())
-}
-
 /// Lists the submodules among `moving`, with their target commits. Skips unavailable ones, which
 /// block only the services that use them.
 pub(in crate::git) fn list<'a, 'm>(

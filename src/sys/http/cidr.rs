@@ -91,7 +91,7 @@ mod tests {
             let cidr: Cidr = block.parse().unwrap();
             assert_eq!(cidr.contains(address.parse().unwrap()), inside, "{address} in {block}");
         }
-        for (address, other, expected) in [
+        for (block, other, expected) in [
             ("10.0.0.0/8", "10.9.8.0/24", true),
             ("10.9.8.7/24", "10.0.0.0/8", true),
             ("10.1.0.0/16", "10.2.0.0/16", false),
@@ -99,9 +99,9 @@ mod tests {
             ("fd00:1::/64", "fd00:2::/64", false),
             ("0.0.0.0/0", "::/0", false),
         ] {
-            let [address, other]: [Cidr; 2] = [address, other].map(|text| text.parse().unwrap());
-            assert_eq!(address.overlaps(&other), expected, "{address} and {other}");
-            assert_eq!(other.overlaps(&address), expected, "{other} and {address}");
+            let [block, other]: [Cidr; 2] = [block, other].map(|text| text.parse().unwrap());
+            assert_eq!(block.overlaps(&other), expected, "{block} and {other}");
+            assert_eq!(other.overlaps(&block), expected, "{other} and {block}");
         }
         for broken in ["", "10.0.0.0/33", "::/129", "host/8", "10.0.0.0/", "10.0.0/8"] {
             assert!(broken.parse::<Cidr>().is_err(), "{broken}");

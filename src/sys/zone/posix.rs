@@ -36,11 +36,8 @@ fn read_name(text: &str) -> Option<&str> {
             text.split_at(end)
         }
     };
-    ((3..=7).contains(&name.len())
-        && name
-            .bytes()
-            .all(|byte: u8| byte.is_ascii_alphanumeric() || byte == b'+' || byte == b'-'))
-    .then_some(rest)
+    let is_legal = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-".contains(&byte));
+    (is_legal && (3..=7).contains(&name.len())).then_some(rest)
 }
 
 fn read_offset(text: &str) -> Option<&str> {
