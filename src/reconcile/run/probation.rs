@@ -49,10 +49,11 @@ pub(super) fn review(scope: RunScope<'_>, record: Record) -> Result<Record, Prob
     let mut faults = find_faults(&neighbours, probation, now)?;
     let migrated = has_migrated(&record, probation);
     faults.retain(|fault| may_go_back(service, &fault.key, migrated));
+    // Read even without a fault, so that a broken file is logged before it is needed.
+    let releases = releases::load(&cx.state, scope.name());
     if faults.is_empty() {
         return Ok(record);
     }
-    let releases = releases::load(&cx.state, scope.name());
     let Some(earlier) = releases.iter().rev().find(|release| release.id != record.release) else {
         return Ok(record);
     };
