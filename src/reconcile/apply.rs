@@ -12,9 +12,7 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{
-    Action, ContainerState, Lifetime, Sequence, ServiceKey, Step, Ties, stack_order, ties,
-};
+use crate::decide::plan::{Action, Lifetime, Sequence, ServiceKey, Step, Ties, stack_order, ties};
 use crate::decide::waves::{reachable, waves};
 use crate::docker::compose::{Existing, Scope};
 use crate::docker::engine::{Container, ContainerId, State};
@@ -146,11 +144,10 @@ fn acting_and_watched(work: &StackWork<'_>, verdicts: &Verdicts) -> BTreeSet<Str
     let mut names: BTreeSet<String> = work.acting.keys().map(|name| (*name).to_owned()).collect();
     for (name, declared) in work.services {
         let key = work.key(name);
-        let mut containers = observation.observed.containers.iter();
         let must_complete = dependencies.contains(name)
             && work.is_awaited(name)
             && declared.lifetime == Lifetime::OneShot
-            && containers.any(|c| c.belongs_to(&key) && c.state == ContainerState::Running);
+            && observation.observed.is_running(&key);
         let must_get_healthy = work.apply.sequence == Sequence::Forward
             && work.is_needed_healthy(name)
             && observation.is_starting(&key);

@@ -75,7 +75,8 @@ impl Action {
     }
 
     /// The step and its reason, to be quoted when the action is cancelled.
-    pub(super) fn wanted(&self) -> String {
+    #[must_use]
+    pub fn wanted(&self) -> String {
         format!("wanted: {} ({})", self.step.name(), self.reason.name())
     }
 

@@ -14,10 +14,9 @@ use super::types::{ContainerFact, ContainerState, Desired, Observed};
 
 /// Adjusts the actions of dependents to those of their parents. A running parent is not replaced if
 /// a dependent would lose a namespace and cannot be recreated.
-pub fn follow(judged: Vec<Action>, desired: &Desired, observed: &Observed) -> Vec<Action> {
+pub fn follow(mut judged: Vec<Action>, desired: &Desired, observed: &Observed) -> Vec<Action> {
     let ties = ties(desired);
     let propagation = Propagation { desired, ties: &ties, observed };
-    let mut judged = judged;
     // Each round cancels one replacement for good, so the loop ends.
     loop {
         let drafted = propagation.follow(judged.clone());
@@ -143,10 +142,8 @@ impl Propagation<'_> {
         let image = action.image.declared.as_ref().and_then(|name| self.observed.images.get(name));
         // `together` starts the stopped containers if the parent is not replaced after all.
         let stopped = |id: &&String| {
-            self.observed
-                .containers
-                .iter()
-                .any(|c| c.id == **id && c.state != ContainerState::Running)
+            let mut containers = self.observed.containers.iter();
+            containers.any(|c| c.id == **id && c.state != ContainerState::Running)
         };
         Action {
             step: Step::Recreate,

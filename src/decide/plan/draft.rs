@@ -22,12 +22,8 @@ pub fn own_actions(desired: &Desired, memory: &Memory, observed: &Observed) -> V
     let mut actions = Vec::new();
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
-            actions.push(action_for(
-                &ServiceKey::new(&stack.project, name),
-                service,
-                memory,
-                observed,
-            ));
+            let key = ServiceKey::new(&stack.project, name);
+            actions.push(action_for(&key, service, memory, observed));
         }
     }
     actions
@@ -48,19 +44,17 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             continue;
         }
         let all: Vec<_> = observed.containers_of(&key).collect();
-        if let Some(renamed) = desired.renamed.iter().find(|renamed| renamed.leaves(&key)) {
-            actions.push(leaving(renamed, &all));
-            continue;
-        }
-        let (step, detail) = match &desired.orphans {
-            Orphans::Remove => {
+        let renamed = desired.renamed.iter().find(|renamed| renamed.leaves(&key));
+        let (step, detail) = match (renamed, &desired.orphans) {
+            (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
+            (None, Orphans::Remove) => {
                 (Step::Remove, "no longer in any compose file of this project".to_owned())
             }
-            Orphans::Keep => (
+            (None, Orphans::Keep) => (
                 Step::Nothing,
                 "no longer in any compose file; kept, because remove_orphans is off".to_owned(),
             ),
-            Orphans::Doubt(why) => {
+            (None, Orphans::Doubt(why)) => {
                 (Step::Nothing, format!("kept, because somebody may declare it: {why}"))
             }
         };
@@ -69,7 +63,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             compose_service: container.compose_service.clone(),
             step,
             pull: false,
-            reason: Reason::Orphan,
+            reason: if renamed.is_some() { Reason::Config } else { Reason::Orphan },
             detail,
             image: ImagePair { running: Some(container.image_id.clone()), declared: None },
             containers: all.iter().map(|c| c.id.clone()).collect(),
@@ -78,8 +72,8 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
     actions
 }
 
-/// The removal of the old containers of a compose service whose project was renamed.
-fn leaving(renamed: &Renamed, all: &[&ContainerFact]) -> Action {
+/// Describes the removal of the old containers of a compose service whose project was renamed.
+fn describe_rename(renamed: &Renamed, all: &[&ContainerFact]) -> String {
     let mut volumes = BTreeSet::new();
     for mount in all.iter().flat_map(|container| &container.mounts) {
         if matches!(mount.source, MountSource::Volume(_) | MountSource::Anonymous(_)) {
@@ -92,15 +86,5 @@ fn leaving(renamed: &Renamed, all: &[&ContainerFact]) -> Action {
         let volumes: Vec<String> = volumes.into_iter().collect();
         detail.push_str(&format!("; what stays behind: {}", volumes.join(", ")));
     }
-    let running = all.first().map(|container| container.image_id.clone());
-    Action {
-        project: from.clone(),
-        compose_service: all.first().map(|c| c.compose_service.clone()).unwrap_or_default(),
-        step: Step::Remove,
-        pull: false,
-        reason: Reason::Config,
-        detail,
-        image: ImagePair { running, declared: None },
-        containers: all.iter().map(|container| container.id.clone()).collect(),
-    }
+    detail
 }

@@ -234,6 +234,12 @@ impl Observed {
             .collect()
     }
 
+    /// Returns true if a container of the compose service is running.
+    #[must_use]
+    pub fn is_running(&self, key: &ServiceKey) -> bool {
+        self.containers_of(key).any(|container| container.state == ContainerState::Running)
+    }
+
     /// Returns true if a container of the compose service is running or paused.
     pub(super) fn is_up(&self, key: &ServiceKey) -> bool {
         self.containers_of(key).any(ContainerFact::is_up)

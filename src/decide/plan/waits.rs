@@ -161,14 +161,23 @@ fn with_resolution(wait: &Wait, service: &str) -> String {
 }
 
 /// Defers a change, and heals the current release if it is down.
-fn await_window(action: Action, changes: bool, healing: Option<&Action>, until: &str) -> Action {
+fn await_window(
+    mut action: Action,
+    changes: bool,
+    healing: Option<&Action>,
+    until: &str,
+) -> Action {
     match healing {
         Some(healing) if changes => {
             let why = format!("deferred until {until}: {}", action.wanted_in_detail());
             Action { detail: format!("{}; {why}", healing.detail), ..healing.clone() }
         }
         Some(healing) => healing.clone(),
-        None if changes || action.step != Step::Nothing => deferred(action, until),
+        None if changes || action.step != Step::Nothing => {
+            action.detail = format!("until {until}; {}", action.wanted_in_detail());
+            action.cancel(Reason::Deferred);
+            action
+        }
         None => action,
     }
 }
@@ -220,10 +229,4 @@ pub fn is_change(action: &Action, desired: &Desired, memory: &Memory) -> bool {
         Step::Remove | Step::Signal => true,
         Step::Nothing => action.reason == Reason::Files,
     }
-}
-
-fn deferred(mut action: Action, until: &str) -> Action {
-    action.detail = format!("until {until}; {}", action.wanted_in_detail());
-    action.cancel(Reason::Deferred);
-    action
 }

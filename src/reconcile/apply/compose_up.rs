@@ -32,21 +32,42 @@ const RETRY_PAUSES: [Duration; 5] = [
 pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
     let past = work.apply.observation.record.service(&action.key());
     let declared = work.services.get(&action.compose_service);
-    let only_image = match (past, declared) {
-        (Some(past), Some(declared)) => {
-            past.definition_sha256 == declared.definition
-                && past.files == declared.files
-                && past.env_sha256 == declared.env
-        }
-        _ => true,
-    };
-    match (action.step, action.reason) {
-        // Each flag needs an `up` of its own, and these services must share one.
-        _ if work.is_created_together(&action.compose_service) => Existing::Replace,
-        // Scale up beside running containers. Unfinished ones have an unknown definition.
-        (Step::Start, _) if action.image.running.is_some() => Existing::Keep,
-        (_, Reason::Image) if only_image => Existing::Compare,
-        _ => Existing::Replace,
+    let only_image = past.zip(declared).is_none_or(|(past, declared)| {
+        past.definition_sha256 == declared.definition
+            && past.files == declared.files
+            && past.env_sha256 == declared.env
+    });
+    // Each flag needs an `up` of its own, and these services must share one.
+    if work.is_created_together(&action.compose_service) {
+        return Existing::Replace;
+    }
+    // Scale up beside running containers. Unfinished ones have an unknown definition.
+    if action.step == Step::Start && action.image.running.is_some() {
+        return Existing::Keep;
+    }
+    match action.reason {
+        Reason::Image if only_image => Existing::Compare,
+        Reason::Image
+        | Reason::Env
+        | Reason::Config
+        | Reason::Files
+        | Reason::Dependent
+        | Reason::Missing
+        | Reason::Stopped
+        | Reason::Unhealthy
+        | Reason::Orphan
+        | Reason::Settled
+        | Reason::Adopted
+        | Reason::Unknown
+        | Reason::Completed
+        | Reason::NeedsBuild
+        | Reason::Held
+        | Reason::Refused
+        | Reason::Observed
+        | Reason::Deferred
+        | Reason::Paused
+        | Reason::Quarantined
+        | Reason::Blocked => Existing::Replace,
     }
 }
 
@@ -115,9 +136,8 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
             continue;
         }
         let grace = work.stack.model().longest_stop(&[name]);
-        for container in
-            work.apply.observation.of(&work.key(name)).filter(|c| c.state == State::Running)
-        {
+        let key = work.key(name);
+        for container in work.apply.observation.of(&key).filter(|c| c.state == State::Running) {
             let engine = work.apply.clients.engine();
             let stopped = engine.and_then(|engine| Ok(engine.stop(&container.id, grace)?));
             if let Err(problem) = stopped {

@@ -219,20 +219,16 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     }
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     let (mut own, mut others) = (Vec::new(), Vec::new());
+    let mut scales: DependencyScales = dependencies.into_iter().map(|name| (name, 0)).collect();
     for container in &containers {
         if up.services.contains(&container.compose_service.as_str()) {
             own.push(container.name.as_str());
         }
-        if dependencies.contains(&container.compose_service) {
+        if let Some(count) = scales.get_mut(&container.compose_service) {
+            *count += 1;
             others.push(container.name.as_str());
         }
     }
-    let scales: DependencyScales = dependencies
-        .iter()
-        .map(|name| {
-            (name.clone(), containers.iter().filter(|c| c.compose_service == *name).count())
-        })
-        .collect();
     let keeps = up.existing == Existing::Keep || own.is_empty();
     if !keeps && !compose.leaves_others_alone(up, &scales, &own, &others)? {
         return compose.up(up);
@@ -250,11 +246,8 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
 /// and after a failure, because its error messages are better.
 fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Done, Problem> {
     let model = work.stack.model();
-    if up
-        .services
-        .iter()
-        .all(|name| !work.is_created_together(name) && model.is_simply_started(name))
-    {
+    let mut names = up.services.iter();
+    if names.all(|name| !work.is_created_together(name) && model.is_simply_started(name)) {
         let engine = work.apply.clients.engine()?;
         let containers = engine.containers(work.stack.project())?;
         let mut stopped = containers.iter().filter(|c| {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::docker::engine::{Container, Engine, EngineError, State};
-use crate::docker::temporary_name::{is_temporary, real_name};
+use crate::docker::temporary_name::real_name;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 
@@ -43,31 +43,31 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
         }
         other => other,
     };
-    for leftover in containers.iter().filter(|c| is_temporary(&c.name)) {
+    for leftover in containers {
+        let Some(name) = real_name(&leftover.name) else { continue };
         let original = containers.iter().find(|c| {
             c.id != leftover.id
                 && c.compose_service == leftover.compose_service
                 && c.number == leftover.number
         });
-        match (original, real_name(&leftover.name)) {
-            (Some(_), _) if leftover.state != State::Running => {
+        match original {
+            Some(_) if leftover.state != State::Running => {
                 log::info!("removing {}, left by a compose that did not finish", leftover.name);
                 tolerate_missing(engine.remove_by_force(&leftover.id))?;
             }
-            (Some(old), Some(name)) => {
+            Some(old) => {
                 log::info!("{} replaces {}: finishing what compose began", leftover.name, old.name);
                 tolerate_missing(engine.remove_by_force(&old.id))?;
                 tolerate_missing(engine.rename(&leftover.id, name))?;
             }
             // The container handed its name over to another one, and is about to be replaced.
-            (None, Some(name)) if containers.iter().any(|other| other.name == name) => {}
-            (None, Some(name)) => match engine.rename(&leftover.id, name) {
+            None if containers.iter().any(|other| other.name == name) => {}
+            None => match engine.rename(&leftover.id, name) {
                 Ok(()) => log::info!("{} is called {name} again", leftover.name),
                 // The name was handed over to a container of another project.
                 Err(EngineError::Refused { status: 409, .. }) => {}
                 failed => tolerate_missing(failed)?,
             },
-            (_, None) => {}
         }
     }
     Ok(all_known)

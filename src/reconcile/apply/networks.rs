@@ -52,9 +52,7 @@ impl Apply<'_> {
         for (stack, desired) in self.stacks.list.iter().zip(&self.desired.stacks) {
             let mut acting: BTreeSet<ServiceKey> =
                 todo.iter().filter(|action| action.makes()).map(Action::key).collect();
-            acting.retain(|key| {
-                key.project == desired.project && desired.services.contains_key(&key.service)
-            });
+            acting.retain(|key| desired.service(key).is_some());
             if acting.is_empty() {
                 continue;
             }

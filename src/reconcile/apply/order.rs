@@ -88,9 +88,7 @@ pub fn blocked_by_unhealthy(
         for (dependency, condition) in dependencies.into_iter().flatten() {
             let needed = ServiceKey::new(&action.project, dependency);
             if *condition == Condition::Healthy
-                && !actions
-                    .iter()
-                    .any(|other| other.belongs_to(&needed) && other.step != Step::Nothing)
+                && !actions.iter().any(|a| a.belongs_to(&needed) && a.step != Step::Nothing)
                 && running(observation, &needed).any(|c| StatusText::Unhealthy.is_in(&c.status))
             {
                 let message = format!("{name} waits for {dependency}, whose health check fails");

@@ -7,7 +7,6 @@ use super::claims::Claim;
 use super::lookup::{Candidate, Preflight, describe_container};
 use super::networks::pools;
 use crate::decide::plan::Step;
-use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::addresses::{Address, fixed};
 use crate::sys::http::Cidr;
@@ -18,28 +17,30 @@ pub(super) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     for (network, key, address) in fixed(candidate.model(), candidate.declared) {
+        let claim = Claim::Address(network.clone(), address.clone());
+        let holders = preflight.running()?.iter().filter(|other| claim.is_of(other));
+        // An address that a running container of the candidate has is known to be valid.
         if let Address::Ip(ip) = &address
-            && !has_already(preflight, candidate, &network, &address)?
+            && !holders.clone().any(|holder| candidate.owns(&holder.labels))
             && let Some(problem) = check_range(preflight, candidate, &network, &key, *ip)?
         {
             return Ok(Some(problem));
         }
-        if let Some(problem) = check_free(preflight, candidate, &network, &address)? {
-            return Ok(Some(problem));
+        for other in holders {
+            let is_freed = match candidate.owns(&other.labels) {
+                true => candidate.action.step == Step::Recreate,
+                false => {
+                    preflight.is_leaving(&other.id) || preflight.gives_up(&other.labels, &claim)
+                }
+            };
+            if !is_freed {
+                let owner = describe_container(&other.id, &other.labels);
+                let holder = format!("{} ({owner})", other.name);
+                return Ok(Some(taken(candidate.name(), &network, &address.to_string(), &holder)));
+            }
         }
     }
     Ok(None)
-}
-
-/// Returns true if a running container of the candidate has the address, which proves it valid.
-fn has_already(
-    preflight: &Preflight<'_>,
-    candidate: &Candidate<'_>,
-    network: &str,
-    address: &Address,
-) -> Result<bool, Problem> {
-    let mut own = preflight.running()?.iter().filter(|other| candidate.owns(&other.labels));
-    Ok(own.any(|own| own.networks.iter().any(|e| e.is_called(network) && address.is_of(e))))
 }
 
 /// Reports an address that lies outside its network, or that the network reserves.
@@ -74,36 +75,6 @@ fn check_range(
             "give it an address of the network, or the network a `subnet:` that has it",
         )
     }))
-}
-
-/// Reports a container that has the address and keeps it.
-fn check_free(
-    preflight: &Preflight<'_>,
-    candidate: &Candidate<'_>,
-    network: &str,
-    address: &Address,
-) -> Result<Option<Problem>, Problem> {
-    let claim = Claim::Address(network.to_owned(), address.clone());
-    let mut holders = preflight.running()?.iter().filter(|other| claim.is_of(other));
-    let stays = holders.find(|other| !will_free(preflight, candidate, other, &claim));
-    Ok(stays.map(|other| {
-        let holder = format!("{} ({})", other.name, describe_container(&other.id, &other.labels));
-        taken(candidate.name(), network, &address.to_string(), &holder)
-    }))
-}
-
-/// Returns true if `other` frees the address in time: it is removed, or replaced by the candidate
-/// or by a container with another address.
-fn will_free(
-    preflight: &Preflight<'_>,
-    candidate: &Candidate<'_>,
-    other: &Container,
-    claim: &Claim,
-) -> bool {
-    if candidate.owns(&other.labels) {
-        return candidate.action.step == Step::Recreate;
-    }
-    preflight.is_leaving(&other.id) || preflight.gives_up(&other.labels, claim)
 }
 
 fn taken(name: &str, network: &str, address: &str, holder: &str) -> Problem {

@@ -68,19 +68,21 @@ fn lacks(info: &Info, runtime: &str) -> bool {
 
 /// Devices of the container device interface, as in `nvidia.com/gpu=all`.
 fn cdi_devices(declared: &Value) -> BTreeSet<String> {
-    let mut devices = BTreeSet::new();
-    for device in declared["devices"].as_array().into_iter().flatten() {
-        let source = device["source"].as_str().or(device.as_str()).unwrap_or_default();
-        let name = plain(source.split(':').next().unwrap_or_default());
-        if !name.starts_with('/') && name.contains('=') {
-            devices.insert(name);
-        }
-    }
+    let mut devices: BTreeSet<String> = device_sources(declared).collect();
+    devices.retain(|name| !name.starts_with('/') && name.contains('='));
     for request in reserved(declared).filter(|request| request["driver"] == "cdi") {
         let ids = request["device_ids"].as_array().into_iter().flatten();
         devices.extend(ids.filter_map(Value::as_str).map(plain));
     }
     devices
+}
+
+/// Lists the host side of each entry of `devices`: a path or a CDI name.
+pub(super) fn device_sources(declared: &Value) -> impl Iterator<Item = String> {
+    declared["devices"].as_array().into_iter().flatten().map(|device| {
+        let source = device["source"].as_str().or(device.as_str()).unwrap_or_default();
+        plain(source.split(':').next().unwrap_or_default())
+    })
 }
 
 fn has_device(info: &Info, device: &str) -> bool {

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Blocked;
 use super::unset::Unset;
 use crate::decide::plan::{
-    Action, ContainerState, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits,
-    together,
+    Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits, together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::reconcile::images::Failed;
@@ -56,8 +55,7 @@ impl Obstacles<'_> {
     }
 
     /// Returns true if the action restores the current release.
-    #[must_use]
-    pub fn is_restored(&self, action: &Action) -> bool {
+    fn is_restored(&self, action: &Action) -> bool {
         let wait = self.restored.and_then(|waits| waits.get(&action.key()));
         wait.is_some_and(Wait::restores)
     }
@@ -96,13 +94,14 @@ impl Obstacles<'_> {
         observed: &Observed,
     ) -> bool {
         // The new container would run without its dependency, and the change would be blamed.
-        let stops = action.follows() && !self.is_restored(action) && runs(observed, &action.key());
+        let stops =
+            action.follows() && !self.is_restored(action) && observed.is_running(&action.key());
         let of_project = self.depends_on.get(&action.project);
         let dependencies = of_project.and_then(|all| all.get(&action.compose_service));
         dependencies.into_iter().flatten().any(|(name, condition)| {
             let dependency = ServiceKey::new(&action.project, name);
             let must_complete = *condition == Condition::Completed;
-            let is_needed = must_complete || stops && !runs(observed, &dependency);
+            let is_needed = must_complete || stops && !observed.is_running(&dependency);
             // A one-shot that failed has not completed, although it has no action now.
             let wait = self.restored.and_then(|waits| waits.get(&dependency));
             let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)));
@@ -233,10 +232,6 @@ pub fn replanned(
 
 fn find<'a>(actions: &'a [Action], key: &ServiceKey) -> Option<&'a Action> {
     actions.iter().find(|action| action.belongs_to(key))
-}
-
-fn runs(observed: &Observed, key: &ServiceKey) -> bool {
-    observed.containers.iter().any(|c| c.belongs_to(key) && c.state == ContainerState::Running)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use super::drivers::device_sources;
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::variables::plain;
@@ -12,9 +13,7 @@ use crate::reconcile::model::{inside, referred};
 /// Reports the first missing device or path.
 pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
     let name = candidate.name();
-    for device in candidate.declared["devices"].as_array().into_iter().flatten() {
-        let source = device["source"].as_str().or(device.as_str()).unwrap_or_default();
-        let path = plain(source.split(':').next().unwrap_or_default());
+    for path in device_sources(candidate.declared) {
         // Without a slash it is a device of the container device interface.
         if path.starts_with('/') && !Path::new(&path).exists() {
             let message = format!("{name} needs the device {path}, which this host does not have");

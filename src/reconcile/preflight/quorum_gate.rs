@@ -84,31 +84,21 @@ impl<'a> QuorumGate<'a> {
         if !actions.iter().any(|action| stops(action, observation)) {
             return Ok(());
         }
-        if self.judgement.borrow().is_none() {
-            let stopping = self.stopping(actions, observation)?;
-            let judgement = self.ask(&stopping)?;
+        let mut cached = self.judgement.borrow_mut();
+        if cached.is_none() {
+            let judgement = self.ask(&self.stopping(actions, observation)?)?;
             log::debug!("{}: gate: {judgement}", self.service.name.as_str());
-            self.judgement.replace(Some(judgement));
+            self.decision.set(match judgement {
+                Judgement::Open => Gate::Open,
+                Judgement::Bypassed { .. } => Gate::Bypassed,
+                Judgement::Refused { .. } => Gate::Refused,
+            });
+            *cached = Some(judgement);
         }
-        let refused = match &*self.judgement.borrow() {
-            Some(Judgement::Open) => {
-                self.decision.set(Gate::Open);
-                return Ok(());
-            }
-            Some(Judgement::Bypassed { .. }) => {
-                self.decision.set(Gate::Bypassed);
-                return Ok(());
-            }
-            Some(refused @ Judgement::Refused { .. }) => refused.to_string(),
-            None => return Ok(()),
-        };
-        self.decision.set(Gate::Refused);
+        let Some(refused @ Judgement::Refused { .. }) = &*cached else { return Ok(()) };
         for action in actions.iter_mut().filter(|action| stops(action, observation)) {
-            let wanted = format!("wanted: {} ({})", action.step.name(), action.reason.name());
-            action.detail = format!("quorum: {refused}; {wanted}");
-            action.step = Step::Nothing;
-            action.reason = Reason::Refused;
-            action.pull = false;
+            action.detail = format!("quorum: {refused}; {}", action.wanted());
+            (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
         }
         Ok(())
     }
@@ -261,15 +251,13 @@ impl<'a> QuorumGate<'a> {
 /// Returns true if an action would stop a running container that still has its network.
 #[must_use]
 pub fn stops(action: &Action, observation: &Observation) -> bool {
-    observation
-        .containers
-        .iter()
-        .any(|c| runs(c) && touches(action, c) && !is_cut_off(c, observation))
+    let mut running = observation.containers.iter().filter(|container| runs(container));
+    running.any(|container| touches(action, container) && !is_cut_off(container, observation))
 }
 
 /// Returns true if carrying out the action stops the container.
 fn touches(action: &Action, container: &Container) -> bool {
-    if !container.belongs_to(&action.key()) {
+    if container.project != action.project || container.compose_service != action.compose_service {
         return false;
     }
     match action.step {

@@ -100,7 +100,7 @@ pub fn new_data(
     let own: Vec<&Container> = observation.of(taker).collect();
     let mut found = Vec::new();
     for other in &observation.containers {
-        if matches!(other.state, State::Exited | State::Created) || other.key() == *taker {
+        if matches!(other.state, State::Exited | State::Created) || other.belongs_to(taker) {
             continue;
         }
         for claim in claimed(other, &own, stack.model(), wanted) {
@@ -122,13 +122,6 @@ fn still_written(
 ) -> Vec<Turn> {
     let mut turns = Vec::new();
     for action in actions.iter().filter(|a| !matches!(a.step, Step::Recreate | Step::Remove)) {
-        let resolution = match action.reason {
-            Reason::Orphan => "remove the container that nobody declares, or set `remove_orphans`",
-            reason if reason.puts_off() => FIX_THE_OTHER,
-            _ => {
-                "`docker rm -f` the container that has it: the next run makes it as it is declared"
-            }
-        };
         let giver = action.key();
         let theirs = declared(target, &giver);
         let given = new_data.iter().find(|(writer, claim)| {
@@ -137,12 +130,42 @@ fn still_written(
                     .is_some_and(|(stack, definition)| keeps(stack.model(), definition, claim))
         });
         if let Some((_, claim)) = given {
-            let (taker, what, stays) = (taker.clone(), claim.to_string(), Some(resolution));
+            let (taker, what) = (taker.clone(), claim.to_string());
+            let stays = Some(resolution(action.reason));
             let (taker_first, taker_waits) = (false, false);
             turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
         }
     }
     turns
+}
+
+/// Returns the advice for a handover whose giver keeps its containers for this reason.
+fn resolution(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Orphan => "remove the container that nobody declares, or set `remove_orphans`",
+        Reason::Blocked
+        | Reason::Deferred
+        | Reason::Held
+        | Reason::NeedsBuild
+        | Reason::Paused
+        | Reason::Quarantined
+        | Reason::Refused => FIX_THE_OTHER,
+        Reason::Image
+        | Reason::Env
+        | Reason::Config
+        | Reason::Files
+        | Reason::Dependent
+        | Reason::Missing
+        | Reason::Stopped
+        | Reason::Unhealthy
+        | Reason::Settled
+        | Reason::Adopted
+        | Reason::Unknown
+        | Reason::Completed
+        | Reason::Observed => {
+            "`docker rm -f` the container that has it: the next run makes it as it is declared"
+        }
+    }
 }
 
 /// Blocks the other half of each handover that is `stuck`. A giver keeps the resource until its
@@ -158,19 +181,13 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
             match (is_stuck(taker), is_stuck(giver) || stays.is_some()) {
                 (true, false) => {
                     let until = format!("{} can be made, which takes it over", taker.service);
-                    Some((
-                        giver,
-                        format!("{} keeps {what} until {until}", giver.service),
-                        resolution,
-                    ))
+                    let message = format!("{} keeps {what} until {until}", giver.service);
+                    Some((giver, message, resolution))
                 }
                 (false, true) => {
                     let first = format!("{} has and cannot give up yet", giver.service);
-                    Some((
-                        taker,
-                        format!("{} waits for {what}, which {first}", taker.service),
-                        resolution,
-                    ))
+                    let message = format!("{} waits for {what}, which {first}", taker.service);
+                    Some((taker, message, resolution))
                 }
                 (true, true) | (false, false) => None,
             }

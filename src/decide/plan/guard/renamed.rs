@@ -54,12 +54,8 @@ pub fn renamed_project(
     for name in services {
         let description = data_of(name, renamed, desired, observed);
         let description = description.unwrap_or_else(|| change.clone());
-        found.push(danger(
-            DangerKind::ProjectLeft,
-            from,
-            BTreeSet::from([name.clone()]),
-            description,
-        ));
+        let leaving = BTreeSet::from([name.clone()]);
+        found.push(danger(DangerKind::ProjectLeft, from, leaving, description));
     }
     found
 }
