@@ -17,7 +17,7 @@ use super::untrusted_text::{self, fold_lines};
 use crate::config::ConfigFile;
 use crate::decide::plan::{Reason, changed_keys_in};
 use crate::problem::Problem;
-use crate::reconcile::{Finding, Happened, inquire, pause_in_words, short};
+use crate::reconcile::{Incident, IncidentKind, find_incidents, pause_in_words, short};
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::state::{History, Hold, Pause, pause};
 use crate::sys::clock::{Clock, SystemClock};
@@ -63,7 +63,7 @@ struct ServiceState {
     /// Notes on compose services that were not created as git declares them.
     unlike: Vec<String>,
     /// The incidents that docker reports, or the problem with asking it.
-    found: Result<Vec<Finding>, Problem>,
+    found: Result<Vec<Incident>, Problem>,
     now: DateTime<Utc>,
 }
 
@@ -87,7 +87,7 @@ fn collect(usable: &UsableConfig, name: &str, signals: &Signals) -> Result<Servi
     let name = usable.config.service_here(name)?.name.to_string();
     let state = usable.state()?;
     let record = state.record(&name)?;
-    let found = inquire(&clients, &record);
+    let found = find_incidents(&clients, &record);
     let (history, paused) = (History::read(&state, &name)?, pause::active(&state, &name, now)?);
     let begun = record.attempts.values().flatten().filter(|(_, attempt)| !attempt.ended);
     let begun = begun.map(|(name, _)| name.clone()).collect();
@@ -166,7 +166,7 @@ fn push_state(service: &ServiceState, lines: &mut Vec<String>) {
 }
 
 /// Describes renew's part in an incident, if any: an interrupted change or a failed one.
-fn by_renew(finding: &Finding, service: &ServiceState) -> Option<&'static str> {
+fn by_renew(finding: &Incident, service: &ServiceState) -> Option<&'static str> {
     let name = &finding.compose_service;
     if service.begun.contains(name) {
         return Some("its change is unfinished, and the next run continues it");
@@ -178,9 +178,9 @@ fn by_renew(finding: &Finding, service: &ServiceState) -> Option<&'static str> {
 }
 
 /// Describes an incident, as in `web: exit 137, OOM`.
-fn describe_incident(finding: &Finding, now: DateTime<Utc>) -> String {
+fn describe_incident(finding: &Incident, now: DateTime<Utc>) -> String {
     let what = match finding.what {
-        Happened::Exited { code, oom, restarts, runs } => {
+        IncidentKind::Exited { code, oom, restarts, runs } => {
             let mut what = format!("exit {code}");
             if oom {
                 what.push_str(", OOM");
@@ -191,10 +191,10 @@ fn describe_incident(finding: &Finding, now: DateTime<Utc>) -> String {
             }
             what
         }
-        Happened::Stopped => "stopped by a person or a program".to_owned(),
-        Happened::Paused => "frozen by `docker pause`".to_owned(),
-        Happened::Unhealthy => "its health check fails".to_owned(),
-        Happened::Gone => "its container is gone".to_owned(),
+        IncidentKind::Stopped => "stopped by a person or a program".to_owned(),
+        IncidentKind::Paused => "frozen by `docker pause`".to_owned(),
+        IncidentKind::Unhealthy => "its health check fails".to_owned(),
+        IncidentKind::Gone => "its container is gone".to_owned(),
     };
     let at = finding.at.map(|at| format!(" ({}, {})", minute(at), ago(at, now)));
     format!("{}: {what}{}", finding.compose_service, at.unwrap_or_default())

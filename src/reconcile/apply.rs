@@ -249,7 +249,7 @@ fn subject(
     // The engine does not forget the restarts of a container that is restarted by hand.
     let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
     let key = work.key(name);
-    let ran_before = work.apply.observation.of(&key).filter(|container| {
+    let ran_before = work.apply.observation.containers_of(&key).filter(|container| {
         matches!(container.state, State::Running | State::Restarting)
             && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
     });

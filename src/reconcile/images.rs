@@ -10,4 +10,4 @@ use std::collections::BTreeMap;
 use crate::problem::Problem;
 
 /// The images that could not be had, and why.
-pub type Failed = BTreeMap<String, Problem>;
+pub type UnavailableImages = BTreeMap<String, Problem>;

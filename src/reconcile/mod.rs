@@ -42,7 +42,7 @@ mod verify;
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress};
 pub use images::disk_space::bytes;
-pub use observe::incidents::{Finding, Happened, inquire};
+pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub use operator::accept::{Accepted, accept};
 pub use operator::{retry, rollback};
 pub use pass::{PassRequest, Restart, Synced, plan, sync};

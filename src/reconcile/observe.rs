@@ -54,7 +54,7 @@ impl Observation {
     }
 
     /// The containers of one compose service.
-    pub fn of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
+    pub fn containers_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
         let mine = |c: &&Container| c.belongs_to(key);
         self.containers.iter().filter(mine).filter(|c| !is_temporary(&c.name))
     }
@@ -70,14 +70,14 @@ impl Observation {
     /// Whether one of them runs and has not passed its first health check yet.
     #[must_use]
     pub fn is_starting(&self, key: &ServiceKey) -> bool {
-        self.of(key)
+        self.containers_of(key)
             .any(|one| one.state == State::Running && StatusText::HealthStarting.is_in(&one.status))
     }
 
     /// Their ids.
     #[must_use]
     pub fn ids_of(&self, key: &ServiceKey) -> BTreeSet<String> {
-        self.of(key).map(|container| container.id.0.clone()).collect()
+        self.containers_of(key).map(|container| container.id.0.clone()).collect()
     }
 }
 
@@ -86,7 +86,7 @@ impl Observation {
 ///
 /// # Errors
 /// When the engine does not answer. A registry that does not is "unknown", never an error.
-pub fn look(
+pub fn observe(
     cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
@@ -110,7 +110,7 @@ pub fn look(
         let declared = desired.service(&container.key());
         declared.is_some_and(|one| one.definition == goal.definition_sha256)
             && joins
-                .of(container)
+                .for_container(container)
                 .is_ok_and(|joins| made_from(cx, stacks, container, &joins) == Definition::Foreign)
     };
     let (mut record, unproven) = interrupted::settle(record, &containers, &models, &files, is_else);
@@ -122,7 +122,7 @@ pub fn look(
             let state = state_of(host, container, &mut stopped)?;
             let joins = match state {
                 ContainerState::Absent => Vec::new(),
-                _ => joins.of(container)?,
+                _ => joins.for_container(container)?,
             };
             let definition = definition_of(cx, stacks, &record, container, &joins);
             let lost_networks = match state {

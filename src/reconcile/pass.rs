@@ -60,7 +60,7 @@ pub fn sync(host: &Clients<'_>, order: &PassRequest<'_>) -> Synced {
         Ok(Synced::ConfigMoved(_)) => &[],
         Err(problem) => std::slice::from_ref(problem),
     };
-    history::write_troubles(host, order.config, problems);
+    history::write_pass_problems(host, order.config, problems);
     synced.unwrap_or_else(|problem| Synced::Done(stopped(order, problem)))
 }
 

@@ -30,25 +30,25 @@ pub struct Deployment<'a> {
     /// What became of it.
     pub verdicts: &'a Verdicts,
     /// The world after it.
-    pub sight: &'a Observation,
+    pub observation: &'a Observation,
     /// The target commit.
     pub commit: &'a str,
     /// Whether all of the service is at the target now, and nothing of it waits.
     pub arrived: bool,
     /// Files that did not move to it.
-    pub held: &'a Unmoved,
+    pub unmoved: &'a Unmoved,
 }
 
 /// The record after a run. Equal to the old one when nothing happened.
 #[must_use]
-pub fn remember(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
+pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
-    let stopped = deployment.sight.record.stopped.clone();
+    let stopped = deployment.observation.record.stopped.clone();
     let mut record = Record { projects, attempts, stopped, ..old.clone() };
     for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
         let before = old.projects.get(&desired.project);
         let project = record.projects.entry(desired.project.clone()).or_default();
-        let existed = deployment.sight.record.projects.get(&desired.project);
+        let existed = deployment.observation.record.projects.get(&desired.project);
         for (name, hash) in &desired.topology {
             // A definition that changed was not applied: what exists is what was recorded.
             let existing = existed.and_then(|past| past.topology.get(name)).unwrap_or(hash);
@@ -59,7 +59,7 @@ pub fn remember(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -
             let key = ServiceKey::new(&desired.project, name);
             let fresh = one(deployment, stack, &key, service);
             if fresh.is_none() {
-                carry_over_attempt(&mut record, old, &key, deployment.sight);
+                carry_over_attempt(&mut record, old, &key, deployment.observation);
             }
             let project = record.projects.entry(desired.project.clone()).or_default();
             if let Some(mut now) = fresh.or_else(|| past.cloned()) {
@@ -73,11 +73,11 @@ pub fn remember(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -
         }
     }
     carry_over_leaving(&mut record, old, deployment);
-    remember_renamed(&mut record, old, deployment.desired, deployment.sight);
+    carry_over_renamed(&mut record, old, deployment.desired, deployment.observation);
     record.left = left(old, &record, deployment);
     if deployment.stacks.fallen_back.is_none() {
         record.paths = deployment.stacks.paths();
-        if !deployment.held.0.is_empty() {
+        if !deployment.unmoved.0.is_empty() {
             // What runs still uses them.
             record.paths.extend(old.paths.iter().cloned());
         }
@@ -100,7 +100,9 @@ fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment
     let leaving = deployment.actions.iter().filter(|action| {
         let reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
         let declared = deployment.desired.service(&action.key());
-        !reported && declared.is_none() && deployment.sight.of(&action.key()).next().is_some()
+        !reported
+            && declared.is_none()
+            && deployment.observation.containers_of(&action.key()).next().is_some()
     });
     for action in leaving {
         let key = action.key();
@@ -119,7 +121,8 @@ fn left(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
     for (project, past) in old.left.iter().chain(&old.projects) {
         for (name, one) in &past.services {
             let key = ServiceKey::new(project, name);
-            let is_there = !seen.contains(project) || deployment.sight.of(&key).next().is_some();
+            let is_there = !seen.contains(project)
+                || deployment.observation.containers_of(&key).next().is_some();
             if is_there && now.service(&key).is_none() {
                 let of_project = left.entry(project.clone()).or_default();
                 of_project.services.insert(name.clone(), one.clone());
@@ -136,8 +139,9 @@ fn carry_over_attempt(record: &mut Record, old: &Record, key: &ServiceKey, sight
         let attempts = record.attempts.entry(key.project.clone()).or_default();
         let mut attempt = Attempt { ended: true, ..attempt.clone() };
         if sight.unproven.contains(key) {
-            attempt.goal.labels = sight.of(key).filter_map(|c| c.config_hash.clone()).collect();
-            let made_from = sight.of(key).next().map(|c| c.image_id.0.clone());
+            attempt.goal.labels =
+                sight.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
+            let made_from = sight.containers_of(key).next().map(|c| c.image_id.0.clone());
             attempt.goal.image_id = made_from.unwrap_or_default();
         }
         attempts.insert(key.service.clone(), attempt);
@@ -152,7 +156,7 @@ fn one(
     declared: &DesiredService,
 ) -> Option<ServiceRecord> {
     let action = deployment.actions.iter().find(|a| a.belongs_to(key))?;
-    let past = deployment.sight.record.service(key);
+    let past = deployment.observation.record.service(key);
     let verdict = deployment.verdicts.get(key);
     if matches!(verdict, Some(Verdict::Bad(_))) {
         return None;
@@ -171,26 +175,31 @@ fn one(
         (Step::Remove, _) => Standing::Kept,
         (Step::Signal, _) if verdict.is_none() => return None,
         (Step::Signal, _) => Standing::Told,
-        _ if deployment.sight.unproven.contains(key) && verdict.is_none() => return None,
+        _ if deployment.observation.unproven.contains(key) && verdict.is_none() => return None,
         (_, Reason::Files) => Standing::Told,
         (_, reason) if reason.is_in_sync() || reason == Reason::Completed => Standing::Kept,
         _ => return None,
     };
     let mut now = current(deployment, stack, key, declared, past)?;
     now.apart = match (&standing, action.reason) {
-        (_, Reason::Adopted) if past.is_none() => {
-            networks::apart(&now.definition, &deployment.sight.of(key).collect::<Vec<_>>())
-        }
+        (_, Reason::Adopted) if past.is_none() => networks::apart(
+            &now.definition,
+            &deployment.observation.containers_of(key).collect::<Vec<_>>(),
+        ),
         (Standing::Applied, _) => BTreeSet::new(),
         (Standing::Kept | Standing::Told, _) => past.map(|p| p.apart.clone()).unwrap_or_default(),
     };
     Some(match (standing, past) {
         (Standing::Applied, _) | (Standing::Kept, None) => now,
-        (Standing::Kept, Some(past)) => keep(past, now, definition(deployment.sight, key)),
+        (Standing::Kept, Some(past)) => keep(past, now, definition(deployment.observation, key)),
         (Standing::Told, past) => {
             let (files, whole) = (now.files.clone(), now.whole);
             let past = past.cloned().unwrap_or_else(|| now.clone());
-            ServiceRecord { files, whole, ..keep(&past, now, definition(deployment.sight, key)) }
+            ServiceRecord {
+                files,
+                whole,
+                ..keep(&past, now, definition(deployment.observation, key))
+            }
         }
     })
 }
@@ -203,7 +212,8 @@ fn saw_files(
     action: &Action,
     declared: &DesiredService,
 ) -> bool {
-    let started = deployment.sight.ids_of(key).iter().all(|id| action.containers.contains(id));
+    let started =
+        deployment.observation.ids_of(key).iter().all(|id| action.containers.contains(id));
     declared.policy.files != FilesAction::Recreate && action.starts_again() && started
 }
 
@@ -276,15 +286,16 @@ fn current(
     declared: &DesiredService,
     past: Option<&ServiceRecord>,
 ) -> Option<ServiceRecord> {
-    let containers: Vec<_> = deployment.sight.of(key).collect();
+    let containers: Vec<_> = deployment.observation.containers_of(key).collect();
     let image_id = containers.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
     Some(ServiceRecord {
-        completed: deployment.sight.is_completed(key) && declared.lifetime == Lifetime::OneShot,
+        completed: deployment.observation.is_completed(key)
+            && declared.lifetime == Lifetime::OneShot,
         image_digests: digests(deployment, &image_id, past),
         image_id,
         containers: containers.iter().map(|c| c.id.0.clone()).collect(),
         labels: containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
-        ..made_from(stack, &key.service, declared, past, deployment.held)?
+        ..declared_record(stack, &key.service, declared, past, deployment.unmoved)?
     })
 }
 
@@ -295,7 +306,7 @@ fn digests(
     id: &str,
     past: Option<&ServiceRecord>,
 ) -> BTreeSet<String> {
-    let mut named = deployment.sight.observed.images.values();
+    let mut named = deployment.observation.observed.images.values();
     let named = named.find(|image| image.local_id.as_deref() == Some(id));
     let known = past.filter(|past| past.image_id == id).map(|past| &past.image_digests);
     match (named.map(|image| &image.digests), known) {
@@ -320,12 +331,12 @@ pub fn goal(
     let (stack, declared) = pairs
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
-    made_from(stack, name, declared, past, held)
+    declared_record(stack, name, declared, past, held)
 }
 
 /// A compose service as a stack declares it, with the files that it really sees. Who has its containers, and
 /// from which image, is not known yet.
-pub fn made_from(
+pub fn declared_record(
     stack: &Stack,
     name: &str,
     declared: &DesiredService,
@@ -353,10 +364,16 @@ pub fn made_from(
 
 /// Takes down what is in force under the old names for as long as the new ones are not, and forgets what has
 /// moved.
-pub fn remember_renamed(record: &mut Record, old: &Record, desired: &Desired, sight: &Observation) {
+pub fn carry_over_renamed(
+    record: &mut Record,
+    old: &Record,
+    desired: &Desired,
+    sight: &Observation,
+) {
     for renamed in &desired.renamed {
         let Renamed { from, to, services } = renamed;
-        let stays = |name: &String| sight.of(&ServiceKey::new(from, name)).next().is_some();
+        let stays =
+            |name: &String| sight.containers_of(&ServiceKey::new(from, name)).next().is_some();
         let is_missed = |name: &String| {
             desired.service(&ServiceKey::new(to, name)).is_some()
                 && record.service(&ServiceKey::new(to, name)).is_none()

@@ -61,7 +61,7 @@ pub struct ServiceReport {
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
-    pub seen: Option<Seen>,
+    pub remarks: Option<Remarks>,
 }
 
 /// The starting point of a run, from which the history explains its changes.
@@ -74,7 +74,7 @@ pub struct Baseline {
     /// Paths of the repository that the service uses.
     pub used: BTreeSet<String>,
     /// Files that compose read and git does not have.
-    pub beside: Vec<String>,
+    pub untracked: Vec<String>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
     /// Compose services of which more containers are declared than before.
@@ -83,7 +83,7 @@ pub struct Baseline {
 
 /// What is so, and changes nothing.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct Remarks {
     /// Images whose registries could not be asked, and why.
     pub unasked: Vec<(String, LookupFailure)>,
     /// Who runs and is not active, since its profile is off.
@@ -182,7 +182,7 @@ impl ServiceReport {
             baseline: Baseline::default(),
             tried: Vec::new(),
             evidence: Vec::new(),
-            seen: None,
+            remarks: None,
         }
     }
 
@@ -216,18 +216,18 @@ impl ServiceReport {
             baseline,
             tried,
             evidence,
-            seen,
+            remarks: seen,
         } = self;
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Baseline { from, commit, used, beside, images, grown } = baseline;
+        let Baseline { from, commit, used, untracked: beside, images, grown } = baseline;
         let say_all = |actions: Vec<Action>| actions.into_iter().map(say).collect();
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
-        let seen = seen.map(|Seen { unasked, inactive, exposures }| {
+        let seen = seen.map(|Remarks { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, LookupFailure { why, resolution })| {
                 (hide(&image), LookupFailure { why: hide(&why), resolution })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
-            Seen { unasked: unasked.collect(), inactive, exposures }
+            Remarks { unasked: unasked.collect(), inactive, exposures }
         });
         let tried = say_all(tried);
         ServiceReport {
@@ -237,10 +237,10 @@ impl ServiceReport {
             error: error.map(Problem::without_secrets),
             actions: say_all(actions),
             notes: notes.iter().map(|note| hide(note)).collect(),
-            baseline: Baseline { from, commit, used, beside, images, grown },
+            baseline: Baseline { from, commit, used, untracked: beside, images, grown },
             tried,
             evidence,
-            seen,
+            remarks: seen,
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::reconcile::model::ports::published;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::sharing::Joins;
-use crate::reconcile::record::made_from;
+use crate::reconcile::record::declared_record;
 use crate::reconcile::source::target::may_deploy;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
@@ -36,7 +36,7 @@ const COMMITS_MAX: usize = 6;
 ///
 /// # Errors
 /// When the engine does not answer, or we are asked to stop.
-pub fn meet(
+pub fn take_over(
     cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
@@ -110,7 +110,7 @@ fn strangers(
         let containers: Vec<Container> = mine.cloned().collect();
         let Some(container) = containers.first() else { continue };
         let Some(first) = engine.inspect(&container.id)? else { continue };
-        let joins = joins.of(container)?;
+        let joins = joins.for_container(container)?;
         strangers.push(Stranger { name: name.clone(), first, joins, containers });
     }
     Ok(strangers)
@@ -251,13 +251,14 @@ impl FirstSight<'_> {
         // What is mounted is as the working tree has it.
         let before = self.others.first().and_then(|one| {
             let declared = one.declared.services.get(&stranger.name)?;
-            made_from(&one.stack, &stranger.name, declared, None, &Unmoved::default())
+            declared_record(&one.stack, &stranger.name, declared, None, &Unmoved::default())
         });
         let none = Unmoved::default();
         // What was made in another folder mounts nothing of this working tree.
         let is_here = stranger.is_of(&self.target.stack.folder(self.cx.git.top()));
         let held = if is_target && is_here { &self.held } else { &none };
-        let Some(made) = made_from(&origin.stack, &stranger.name, declared, before.as_ref(), held)
+        let Some(made) =
+            declared_record(&origin.stack, &stranger.name, declared, before.as_ref(), held)
         else {
             return Ok(None);
         };

@@ -137,7 +137,9 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
         }
         let grace = work.stack.model().longest_stop(&[name]);
         let key = work.key(name);
-        for container in work.apply.observation.of(&key).filter(|c| c.state == State::Running) {
+        for container in
+            work.apply.observation.containers_of(&key).filter(|c| c.state == State::Running)
+        {
             let engine = work.apply.clients.engine();
             let stopped = engine.and_then(|engine| Ok(engine.stop(&container.id, grace)?));
             if let Err(problem) = stopped {
@@ -159,8 +161,8 @@ fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
             continue;
         }
         let Some(wanted) = model.service(&taker.service) else { continue };
-        let own: Vec<&Container> = work.apply.observation.of(taker).collect();
-        for old in work.apply.observation.of(giver) {
+        let own: Vec<&Container> = work.apply.observation.containers_of(taker).collect();
+        for old in work.apply.observation.containers_of(giver) {
             let claims = claimed(old, &own, model, wanted);
             // The container may have been replaced by now.
             let Some(current) = engine.inspect(&old.id)?.filter(|_| !claims.is_empty()) else {

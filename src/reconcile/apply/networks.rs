@@ -58,7 +58,7 @@ impl Apply<'_> {
             }
             let mut leaving: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
             for key in &acting {
-                leaving.insert(&key.service, self.observation.of(key).collect());
+                leaving.insert(&key.service, self.observation.containers_of(key).collect());
             }
             let mut networks = Vec::new();
             for (name, real) in changed_networks(desired, &self.observation.record) {

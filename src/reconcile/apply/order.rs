@@ -105,5 +105,5 @@ fn running<'o>(
     observation: &'o Observation,
     key: &'o ServiceKey,
 ) -> impl Iterator<Item = &'o Container> {
-    observation.of(key).filter(|container| container.state == State::Running)
+    observation.containers_of(key).filter(|container| container.state == State::Running)
 }

@@ -26,7 +26,7 @@ pub(super) fn is_in_the_way(apply: &Apply<'_>, leaving: &Action, actions: &[Acti
     }
     for taker in actions.iter().filter(|action| action.makes()).map(Action::key) {
         let Some((stack, declared)) = declared(&apply.stacks.list, &taker) else { continue };
-        let own: Vec<&Container> = apply.observation.of(&taker).collect();
+        let own: Vec<&Container> = apply.observation.containers_of(&taker).collect();
         for container in &apply.observation.containers {
             if leaving.containers.contains(&container.id.0)
                 && !claimed(container, &own, stack.model(), declared).is_empty()

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::Failed;
+use super::UnavailableImages;
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -71,12 +71,12 @@ pub fn name_the_disk(host: &Clients<'_>, image: &str, problem: Problem) -> Probl
 /// Planned pulls that would fail: for want of room, or of an image that this host may have and can run. For
 /// a person all sizes are asked for anyway, which tell for what processors the images are.
 #[must_use]
-pub fn lacking(
+pub fn failing_pulls(
     host: &Clients<'_>,
     actions: &[Action],
     floor_bytes: u64,
     for_a_person: bool,
-) -> Failed {
+) -> UnavailableImages {
     let pulls = actions.iter().filter(|action| action.pull);
     let images: BTreeSet<&String> = pulls.filter_map(|a| a.image.declared.as_ref()).collect();
     let lacks = |image: &String| {

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::Failed;
-use super::retain::let_go;
+use super::UnavailableImages;
+use super::retain::remove_unneeded;
 use crate::config::Service;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Engine, EngineError, Image, ImageId};
@@ -16,23 +16,23 @@ use crate::reconcile::observe::Observation;
 use crate::state::{Images, Record};
 
 /// The images that are here before a pull: none of them was brought by it.
-pub struct Here(Option<BTreeSet<ImageId>>);
+pub struct ImagesBeforePull(Option<BTreeSet<ImageId>>);
 
-impl Here {
+impl ImagesBeforePull {
     /// Looks. Where images are not to be removed, or the engine does not say, nothing that is pulled
     /// will count as ours.
     #[must_use]
-    pub fn look(host: &Clients<'_>, service: &Service) -> Here {
+    pub fn list(host: &Clients<'_>, service: &Service) -> ImagesBeforePull {
         let asked = service.prune_images.then(|| host.engine().ok()?.image_ids().ok());
-        Here(asked.flatten())
+        ImagesBeforePull(asked.flatten())
     }
 
     /// Notes what pulls have brought. `actions` are those they were made for.
-    pub fn note(
+    pub fn record_pulled(
         &self,
         images: &mut Images,
         actions: &[Action],
-        failed: &Failed,
+        failed: &UnavailableImages,
         after: &Observation,
     ) {
         let Some(before) = &self.0 else { return };
@@ -57,7 +57,7 @@ pub fn supersede(
 ) {
     let n_kept = service.keep_releases.saturating_sub(1);
     let news = record.images.supersede(&before.projects, &record.projects, n_kept);
-    let_go(cx, record, sight);
+    remove_unneeded(cx, record, sight);
     if news {
         prune(cx, service, record, sight);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Failed;
+use super::UnavailableImages;
 use super::disk_space::{name_the_disk, room_for};
 use crate::decide::plan::Action;
 use crate::docker::engine::{PullProgress, pull_image};
@@ -13,7 +13,7 @@ use crate::reconcile::clients::Clients;
 
 /// How far a pull may go.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct PullLimits {
     /// It is given up when it stands still for this long.
     pub stall: Duration,
     /// It does not begin when less than this would be left on docker's disk.
@@ -21,7 +21,12 @@ pub struct Limits {
 }
 
 /// Pulls every image that the actions want, but for those that have `failed` already.
-pub fn pull(host: &Clients<'_>, actions: &[Action], mut failed: Failed, limits: Limits) -> Failed {
+pub fn pull(
+    host: &Clients<'_>,
+    actions: &[Action],
+    mut failed: UnavailableImages,
+    limits: PullLimits,
+) -> UnavailableImages {
     let wanted: BTreeSet<&String> = actions
         .iter()
         .filter(|action| action.pull)

@@ -13,7 +13,7 @@ use crate::reconcile::observe::Observation;
 use crate::state::Record;
 
 /// Names of containers by the id of the image that each holds.
-pub type Holders = BTreeMap<String, String>;
+pub type Retainers = BTreeMap<String, String>;
 
 /// What will hold the images in force of those that get another one or go.
 #[must_use]
@@ -21,8 +21,8 @@ pub fn outgoing<'a>(
     record: &Record,
     changes: impl Iterator<Item = &'a Action>,
     sight: &Observation,
-) -> Holders {
-    let mut holders = Holders::new();
+) -> Retainers {
+    let mut holders = Retainers::new();
     for action in changes.filter(|action| action.makes() || action.step == Step::Remove) {
         let past = record.service(&action.key());
         let Some(id) = past.map(|past| &past.image_id).filter(|id| !id.is_empty()) else {
@@ -45,7 +45,7 @@ pub fn outgoing<'a>(
 /// Makes holders. Returns the images for which there is none now. That is no reason to leave the
 /// change: an undo then needs the registry.
 #[must_use]
-pub fn hold(engine: &Engine, holders: &Holders) -> Vec<String> {
+pub fn create(engine: &Engine, holders: &Retainers) -> Vec<String> {
     let is_made = |id: &str, name: &str| {
         make(engine, id, name).unwrap_or_else(|error| {
             log::debug!("cannot keep image {id} from being pruned: {error}");
@@ -68,7 +68,7 @@ fn make(engine: &Engine, id: &str, name: &str) -> Result<bool, EngineError> {
 
 /// Lets go of what nobody may go back to any more, and of what is in use again. What cannot be removed
 /// now is tried again after the next run.
-pub fn let_go(cx: &Context<'_>, record: &mut Record, sight: &Observation) {
+pub fn remove_unneeded(cx: &Context<'_>, record: &mut Record, sight: &Observation) {
     if record.images.retained.is_empty() {
         return;
     }
@@ -88,7 +88,7 @@ pub fn let_go(cx: &Context<'_>, record: &mut Record, sight: &Observation) {
 }
 
 /// The holders of images that are not kept, or that containers of the service itself hold.
-fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Holders {
+fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Retainers {
     let kept: BTreeSet<&str> =
         record.image_pairs().map(|(_, id)| id).chain(record.images.kept()).collect();
     let needed = |id: &str| kept.contains(id) && !used.contains(id);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::engine_outage::{SETTLING, was_there_since};
+use super::engine_outage::{SETTLING, is_up_since};
 use super::incidents::was_stopped;
 use crate::decide::plan::{ContainerState, Desired, DesiredService, Heal, ServiceKey};
 use crate::docker::engine::{
@@ -123,7 +123,7 @@ pub fn looping<'c>(
     }
     // An engine that has just started starts all at once, and they have to find each other first.
     let now = host.clock.now();
-    if !found.is_empty() && !was_there_since(host.engine()?, now - SETTLING, now)? {
+    if !found.is_empty() && !is_up_since(host.engine()?, now - SETTLING, now)? {
         found.clear();
     }
     let mut loops = Vec::new();

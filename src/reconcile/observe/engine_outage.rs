@@ -13,19 +13,19 @@ use crate::sys::http::OpenConnection;
 pub const SETTLING: TimeDelta = TimeDelta::minutes(2);
 
 /// The engine while something is changed.
-pub struct Witness {
+pub struct OutageWatch {
     /// It breaks when the engine ends. Nothing where it could not be had: then it proves nothing.
     line: Option<OpenConnection>,
 }
 
-impl Witness {
+impl OutageWatch {
     /// Looks at the engine from now on.
     ///
     /// # Errors
     /// When it cannot be reached.
-    pub fn call(host: &Clients<'_>) -> Result<Witness, Problem> {
+    pub fn start(host: &Clients<'_>) -> Result<OutageWatch, Problem> {
         let line = host.engine()?.watch_liveness();
-        Ok(Witness { line: line.inspect_err(|error| log::debug!("{error}")).ok() })
+        Ok(OutageWatch { line: line.inspect_err(|error| log::debug!("{error}")).ok() })
     }
 
     /// Why nothing counts that was seen since, if the engine has gone meanwhile, or is about to. An
@@ -33,7 +33,7 @@ impl Witness {
     /// (moby `cmd/dockerd/daemon.go`): hence the new call, and hence it comes first. Where systemd holds
     /// the socket, the next engine answers it.
     #[must_use]
-    pub fn gone(&self, host: &Clients<'_>) -> Option<Problem> {
+    pub fn outage(&self, host: &Clients<'_>) -> Option<Problem> {
         match host.connect_engine() {
             Err(problem) if problem.trouble == Trouble::Interrupted => None,
             Err(problem) => Some(problem),
@@ -50,7 +50,7 @@ impl Witness {
 
 /// Whether a problem is that the engine could not be asked.
 #[must_use]
-pub fn is_silence(problem: &Problem) -> bool {
+pub fn is_unreachable(problem: &Problem) -> bool {
     matches!(problem.cause, Cause::Engine | Cause::EngineNotRunning)
 }
 
@@ -61,7 +61,7 @@ pub fn is_silence(problem: &Problem) -> bool {
 ///
 /// # Errors
 /// When the engine does not answer.
-pub fn was_there_since(
+pub fn is_up_since(
     engine: &Engine,
     at: DateTime<Utc>,
     now: DateTime<Utc>,

@@ -17,18 +17,18 @@ const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(5);
 
 /// A compose service that does not run as it should, or did not for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct Incident {
     /// Its name.
     pub compose_service: String,
     /// What happened.
-    pub what: Happened,
+    pub what: IncidentKind,
     /// When, if that is known.
     pub at: Option<DateTime<Utc>>,
 }
 
 /// What happened to a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Happened {
+pub enum IncidentKind {
     /// It ended by itself.
     Exited {
         /// Its exit code.
@@ -54,7 +54,7 @@ pub enum Happened {
 ///
 /// # Errors
 /// When the engine does not answer.
-pub fn inquire(host: &Clients<'_>, record: &Record) -> Result<Vec<Finding>, Problem> {
+pub fn find_incidents(host: &Clients<'_>, record: &Record) -> Result<Vec<Incident>, Problem> {
     let mut findings = Vec::new();
     for (project, past) in &record.projects {
         let containers = host.engine()?.containers(project)?;
@@ -62,9 +62,9 @@ pub fn inquire(host: &Clients<'_>, record: &Record) -> Result<Vec<Finding>, Prob
             let own: Vec<&Container> =
                 containers.iter().filter(|one| one.compose_service == *name).collect();
             if own.is_empty() && is_expected(known) {
-                findings.push(Finding {
+                findings.push(Incident {
                     compose_service: name.clone(),
-                    what: Happened::Gone,
+                    what: IncidentKind::Gone,
                     at: None,
                 });
             }
@@ -82,22 +82,22 @@ fn is_expected(known: &ServiceRecord) -> bool {
     known.replicas > 0 && known.containers != BTreeSet::new()
 }
 
-fn judge(host: &Clients<'_>, name: &str, seen: &Inspected) -> Result<Option<Finding>, Problem> {
-    let found = |what, at| Some(Finding { compose_service: name.to_owned(), what, at });
-    let exited = |runs| Happened::Exited {
+fn judge(host: &Clients<'_>, name: &str, seen: &Inspected) -> Result<Option<Incident>, Problem> {
+    let found = |what, at| Some(Incident { compose_service: name.to_owned(), what, at });
+    let exited = |runs| IncidentKind::Exited {
         code: seen.exit_code,
         oom: seen.oom_killed,
         restarts: seen.restart_count,
         runs,
     };
     Ok(match &seen.state {
-        State::Paused => found(Happened::Paused, None),
+        State::Paused => found(IncidentKind::Paused, None),
         State::Exited | State::Dead if was_stopped(host, seen)? => {
-            found(Happened::Stopped, seen.finished_at)
+            found(IncidentKind::Stopped, seen.finished_at)
         }
         State::Exited | State::Dead if is_done(seen) => None,
         State::Exited | State::Dead | State::Restarting => found(exited(false), seen.finished_at),
-        State::Running if is_unhealthy(seen) => found(Happened::Unhealthy, None),
+        State::Running if is_unhealthy(seen) => found(IncidentKind::Unhealthy, None),
         State::Running if seen.restart_count > 0 => found(exited(true), seen.finished_at),
         _ => None,
     })

@@ -31,7 +31,7 @@ impl<'a> Joins<'a> {
     ///
     /// # Errors
     /// When the engine does not answer.
-    pub fn of(&mut self, container: &Container) -> Result<Vec<Join>, Problem> {
+    pub fn for_container(&mut self, container: &Container) -> Result<Vec<Join>, Problem> {
         let stacks = self.desired.stacks.iter().filter(|stack| stack.project == container.project);
         let declared = stacks.filter_map(|stack| stack.services.get(&container.compose_service));
         let shares = |service: &&DesiredService| {

@@ -13,7 +13,7 @@ pub(super) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let ServiceKey { project, service: name } = &candidate.key;
-    let is_known = preflight.observation.of(&candidate.key).next().is_some()
+    let is_known = preflight.observation.containers_of(&candidate.key).next().is_some()
         || preflight.observation.record.service(&candidate.key).is_some();
     let data = writes(candidate.model(), candidate.declared);
     if is_known || data.is_empty() {

@@ -15,7 +15,9 @@ pub(super) fn check(
     let wanted = match candidate.declared["container_name"].as_str() {
         Some(fixed) => plain(fixed),
         // Compose chooses the numbers of further containers itself.
-        None if preflight.observation.of(&candidate.key).next().is_some() => return Ok(None),
+        None if preflight.observation.containers_of(&candidate.key).next().is_some() => {
+            return Ok(None);
+        }
         None => format!("{}-{}-1", candidate.key.project, candidate.key.service),
     };
     let id = ContainerId(wanted.clone());

@@ -9,14 +9,14 @@ use crate::decide::plan::{
     Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits, together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::reconcile::images::Failed;
+use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
 
 /// Everything that can keep an action from being carried out.
 pub struct Obstacles<'a> {
     /// Images that are not available.
-    pub failed: &'a Failed,
+    pub failed: &'a UnavailableImages,
     /// Compose services that failed the preflight.
     pub blocked: &'a Blocked,
     /// Compose services that failed earlier and wait for their back-off.
@@ -209,7 +209,7 @@ fn can_start_early(action: &Action, unmoved: &Unmoved, desired: &Desired) -> boo
 pub fn replanned(
     planned: &[Action],
     mut fresh: Vec<Action>,
-    failed: &Failed,
+    failed: &UnavailableImages,
     healed: &[Action],
 ) -> Vec<Action> {
     for action in &mut fresh {

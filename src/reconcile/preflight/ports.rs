@@ -40,7 +40,7 @@ pub(super) fn check(
 /// Counts the containers to create. Each needs its own port.
 fn count_new(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> usize {
     let stay = match candidate.action.step {
-        Step::Start => preflight.observation.of(&candidate.key).count(),
+        Step::Start => preflight.observation.containers_of(&candidate.key).count(),
         _ => 0,
     };
     let wanted = candidate.model().replicas(candidate.declared);

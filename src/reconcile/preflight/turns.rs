@@ -64,12 +64,12 @@ pub fn turns(
         }
         let wanted = declared(if taker_waits { target } else { stacks }, &taker);
         let Some((stack, wanted)) = wanted else { continue };
-        let own: Vec<&Container> = observation.of(&taker).collect();
+        let own: Vec<&Container> = observation.containers_of(&taker).collect();
         let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
         for giver in others.filter(|giver| *giver != taker) {
             let Some((giver_stack, definition)) = declared(stacks, &giver) else { continue };
             let given = observation
-                .of(&giver)
+                .containers_of(&giver)
                 .flat_map(|container| claimed(container, &own, stack.model(), wanted))
                 .find(|claim| !keeps(giver_stack.model(), definition, claim));
             if let Some(claim) = given {
@@ -97,7 +97,7 @@ pub fn new_data(
     let past = observation.record.service(taker);
     let wrote = past.map(|past| writes(Model::new(&past.definition), &past.definition["service"]));
     let wrote = wrote.unwrap_or_default();
-    let own: Vec<&Container> = observation.of(taker).collect();
+    let own: Vec<&Container> = observation.containers_of(taker).collect();
     let mut found = Vec::new();
     for other in &observation.containers {
         if matches!(other.state, State::Exited | State::Created) || other.belongs_to(taker) {

@@ -19,7 +19,7 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
                 by_commit = true;
                 continue;
             }
-            None => outside(&baseline.beside),
+            None => outside(&baseline.untracked),
         };
         if !others.contains(&other) {
             others.push(other);
@@ -131,7 +131,8 @@ mod tests {
             (tried(Reason::Missing, false, "", "web:1"), true, false, "healed: web had no"),
             (tried(Reason::Files, false, "", "web:1"), true, true, ""),
         ] {
-            let mut baseline = Baseline { beside: vec![".env".to_owned()], ..Baseline::default() };
+            let mut baseline =
+                Baseline { untracked: vec![".env".to_owned()], ..Baseline::default() };
             baseline.images.insert(action.key(), "web:1".to_owned());
             let told = format!("{action:?} {moved}");
             let (found, others) = causes(&[action], &baseline, moved);

@@ -48,7 +48,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         history.add(entry(cx, report, &standing, result, began), judged);
     }
     history.end(standing, judged);
-    if let Some(seen) = &report.seen {
+    if let Some(seen) = &report.remarks {
         let unasked = seen.unasked.iter().map(|(image, unknown)| UncheckedImage {
             image: image.clone(),
             why: unknown.why.clone(),
@@ -68,7 +68,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
 }
 
 /// Writes down what is wrong with a pass as a whole.
-pub fn write_troubles(host: &Clients<'_>, config: &Config, problems: &[Problem]) {
+pub fn write_pass_problems(host: &Clients<'_>, config: &Config, problems: &[Problem]) {
     let state = StateDir::at(&config.state_dir);
     if !state.root().exists() || state.check().is_err() {
         return;

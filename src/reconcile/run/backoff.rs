@@ -9,7 +9,7 @@ use super::scope::RunScope;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::key_text::KeyText;
 use crate::problem::{Owner, Problem, Retry, Trouble};
-use crate::reconcile::images::Failed;
+use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::verify::Verdict;
@@ -19,9 +19,9 @@ use crate::sys::sha256::sha256;
 /// The images that a run does not pull because they failed before.
 pub(super) struct SkippedImages {
     /// All of them, each with its latest problem.
-    pub all: Failed,
+    pub all: UnavailableImages,
     /// The images among them of which the registry has said nothing new.
-    pub in_backoff: Failed,
+    pub in_backoff: UnavailableImages,
 }
 
 /// Finds the pulls of `actions` whose back-off has not ended.
@@ -31,7 +31,7 @@ pub(super) fn skipped_images(
     actions: &[Action],
     observation: &Observation,
 ) -> SkippedImages {
-    let mut in_backoff = Failed::new();
+    let mut in_backoff = UnavailableImages::new();
     for action in actions.iter().filter(|action| action.pull && !scope.is_rollback) {
         if let Some(image) = &action.image.declared
             && let Some(delay) = record.delays.find("", image)
@@ -79,7 +79,7 @@ pub(super) fn delayed_services(
 pub(super) fn notes(
     scope: RunScope<'_>,
     record: &Record,
-    images: &Failed,
+    images: &UnavailableImages,
     services: &Blocked,
 ) -> Vec<String> {
     let images = images.keys().filter_map(|image| record.delays.find("", image));
@@ -135,8 +135,11 @@ pub(super) fn after_run(
 
 /// Removes from `before` the images that their registry `now` refuses for another cause, and
 /// returns them with that cause.
-fn overtaken(before: &mut Failed, now: impl Fn(&str) -> Option<Problem>) -> Failed {
-    let mut changed = Failed::new();
+fn overtaken(
+    before: &mut UnavailableImages,
+    now: impl Fn(&str) -> Option<Problem>,
+) -> UnavailableImages {
+    let mut changed = UnavailableImages::new();
     for (image, old) in before.iter() {
         if old.cause.retry() == Retry::OnAnswer
             && let Some(new) = now(image)
@@ -213,7 +216,7 @@ fn tried_hash(tried: Option<Tried<'_>>, image_id: Option<&str>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Failed, Tried, overtaken, tried_hash};
+    use super::{Tried, UnavailableImages, overtaken, tried_hash};
     use crate::problem::{Cause, Problem};
 
     #[test]
@@ -229,7 +232,7 @@ mod tests {
     #[test]
     fn what_a_registry_says_now_counts_more_than_what_failed_before() {
         let problem = |reason, message: &str| Problem::engine(reason, message, "wait");
-        let mut before = Failed::new();
+        let mut before = UnavailableImages::new();
         for image in ["gone:1", "down:1", "known:1"] {
             before.insert(image.to_owned(), problem(Cause::PullNetwork, "as it was"));
         }

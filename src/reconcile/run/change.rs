@@ -12,14 +12,14 @@ use super::{evidence, release};
 use crate::decide::plan::{Action, Sequence, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::apply::{Apply, Tree};
-use crate::reconcile::images::retain::{self, Holders};
-use crate::reconcile::observe::engine_outage::Witness;
+use crate::reconcile::images::retain::{self, Retainers};
+use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::Verdicts;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
-/// judged. Returns no witness if there is nothing to apply or verify.
+/// judged. Returns no outage_watch if there is nothing to apply or verify.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or the engine does not answer.
@@ -27,14 +27,14 @@ pub(super) fn prepare(
     scope: RunScope<'_>,
     plan: &Plan<'_>,
     todo: &Todo<'_>,
-) -> Result<Option<Witness>, Problem> {
+) -> Result<Option<OutageWatch>, Problem> {
     if todo.actions.iter().any(Action::makes) {
         plan.gate.listen_before()?;
     }
     if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
         return Ok(None);
     }
-    Witness::call(scope.cx.clients).map(Some)
+    OutageWatch::start(scope.cx.clients).map(Some)
 }
 
 /// Carries out actions and observes the result. If the attempt cannot be stored first, it only
@@ -66,7 +66,7 @@ pub(super) fn apply(
     // Images are retained while compose starts: until it removes a container, that container
     // protects its image.
     let (postponed, not_retained) = thread::scope(|threads| {
-        let retain = || retain::hold(engine, &outgoing);
+        let retain = || retain::create(engine, &outgoing);
         let thread = thread::Builder::new().spawn_scoped(threads, retain).map_err(|_| retain());
         if let Err(problem) = remove_networks(scope, plan, record, &todo) {
             todo.actions.retain(|action| !action.makes());
@@ -99,12 +99,12 @@ fn store_attempt(
     record: &mut LockedRecord<'_>,
     todo: &mut Todo<'_>,
     report: &mut ServiceReport,
-) -> Holders {
+) -> Retainers {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
     let mut begun =
         attempt::begin(record, &todo.actions, stacks, desired, observation, todo.unmoved);
-    let mut outgoing = Holders::new();
+    let mut outgoing = Retainers::new();
     if !scope.is_rollback {
         let comparison = Comparison::new(plan, record);
         let changes = todo.actions.iter().filter(|action| comparison.is_change(action));

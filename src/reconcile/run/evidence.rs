@@ -55,7 +55,7 @@ pub(super) fn collect_from_leaving(
         let key = action.key();
         if action.reason == Reason::Unhealthy
             || matches!(plan.target.waits().get(&key), Some(Wait::Quarantine(_) | Wait::Retry(_)))
-            || observation.of(&key).any(is_failing)
+            || observation.containers_of(&key).any(is_failing)
         {
             failed.push(key);
         }
@@ -75,7 +75,7 @@ fn collect(
     });
     for key in keys.iter().take(CONTAINERS_MAX) {
         // Prefer a replica that does not run, then one that is unhealthy.
-        let worst = observation.of(key).min_by_key(|container| match container.state {
+        let worst = observation.containers_of(key).min_by_key(|container| match container.state {
             State::Running if has_failed(container, None) => 1,
             State::Running => 2,
             _ => 0,

@@ -143,5 +143,7 @@ fn reversible(
 }
 
 fn is_down(key: &ServiceKey, observation: &Observation) -> bool {
-    !observation.of(key).any(|container| matches!(container.state, State::Running | State::Paused))
+    !observation
+        .containers_of(key)
+        .any(|container| matches!(container.state, State::Running | State::Paused))
 }

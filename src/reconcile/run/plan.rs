@@ -8,7 +8,7 @@ use super::target::Target;
 use crate::decide::plan::{Action, ServiceKey, Step, keep_whole, plan, settle, stay_as_one};
 use crate::docker::engine::State;
 use crate::problem::Problem;
-use crate::reconcile::images::Failed;
+use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
 use crate::state::Record;
@@ -24,9 +24,9 @@ pub(super) struct Plan<'a> {
     /// The quorum gate, which remembers its answer.
     pub gate: QuorumGate<'a>,
     /// Images that the actions need and that are not available.
-    pub unavailable: Failed,
+    pub unavailable: UnavailableImages,
     /// The unavailable images that were not requested, because they are in back-off.
-    pub not_requested: Failed,
+    pub not_requested: UnavailableImages,
 }
 
 impl<'a> Plan<'a> {
@@ -43,8 +43,8 @@ impl<'a> Plan<'a> {
             observation,
             actions: Vec::new(),
             gate: QuorumGate::new(scope.cx.clients, scope.service, answered),
-            unavailable: Failed::new(),
-            not_requested: Failed::new(),
+            unavailable: UnavailableImages::new(),
+            not_requested: UnavailableImages::new(),
         };
         plan.actions = plan.decide(scope)?;
         Ok(plan)
@@ -94,6 +94,6 @@ impl<'a> Plan<'a> {
 
     /// Returns true if a container of the compose service was running at the latest observation.
     pub fn is_running(&self, key: &ServiceKey) -> bool {
-        self.observation.of(key).any(|container| container.state == State::Running)
+        self.observation.containers_of(key).any(|container| container.state == State::Running)
     }
 }

@@ -11,7 +11,7 @@ use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::Outlook;
-use crate::reconcile::images::disk_space::lacking;
+use crate::reconcile::images::disk_space::failing_pulls;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::worktree::Moving;
@@ -65,7 +65,8 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
 
     let for_partner = cx.previews_partner.get();
     let skipped = backoff::skipped_images(scope, &record, &plan.actions, &plan.observation);
-    plan.unavailable = lacking(cx.clients, &plan.actions, cx.disk_floor_bytes(), !for_partner);
+    plan.unavailable =
+        failing_pulls(cx.clients, &plan.actions, cx.disk_floor_bytes(), !for_partner);
     plan.unavailable.extend(skipped.all);
     plan.not_requested = skipped.in_backoff;
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;

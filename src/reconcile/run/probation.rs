@@ -14,7 +14,7 @@ use crate::docker::engine::{HealthStatus, Inspected, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::RESTARTS_MAX;
-use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
+use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::state::{Probation, Quarantine, Record, Release, releases};
 
 /// The failure of a compose service on probation.
@@ -144,7 +144,7 @@ fn failed_by_itself(neighbours: &Neighbours<'_>, inspected: &Inspected) -> Resul
     let engine = cx.clients.connect_engine()?;
     let started = inspected.started_at.unwrap_or(now) - SETTLING;
     let since = if has_ended { inspected.finished_at } else { None };
-    was_there_since(&engine, since.unwrap_or(changed.max(started)), now)
+    is_up_since(&engine, since.unwrap_or(changed.max(started)), now)
 }
 
 /// Returns true if the change on probation includes a completed one-shot.

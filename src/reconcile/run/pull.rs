@@ -11,8 +11,8 @@ use crate::decide::plan::{Action, Fetch, ServiceKey};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::apply::networks;
-use crate::reconcile::images::prune::{Here, prune};
-use crate::reconcile::images::pull::{Limits, pull};
+use crate::reconcile::images::prune::{ImagesBeforePull, prune};
+use crate::reconcile::images::pull::{PullLimits, pull};
 use crate::reconcile::preflight::obstacles::{before_pull, replanned};
 use crate::reconcile::preflight::turns::new_data;
 use crate::reconcile::report::ServiceReport;
@@ -47,8 +47,8 @@ pub(super) fn pull_and_replan(
         change::apply(scope, plan, record, todo, applied, report)?;
     }
 
-    let limits = Limits { stall: service.timeouts.pull, floor_bytes: cx.disk_floor_bytes() };
-    let images_before = Here::look(cx.clients, service);
+    let limits = PullLimits { stall: service.timeouts.pull, floor_bytes: cx.disk_floor_bytes() };
+    let images_before = ImagesBeforePull::list(cx.clients, service);
     let skipped = backoff::skipped_images(scope, record, &wanted, &plan.observation);
     plan.not_requested = skipped.in_backoff;
     plan.unavailable = pull(cx.clients, &wanted, skipped.all, limits);
@@ -58,7 +58,7 @@ pub(super) fn pull_and_replan(
     plan.gate.forget_consent();
     plan.target.recheck_window(scope, record)?;
     plan.observe_again(scope, record)?;
-    images_before.note(&mut record.images, &wanted, &plan.unavailable, &plan.observation);
+    images_before.record_pulled(&mut record.images, &wanted, &plan.unavailable, &plan.observation);
     prune(cx, service, record, &plan.observation);
     if let Err(problem) = record.store() {
         // An image that is not recorded is never pruned, which does no harm.

@@ -13,7 +13,7 @@ use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::preflight::accepted::still_accepted;
-use crate::reconcile::record::{Deployment, remember};
+use crate::reconcile::record::{Deployment, after_run};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::verify::Verdict;
@@ -34,15 +34,15 @@ pub(super) fn store(
         desired: target.effective(),
         actions,
         verdicts: &applied.verdicts,
-        sight: observation,
+        observation,
         commit: &scope.cx.target.id,
         arrived: target.fallback.is_none()
             && report.error.is_none()
             && unmoved.0.is_empty()
             && !actions.iter().any(|a| a.reason.keeps_commit()),
-        held: unmoved,
+        unmoved,
     };
-    let mut new = remember(old, &deployment, scope.now());
+    let mut new = after_run(old, &deployment, scope.now());
     new.local_url_answered = plan.gate.answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);

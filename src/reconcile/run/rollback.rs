@@ -11,7 +11,7 @@ use super::target::Target;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, ServiceKey};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::observe::engine_outage::{SETTLING, was_there_since};
+use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::secrets::hide;
 use crate::state::{Quarantine, Record, ServiceRecord};
@@ -139,7 +139,7 @@ fn culprit_for<'a>(
 fn engine_restarted(scope: RunScope<'_>) -> bool {
     let now = scope.now();
     let Ok(engine) = scope.cx.clients.engine() else { return false };
-    matches!(was_there_since(engine, now - SETTLING, now), Ok(false))
+    matches!(is_up_since(engine, now - SETTLING, now), Ok(false))
 }
 
 fn fails_preflight(scope: RunScope<'_>, plan: &Plan<'_>, action: &Action) -> bool {

@@ -10,7 +10,7 @@ use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::observe::condition::looping;
-use crate::reconcile::observe::engine_outage::{Witness, is_silence};
+use crate::reconcile::observe::engine_outage::{OutageWatch, is_unreachable};
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::verify::{Subject, Verdict, Verdicts, restarting, soak};
 use crate::state::Record;
@@ -64,17 +64,17 @@ pub(super) fn watch(
 pub(super) fn rule_out_outage(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
-    witness: Option<Witness>,
+    outage_watch: Option<OutageWatch>,
     applied: &Applied,
     result: Result<(), Problem>,
 ) -> Result<(), Problem> {
-    let Some(witness) = witness else { return result };
+    let Some(outage_watch) = outage_watch else { return result };
     let outage = match &result {
         Ok(()) if applied.failed().is_empty() => None,
         Err(problem) if problem.trouble == Trouble::Interrupted => None,
         // Asking a silent engine once more would only take longer.
-        Err(problem) if is_silence(problem) => Some(problem.clone()),
-        Ok(()) | Err(_) => witness.gone(scope.cx.clients),
+        Err(problem) if is_unreachable(problem) => Some(problem.clone()),
+        Ok(()) | Err(_) => outage_watch.outage(scope.cx.clients),
     };
     let Some(outage) = outage else { return result };
     for attempt in record.attempts.values_mut().flat_map(BTreeMap::values_mut) {
@@ -108,7 +108,8 @@ pub(super) fn find_crash_loops(
         // The exit code is only known between two starts. It is left out to keep the message
         // stable.
         let problem = restarting(&key.service, &container.name, 0);
-        let has_just_started = |other: &ServiceKey| observation.of(other).any(Container::is_young);
+        let has_just_started =
+            |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
         if record.service(&key).is_none() {
             unrecorded.get_or_insert(problem);
         } else if target.dependencies_of(&key).iter().any(has_just_started) {
@@ -127,7 +128,11 @@ fn subject(plan: &Plan<'_>, applied: &Applied, key: &ServiceKey) -> Subject {
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
         is_none: declared.is_some_and(|declared| declared.replicas == 0),
         must_end: false,
-        containers: plan.observation.of(key).map(|container| container.id.clone()).collect(),
+        containers: plan
+            .observation
+            .containers_of(key)
+            .map(|container| container.id.clone())
+            .collect(),
         ran_before: applied.ran_before.clone(),
     }
 }

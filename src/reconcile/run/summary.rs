@@ -10,7 +10,7 @@ use super::todo;
 use crate::decide::plan::{Registry, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::preflight::exposure::Exposure;
-use crate::reconcile::report::{Baseline, Outcome, Seen, ServiceReport};
+use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
 use crate::reconcile::stack::policy;
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;
@@ -48,7 +48,7 @@ pub(super) fn finish(
 ) -> Result<ServiceReport, Problem> {
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
     if !scope.is_rollback {
-        report.seen = Some(remarks(scope, &plan));
+        report.remarks = Some(remarks(scope, &plan));
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
         if scripts.agreed() || verified_any || !applied.tried.is_empty() {
@@ -71,8 +71,8 @@ pub(super) fn finish(
 }
 
 /// Collects the findings that lead to no action.
-pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan<'_>) -> Seen {
-    let mut remarks = Seen::default();
+pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan<'_>) -> Remarks {
+    let mut remarks = Remarks::default();
     for (name, image) in &plan.observation.observed.images {
         if matches!(image.registry, Registry::Unknown(_))
             && let Some(failure) = scope.cx.clients.lookup_failure(name)
@@ -122,7 +122,7 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     for (path, _) in target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked) {
         if path.exists() {
             let shown = path.strip_prefix(scope.top()).unwrap_or(path);
-            baseline.beside.push(shown.display().to_string());
+            baseline.untracked.push(shown.display().to_string());
         }
     }
     baseline

@@ -9,7 +9,7 @@ use super::waits;
 use crate::decide::plan::{Changes, Desired, ImageFact, ServiceKey, Wait, Waits, ties};
 use crate::problem::Problem;
 use crate::reconcile::observe::mounts::directories;
-use crate::reconcile::observe::{Observation, look};
+use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::window;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -66,7 +66,7 @@ impl Target {
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_rollback {
             cx.claim(service, &target.stacks)?;
-            takeover::meet(cx, service, &target.stacks, &target.desired, record)?;
+            takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
         }
         target.choose_fallback(scope, record, None)?;
         Ok(target)
@@ -84,7 +84,7 @@ impl Target {
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
         let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
-        let observation = look(cx, service, &self.stacks, &self.desired, fallback, record)?;
+        let observation = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.desired.known_services.get(&container.project);
             declared.is_some_and(|names| !names.contains(&container.compose_service))

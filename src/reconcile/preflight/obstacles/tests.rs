@@ -9,7 +9,7 @@ use crate::decide::plan::{
 };
 use crate::decide::waves::{Condition, Dependencies};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::images::Failed;
+use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -40,8 +40,8 @@ fn unhealthy(name: &str) -> Action {
     Action { reason: Reason::Unhealthy, ..action(name, Step::Recreate) }
 }
 
-fn failed(name: &str) -> Failed {
-    Failed::from([(name.to_owned(), Problem::engine(Cause::PullFailed, "no", ""))])
+fn failed(name: &str) -> UnavailableImages {
+    UnavailableImages::from([(name.to_owned(), Problem::engine(Cause::PullFailed, "no", ""))])
 }
 
 /// Every service mounts a file of its own name.
@@ -86,7 +86,7 @@ fn what_is_possible() {
     };
     let projects = BTreeMap::from([("p".to_owned(), project)]);
     let record = Record { projects, ..Record::default() };
-    let (none, lost) = (Failed::new(), failed("a"));
+    let (none, lost) = (UnavailableImages::new(), failed("a"));
     let blocked = Blocked::from([(ServiceKey::new("p", "blocked"), problem.clone())]);
     let delayed = Blocked::from([(ServiceKey::new("p", "delayed"), problem)]);
     let (free, both) = (unmoved(&[]), unmoved(&["a", "b"]));
@@ -146,7 +146,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     .into();
     let recreate = |name: &str| action(name, Step::Recreate);
     let (none, desired, record, free) =
-        (Failed::new(), Desired::default(), Record::default(), unmoved(&[]));
+        (UnavailableImages::new(), Desired::default(), Record::default(), unmoved(&[]));
     let blocked =
         Blocked::from([(ServiceKey::new("p", "job"), Problem::engine(Cause::PortTaken, "", ""))]);
     let after = |planned: &[Action], blocked: &Blocked, tried: &[Action]| {
@@ -205,7 +205,7 @@ fn a_plan_is_matched_by_name_after_the_pulls() {
     // One container more was found, in front of all: an orphan, say.
     let fresh =
         vec![nothing("0"), nothing("a"), action("b", Step::Recreate), nothing("c"), again("d")];
-    let result = replanned(&planned, fresh.clone(), &Failed::new(), &[]);
+    let result = replanned(&planned, fresh.clone(), &UnavailableImages::new(), &[]);
     assert_eq!(names(&result), "0 a b c d");
     assert_eq!(steps(&result), "none none recreate+pull none start");
     let result = replanned(&planned, fresh, &failed("a"), &[again("c")]);
