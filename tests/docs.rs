@@ -289,6 +289,34 @@ fn every_command_line_in_the_pages_exists() {
     assert!(calls >= 15, "only {calls} command lines were found");
 }
 
+/// The rest of a line that begins with a number and a full stop, with that number.
+fn numbered(line: &str) -> Option<(usize, &str)> {
+    let (number, rest) = line.split_once(". ")?;
+    Some((number.parse().ok()?, rest))
+}
+
+#[test]
+fn one_short_function_has_the_documented_steps_of_a_run() {
+    let source = read("src/reconcile/run.rs");
+    let (_, rest) = source.split_once("\nfn reconcile(").expect("the function");
+    let (function, _) = rest.split_once("\n}\n").expect("its closing brace");
+    let length = function.lines().count() + 1;
+    assert!(length <= 60, "`reconcile` has {length} lines and no longer fits on a screen");
+    let coded: Vec<(usize, &str)> =
+        function.lines().filter_map(|line| numbered(line.trim().strip_prefix("// ")?)).collect();
+
+    let page = read("docs/reconcile.md");
+    let section = page.split("\n## ").find(|section| section.starts_with("The steps\n"));
+    let mut documented = Vec::new();
+    for (number, item) in section.expect("the section").lines().filter_map(numbered) {
+        assert_eq!(number, documented.len() + 1, "the steps are numbered in order");
+        let title = item.strip_prefix("**").and_then(|rest| rest.split_once(".**"));
+        documented.push((number, title.expect("a bold title").0));
+    }
+    assert!(documented.len() >= 10, "only {documented:?} were found");
+    assert_eq!(coded, documented, "src/reconcile/run.rs and docs/reconcile.md name the same steps");
+}
+
 #[test]
 fn every_attack_names_tests_that_exist() {
     let page = read("docs/reliability.md");

@@ -1,5 +1,5 @@
 //! The public words of a run, read from the sources that define them: each reason, action, result,
-//! JSON key and error key is explained in docs/reconcile.md.
+//! JSON key and error key is explained in docs/reference.md.
 
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it reads files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
@@ -32,7 +32,7 @@ fn names_of(source: &str, variant_of: &str) -> Vec<String> {
 
 #[test]
 fn every_reason_action_and_result_has_its_row() {
-    let page = read("docs/reconcile.md");
+    let page = read("docs/reference.md");
     let types = "src/decide/plan/action.rs";
     let report = "src/reconcile/report.rs";
     for (source, variant_of, at_least) in
@@ -43,11 +43,11 @@ fn every_reason_action_and_result_has_its_row() {
         for name in names {
             let row = format!("| `{name}` | ");
             let there = page.lines().any(|line| line.starts_with(&row));
-            assert!(there, "docs/reconcile.md has no row for {name}, a {variant_of}");
+            assert!(there, "docs/reference.md has no row for {name}, a {variant_of}");
         }
     }
     for gate in names_of(report, "Gate") {
-        assert!(page.contains(&format!("`{gate}`")), "docs/reconcile.md lacks the gate {gate}");
+        assert!(page.contains(&format!("`{gate}`")), "docs/reference.md lacks the gate {gate}");
     }
 }
 
@@ -65,13 +65,13 @@ fn json_keys(source: &str) -> BTreeSet<String> {
 
 #[test]
 fn every_key_of_the_json_document_is_explained() {
-    let page = read("docs/reconcile.md");
+    let page = read("docs/reference.md");
     let keys = json_keys("src/cli/render.rs");
     assert!(keys.len() >= 18, "only {keys:?} were found");
     for key in keys {
         let row = format!("| `{key}` | ");
         let there = page.lines().any(|line| line.starts_with(&row));
-        assert!(there, "docs/reconcile.md does not explain {key}");
+        assert!(there, "docs/reference.md does not explain {key}");
         assert!(page.contains(&format!("\"{key}\":")), "no example shows {key}");
     }
 }
@@ -126,9 +126,9 @@ fn every_key_of_what_commands_tell_is_explained() {
 
 #[test]
 fn every_reason_of_an_error_is_listed() {
-    let page = read("docs/reconcile.md");
-    let (_, list) = page.split_once("### Reasons of errors").expect("the heading");
+    let page = read("docs/reference.md");
+    let (_, list) = page.split_once("## Error reasons").expect("the heading");
     for key in Cause::ALL {
-        assert!(list.contains(&format!("`{key}`")), "docs/reconcile.md does not list {key}");
+        assert!(list.contains(&format!("`{key}`")), "docs/reference.md does not list {key}");
     }
 }
