@@ -24,31 +24,31 @@ use providers::Providers;
 use run_queue::RunQueue;
 use shared_projects::SharedProjects;
 
-/// What a service declares, or else the text of its files.
-pub type Declared = Rc<Result<Vec<Stack>, String>>;
+/// The resolved stacks of a service, or the text of its compose files if they do not resolve.
+pub type DeclaredStacks = Rc<Result<Vec<Stack>, String>>;
 
-/// What all runs of a pass share.
+/// The state that all runs of a pass share.
 pub struct Context<'a> {
-    /// The outside.
+    /// Engine, compose, registries and clock.
     pub clients: &'a Clients<'a>,
     /// The state directory.
     pub state: StateDir,
-    /// The working tree, and what was fetched beside it.
+    /// The repository, including the objects that a plan fetched.
     pub git: &'a Git<'a>,
-    /// The commit that is worked towards.
+    /// The target commit.
     pub target: &'a Commit,
-    /// Resolves stacks of it.
+    /// Resolves the stacks of the target commit.
     pub resolver: Resolver<'a>,
-    /// What the services know of each other.
+    /// The owners of compose services in projects that several services use.
     pub shared_projects: SharedProjects,
-    /// What the services make for each other.
+    /// Cache of the resources that each service creates.
     providers: Providers,
-    /// Who runs when.
+    /// The order of the runs.
     pub queue: RunQueue,
-    /// Whether a service is only asked what it would do if all others gave way.
+    /// Set while a handover partner is previewed as if all other services released their claims.
     pub previews_partner: Cell<bool>,
-    /// What other services declare, where one had to know, or the text of what does not resolve.
-    pub declared: RefCell<BTreeMap<String, Declared>>,
+    /// Cache of the stacks of other services, by service name.
+    pub declared: RefCell<BTreeMap<String, DeclaredStacks>>,
     /// The configuration of this pass.
     pub config: &'a Config,
     /// The working tree.
@@ -84,14 +84,13 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// From where to where it goes.
+    /// Returns the commit at the start of the pass and the target commit.
     pub fn commits(&self) -> Commits {
-        let [current, target] =
-            [&self.worktree.choice.position.head, self.target].map(|c| c.id.clone());
-        Commits { current, target }
+        let current = self.worktree.choice.position.head.id.clone();
+        Commits { current, target: self.target.id.clone() }
     }
 
-    /// A report with what went wrong so far for the pass as a whole.
+    /// Starts a report with the problems that concern the whole pass.
     pub fn report(&self, fetch_error: Option<Problem>) -> Report {
         let mut problems: Vec<_> =
             fetch_error.into_iter().chain(self.worktree.choice.refused.clone()).collect();
@@ -99,14 +98,14 @@ impl<'a> Context<'a> {
         Report { commit: Some(self.commits()), problems, ..Report::default() }
     }
 
-    /// Ids of the containers that the services planned so far would replace. A sync needs no
-    /// foresight: it looks at what became of them.
+    /// Returns the ids of the containers that the services previewed so far would replace.
+    /// Empty in a sync, which observes the real containers instead.
     #[must_use]
     pub fn replaced(&self) -> BTreeSet<String> {
         self.replaced.borrow().clone()
     }
 
-    /// Enters containers that a plan would replace.
+    /// Notes the ids of containers that a preview would replace.
     pub fn add_replaced(&self, replaced: impl IntoIterator<Item = String>) {
         self.replaced.borrow_mut().extend(replaced);
     }
@@ -117,14 +116,14 @@ impl<'a> Context<'a> {
         &self.config.services
     }
 
-    /// Whether compose may read the working tree: where commits are signed, nothing else has a say in what
-    /// runs.
+    /// Returns true if compose may read the working tree. If commits must be signed, unsigned
+    /// local files must not influence a container.
     #[must_use]
     pub fn trusts_tree(&self) -> bool {
         self.config.repo.allowed_signers.is_none()
     }
 
-    /// How much must stay free on docker's disk.
+    /// Returns the space that must stay free on docker's disk.
     #[must_use]
     pub fn disk_floor_bytes(&self) -> u64 {
         self.config.disk_floor_bytes

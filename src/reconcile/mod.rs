@@ -1,12 +1,12 @@
 //! Brings services in step with git. Knows nothing of the daemon.
 //!
-//! The rooms from the top down. Each imports only from later lines (`tests/tidy/imports.rs`):
+//! The modules from the top down. Each imports only from later lines (`tests/tidy/imports.rs`):
 //!
-//! - `operator`: the commands of a person: accept, retry, rollback.
+//! - `operator`: the commands accept, retry and rollback.
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`: one run of one service, step by step.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
-//! - `apply`: carries out a plan; the only room that changes containers.
+//! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
 //! - `images`, `record`: pulling, keeping and pruning images; the record and history of a run.
 //! - `observe`: turns containers, images and registries into facts.

@@ -1,5 +1,5 @@
-//! What a person decides about releases: to try a failed target once more, or to go back to an earlier
-//! release and stay there. Only the record is written; the next run does the rest.
+//! The operator's commands `retry` and `rollback`. They only write the state; the next run changes
+//! the containers.
 
 pub mod accept;
 
@@ -19,16 +19,16 @@ use crate::state::{
     releases,
 };
 
-/// Lifts what keeps a service from following git: what failed is tried again, and it is no longer held on
-/// a release. Returns whether there was anything.
+/// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
+/// true if the record changed.
 ///
 /// # Errors
-/// When another run works on the service, or the state cannot be read or written.
+/// Fails if another run works on the service, or the state cannot be read or written.
 pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
-    let (state, lock) = take(config, service)?;
+    let (state, lock) = lock_service(config, service)?;
     let before = state.record(service)?;
     let mut record = before.clone();
-    try_again(&mut record);
+    reopen_attempts(&mut record);
     record.quarantine.clear();
     record.delays = Delays::default();
     record.hold = None;
@@ -36,8 +36,8 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     Ok(record != before)
 }
 
-/// The state with the lock of a service, of which all is there that was known under another name.
-fn take(config: &Config, service: &str) -> Result<(StateDir, ServiceLock), Problem> {
+/// Opens the state directory and locks a service, after moving the state of its former name.
+fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock), Problem> {
     let state = StateDir::at(&config.state_dir);
     state.prepare()?;
     if let Some(problem) = carry_over(config, &state).remove(service) {
@@ -47,13 +47,14 @@ fn take(config: &Config, service: &str) -> Result<(StateDir, ServiceLock), Probl
     Ok((state, lock))
 }
 
-/// Notes what failed as a change that was begun. Where its undo did not succeed, its containers still run:
-/// then the next run sees to its end what became of it, instead of taking it for what is in force. How often
-/// anything was cut off is forgotten.
-fn try_again(record: &mut Record) {
+/// Turns quarantined targets into open attempts, and resets the counts of interruptions.
+///
+/// After a failed rollback the containers of the bad target still run. The attempt makes the next
+/// run verify them instead of taking them for the current release.
+fn reopen_attempts(record: &mut Record) {
     for (project, services) in &record.quarantine {
         for (name, failed) in services {
-            let Some(last) = failed.last().filter(|one| !one.absent) else { continue };
+            let Some(last) = failed.last().filter(|entry| !entry.absent) else { continue };
             let known = record.projects.get(project).and_then(|past| past.services.get(name));
             let before = known.map(|known| known.containers.clone()).unwrap_or_default();
             let attempt = Attempt {
@@ -65,9 +66,11 @@ fn try_again(record: &mut Record) {
                 begun_now: false,
             };
             let attempts = record.attempts.entry(project.clone()).or_default();
-            // What was begun last is of the undo, or a later change that was cut off: that one goes on.
-            let restores = |one: &Attempt| known.is_some_and(|known| is_for(one, known));
-            if !attempts.get(name).is_some_and(|one| !one.ended && !restores(one)) {
+            // The last attempt is the rollback or a later change. An interrupted change continues.
+            let continues = attempts.get(name).is_some_and(|last| {
+                !last.ended && !known.is_some_and(|known| has_goal(last, known))
+            });
+            if !continues {
                 attempts.insert(name.clone(), attempt);
             }
         }
@@ -76,66 +79,47 @@ fn try_again(record: &mut Record) {
     begun.for_each(Attempt::begin_anew);
 }
 
-/// Has a service go back to an earlier release, the one before if none is named, and stay there.
-/// Returns which one.
+/// Holds a service on the release `to`, by default the previous one. Returns that release.
 ///
 /// # Errors
-/// When there is no such release, another run works on the service, or the state cannot be written.
+/// Fails if there is no such release, another run has the lock, or the state cannot be written.
 pub fn rollback(
     config: &Config,
     service: &str,
     to: Option<u64>,
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
-    let (state, lock) = take(config, service)?;
+    let (state, lock) = lock_service(config, service)?;
     let record = state.record(service)?;
     let releases = releases::load(&state, service);
     if to.is_none() && record.went_back {
         return Err(back_already(service, &record, &releases));
     }
-    // What came last is bad and was left as it is: the one before it is still in force. It was kept when that
-    // change began, and is not where the rest of the change has become a release.
+    // If the last change failed and was left running, the release to return to is the current one.
+    // It was saved when that change began, unless the rest of the change became a new release.
     let is_kept = releases.iter().any(|release| release.id == record.release);
-    let to = to.or_else(|| (is_kept && left_bad(&record)).then_some(record.release));
-    let kept =
-        || releases::load(&state, service).into_iter().find(|release| release.id == record.release);
-    let in_force = match to == Some(record.release) && !record.projects.is_empty() {
+    let to = to.or_else(|| (is_kept && has_unreleased_attempt(&record)).then_some(record.release));
+    let current = match to == Some(record.release) && !record.projects.is_empty() {
         true => {
             releases::add(&state, &lock, &record, releases.len() + 1)?;
-            kept()
+            releases::load(&state, service).into_iter().find(|release| release.id == record.release)
         }
         false => None,
     };
-    let Some(release) = in_force.as_ref().or(choose(&releases, &record, to)) else {
-        let known: Vec<String> = releases.iter().map(|release| release.id.to_string()).collect();
-        let (message, resolution) = match (to, known.is_empty()) {
-            (_, true) => (
-                format!("no earlier release of {service} is kept"),
-                "one is kept from the first change on; `git revert` and a push go back as well"
-                    .to_owned(),
-            ),
-            (Some(id), false) => (
-                format!("release {id} of {service} is not kept"),
-                format!("kept are: {}; keep_releases says how many are", known.join(", ")),
-            ),
-            (None, false) => (
-                format!("{service} is on its earliest kept release already"),
-                format!("`renew retry {service}` lets it follow git again"),
-            ),
-        };
-        return Err(Problem::setup(Cause::NoRelease, message, resolution));
+    let Some(release) = current.as_ref().or(choose(&releases, &record, to)) else {
+        return Err(no_release(service, to, &releases));
     };
     let n_kept = releases.len().max(1);
     if !releases.iter().any(|known| known.id == record.release) {
         releases::add(&state, &lock, &record, n_kept + 1)?;
     }
     let signals = |name: &str| {
-        let known = config.services.iter().find(|one| one.name.as_str() == service);
-        let action = known.map(|one| one.for_compose_service(name).files_action);
+        let known = config.services.iter().find(|known| known.name.as_str() == service);
+        let action = known.map(|known| known.for_compose_service(name).files_action);
         matches!(action, Some(FilesAction::Signal(_)))
     };
-    let held = Record {
-        projects: gone_back(
+    let rolled_back = Record {
+        projects: restored_projects(
             &record.projects,
             &release.projects,
             &tree_top(&config.repo.dir),
@@ -153,21 +137,45 @@ pub fn rollback(
         went_back: false,
         ..record
     };
-    state.store(&lock, &held)?;
+    state.store(&lock, &rolled_back)?;
     Ok(release.clone())
 }
 
-/// Whether something was begun that is no part of what is in force: it went bad and stays, or was cut off.
-fn left_bad(record: &Record) -> bool {
-    let begun = record.attempts.iter();
-    let mut begun = begun.flat_map(|(project, all)| all.iter().map(move |one| (project, one)));
-    begun.any(|(project, (name, attempt))| {
-        record.service(&ServiceKey::new(project, name)).is_none_or(|known| !is_for(attempt, known))
-    })
+fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {
+    let known: Vec<String> = releases.iter().map(|release| release.id.to_string()).collect();
+    let (message, resolution) = match (to, known.is_empty()) {
+        (_, true) => (
+            format!("no earlier release of {service} is kept"),
+            "one is kept from the first change on; `git revert` and a push go back as well"
+                .to_owned(),
+        ),
+        (Some(id), false) => (
+            format!("release {id} of {service} is not kept"),
+            format!("kept are: {}; keep_releases sets how many", known.join(", ")),
+        ),
+        (None, false) => (
+            format!("{service} is on its earliest kept release already"),
+            format!("`renew retry {service}` lets it follow git again"),
+        ),
+    };
+    Problem::setup(Cause::NoRelease, message, resolution)
 }
 
-/// Whether an attempt was to make what is `known`. Its image is not when it begins.
-fn is_for(attempt: &Attempt, known: &ServiceRecord) -> bool {
+/// Returns true if an attempt is not part of the current release: it failed or was interrupted.
+fn has_unreleased_attempt(record: &Record) -> bool {
+    for (project, attempts) in &record.attempts {
+        for (name, attempt) in attempts {
+            let known = record.service(&ServiceKey::new(project, name));
+            if known.is_none_or(|known| !has_goal(attempt, known)) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// Returns true if the goal of an attempt is `known`. A new attempt may lack its image id.
+fn has_goal(attempt: &Attempt, known: &ServiceRecord) -> bool {
     let mut goal = attempt.goal.clone();
     if goal.image_id.is_empty() {
         goal.image_id.clone_from(&known.image_id);
@@ -175,10 +183,10 @@ fn is_for(attempt: &Attempt, known: &ServiceRecord) -> bool {
     goal.runs_as(known)
 }
 
-/// What failed was undone: one release further back is hardly what is meant.
+/// Refuses a rollback after an automatic one: the operator hardly means to go back twice.
 fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem {
-    let earlier = releases.iter().map(|release| release.id).filter(|id| *id != record.release);
-    let earlier: Vec<String> = earlier.map(|id| id.to_string()).collect();
+    let earlier = releases.iter().filter(|release| release.id != record.release);
+    let earlier: Vec<String> = earlier.map(|release| release.id.to_string()).collect();
     let others = match earlier.is_empty() {
         true => "no earlier one is kept".to_owned(),
         false => format!("earlier ones are {}", earlier.join(", ")),
@@ -195,32 +203,36 @@ fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem
     )
 }
 
-/// What was in force, with what is now where the very same would run: its containers stay. One that was
-/// told of other files by a signal has read them: it is none of the earlier release any more.
-fn gone_back(
-    is: &Projects,
-    was: &Projects,
+/// Returns the projects to record for a return to the release `earlier`.
+///
+/// A compose service that is the same in both releases keeps its containers. A container that has
+/// reloaded other files after a signal no longer counts as part of the earlier release.
+fn restored_projects(
+    current: &Projects,
+    earlier: &Projects,
     top: &Path,
     signals: impl Fn(&str) -> bool,
 ) -> Projects {
-    let mut back = was.clone();
-    for (project, past) in &mut back {
-        for (name, one) in &mut past.services {
-            let now = is.get(project).and_then(|now| now.services.get(name));
+    let mut restored = earlier.clone();
+    for (project, past) in &mut restored {
+        for (name, service) in &mut past.services {
+            let now = current.get(project).and_then(|now| now.services.get(name));
             if let Some(now) = now.filter(|now| now.whole) {
                 complete(
-                    one,
+                    service,
                     PresentService { definition: &now.definition, files: &now.files, top },
                 );
             }
-            if let Some(now) = now.filter(|now| now.runs_as(one) && now.replicas == one.replicas) {
-                one.clone_from(now);
-            } else if signals(name) && now.is_some_and(|now| now.files != one.files) {
-                one.containers.clear();
+            if let Some(now) =
+                now.filter(|now| now.runs_as(service) && now.replicas == service.replicas)
+            {
+                service.clone_from(now);
+            } else if signals(name) && now.is_some_and(|now| now.files != service.files) {
+                service.containers.clear();
             }
         }
     }
-    back
+    restored
 }
 
 fn choose<'r>(releases: &'r [Release], record: &Record, to: Option<u64>) -> Option<&'r Release> {
@@ -237,13 +249,13 @@ mod tests {
 
     use chrono::DateTime;
 
-    use super::try_again;
+    use super::reopen_attempts;
     use crate::state::{Attempt, Quarantine, Record, ServiceRecord};
 
     /// Whose containers renew takes for proven depends on what it believes to have begun last.
     #[test]
     fn what_failed_is_begun_anew_unless_something_newer_was_cut_off() {
-        let of = |text: &str| ServiceRecord {
+        let service_record = |text: &str| ServiceRecord {
             definition_sha256: text.to_owned(),
             containers: BTreeSet::from([text.to_owned()]),
             ..ServiceRecord::default()
@@ -259,12 +271,12 @@ mod tests {
         ] {
             let mut record = Record::default();
             let project = record.projects.entry("p".to_owned()).or_default();
-            let good = ServiceRecord { image_id: "sha256:aa".to_owned(), ..of("good") };
+            let good = ServiceRecord { image_id: "sha256:aa".to_owned(), ..service_record("good") };
             project.services.insert("web".to_owned(), good);
             record.quarantine(
                 &ServiceKey::new("p", "web"),
                 Quarantine {
-                    target: of("failed"),
+                    target: service_record("failed"),
                     absent: false,
                     commit: String::new(),
                     since: DateTime::UNIX_EPOCH,
@@ -278,7 +290,7 @@ mod tests {
             );
             if let Some(begun) = begun {
                 let attempt = Attempt {
-                    goal: of(begun),
+                    goal: service_record(begun),
                     before: BTreeSet::from(["failed".to_owned()]),
                     cut_off: 2,
                     ended,
@@ -288,7 +300,7 @@ mod tests {
                 let attempts = BTreeMap::from([("web".to_owned(), attempt)]);
                 record.attempts.insert("p".to_owned(), attempts);
             }
-            try_again(&mut record);
+            reopen_attempts(&mut record);
             let attempt = &record.attempts["p"]["web"];
             assert_eq!(attempt.goal.definition_sha256, expected, "{begun:?} {ended}");
             assert_eq!(attempt.cuts(), 0);

@@ -101,7 +101,7 @@ fn a_damaged_file_of_the_target_is_had_again() {
     fs::write(sandbox.host.join("mine"), "untracked").expect("a file");
     let planned = sandbox.renew(["plan", "--json"]);
     assert!(planned.stdout.contains("git_corrupt"), "{planned}");
-    assert!(planned.stdout.contains("`renew sync` has what is damaged sent again"), "{planned}");
+    assert!(planned.stdout.contains("`renew sync` fetches the damaged objects again"), "{planned}");
     let output = sandbox.renew(["sync"]).expect(0);
     assert!(output.stderr.contains("fetching main again"), "{output}");
     sandbox.only_changed(&before, &["web"]);

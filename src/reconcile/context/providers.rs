@@ -5,47 +5,43 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Context;
 use crate::config::Service;
+use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::providers::{containers_of, made_by};
-use crate::reconcile::stack::{Stack, Stacks};
 use crate::sys::env;
 
-/// What is known in one pass.
+/// Cache of the resources that each service creates, for one pass.
 #[derive(Debug, Default)]
 pub struct Providers {
-    /// By service, what it makes: as `network NAME`, `volume NAME` and `container NAME`, by the engine's
-    /// names.
-    makes: RefCell<BTreeMap<String, BTreeSet<String>>>,
+    /// By service: `network NAME`, `volume NAME` and `container NAME`, with the engine's names.
+    resources: RefCell<BTreeMap<String, BTreeSet<String>>>,
 }
 
 impl Context<'_> {
-    /// The other service of this host that makes something, and whether its turn in this pass is still to
-    /// come.
-    pub fn provider(&self, name: &str, what: &str) -> Option<(String, bool)> {
+    /// Returns the other service of this host that creates `resource`, and true if the service
+    /// `name` can still wait for its run in this pass.
+    pub fn provider(&self, name: &str, resource: &str) -> Option<(String, bool)> {
         let here = [env::hostname()];
-        let others = self.services().iter().filter(|other| other.name.as_str() != name);
-        let maker = others.filter(|other| other.runs_on(&here)).find(|other| {
-            let known = self
-                .providers
-                .makes
-                .borrow()
-                .get(other.name.as_str())
-                .map(|all| all.contains(what));
-            known.unwrap_or_else(|| self.made_by_service(other).contains(what))
+        let provider = self.services().iter().find(|other| {
+            other.name.as_str() != name && other.runs_on(&here) && self.provides(other, resource)
         })?;
-        let maker = maker.name.to_string();
-        let comes = self.queue.is_pending(&maker) && !self.queue.is_deadlocked(name);
-        Some((maker, comes))
+        let provider = provider.name.to_string();
+        let can_wait = self.queue.is_pending(&provider) && !self.queue.is_deadlocked(name);
+        Some((provider, can_wait))
     }
 
-    fn made_by_service(&self, other: &Service) -> BTreeSet<String> {
-        let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
-        let all = |stack: &Stack| -> Vec<String> {
-            made_by(stack).into_iter().chain(containers_of(stack.model())).collect()
-        };
-        let made = stacks.map(|stacks| stacks.list.iter().flat_map(all).collect());
-        // What does not resolve makes nothing now.
-        let made: BTreeSet<String> = made.unwrap_or_default();
-        self.providers.makes.borrow_mut().insert(other.name.to_string(), made.clone());
-        made
+    fn provides(&self, service: &Service, resource: &str) -> bool {
+        if let Some(cached) = self.providers.resources.borrow().get(service.name.as_str()) {
+            return cached.contains(resource);
+        }
+        let stacks = Stacks::resolve(service, &self.resolver, &self.state, None, self.clients);
+        let mut resources = BTreeSet::new();
+        // A service that does not resolve creates nothing in this pass.
+        for stack in stacks.iter().flat_map(|stacks| &stacks.list) {
+            resources.extend(made_by(stack));
+            resources.extend(containers_of(stack.model()));
+        }
+        let provides = resources.contains(resource);
+        self.providers.resources.borrow_mut().insert(service.name.to_string(), resources);
+        provides
     }
 }

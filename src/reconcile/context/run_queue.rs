@@ -1,59 +1,64 @@
-//! In which order the services of a pass run: as the configuration has them, but for those that need
-//! another one first. Changes nothing.
+//! Orders the runs of a pass: configuration order, except that a service runs after the services
+//! that it needs. Changes no container and no file.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::Service;
 
-/// What is known in one pass.
+/// The progress of a pass through its services, by service name.
 #[derive(Debug, Default)]
 pub struct RunQueue {
-    /// The services of this pass that have not run.
-    to_come: RefCell<BTreeSet<String>>,
-    /// Those that have.
-    ran: RefCell<BTreeSet<String>>,
-    /// Who was put off behind others, and who is not again: they wait for each other.
+    /// Services of this pass that have not run yet.
+    pending: RefCell<BTreeSet<String>>,
+    finished: RefCell<BTreeSet<String>>,
+    /// Services whose present run ended early and is repeated after the others.
     postponed: RefCell<BTreeSet<String>>,
-    impatient: RefCell<BTreeSet<String>>,
-    /// Between whom something changes hands: each waits for a run of the other that is under way.
+    /// Services that may not be postponed again, because all remaining ones wait for each other.
+    deadlocked: RefCell<BTreeSet<String>>,
+    /// Services in a handover. Their runs wait for a busy service lock.
     partners: RefCell<BTreeSet<String>>,
-    /// Who gets a turn as well, since something changes hands between it and one of the pass.
-    called: RefCell<Vec<String>>,
+    /// Handover partners that run next, even if the pass did not include them.
+    next: RefCell<Vec<String>>,
 }
 
-/// What came of a turn.
+/// The result of one turn in the queue.
 enum Turn<T> {
-    /// This.
+    /// The run finished.
     Done(T),
-    /// Nothing yet: somebody else comes first.
-    Later,
-    /// Nothing, and nobody else has a turn any more.
+    /// Another service has to run first.
+    Postponed,
+    /// The pass stops without further turns.
     End,
 }
 
-/// Gives the first `count` a turn each, and whoever is called meanwhile; those who let others pass get
-/// another one behind them. `run` gets who it is, and whether all that are left wait for each other, so
-/// that this one has to go on without; it returns who is called, too. The results are in order.
-fn in_turn<T>(count: usize, mut run: impl FnMut(usize, bool) -> (Turn<T>, Vec<usize>)) -> Vec<T> {
+/// Calls `run` for the indices below `count`, and returns the results ordered by index.
+///
+/// A postponed index goes to the back of the queue. The second argument of `run` is true if all
+/// remaining indices wait for each other, so that this one must proceed. `run` also returns
+/// indices to put at the front of the queue.
+fn take_turns<T>(
+    count: usize,
+    mut run: impl FnMut(usize, bool) -> (Turn<T>, Vec<usize>),
+) -> Vec<T> {
     let mut queue: VecDeque<usize> = (0..count).collect();
     let mut done = BTreeMap::new();
-    let mut n_in_vain = 0;
+    let mut n_postponed = 0;
     while let Some(index) = queue.pop_front() {
-        let (turn, called) = run(index, n_in_vain > queue.len());
-        let called: Vec<usize> =
-            called.into_iter().filter(|one| *one != index && !done.contains_key(one)).collect();
-        for one in called.into_iter().rev() {
-            queue.retain(|waiting| *waiting != one);
-            queue.push_front(one);
+        let (turn, next) = run(index, n_postponed > queue.len());
+        for partner in next.into_iter().rev() {
+            if partner != index && !done.contains_key(&partner) {
+                queue.retain(|waiting| *waiting != partner);
+                queue.push_front(partner);
+            }
         }
         match turn {
             Turn::Done(result) => {
-                n_in_vain = 0;
+                n_postponed = 0;
                 done.insert(index, result);
             }
-            Turn::Later => {
-                n_in_vain += 1;
+            Turn::Postponed => {
+                n_postponed += 1;
                 queue.push_back(index);
             }
             Turn::End => break,
@@ -63,8 +68,8 @@ fn in_turn<T>(count: usize, mut run: impl FnMut(usize, bool) -> (Turn<T>, Vec<us
 }
 
 impl RunQueue {
-    /// Runs services in their order, each after those that it needs, and whoever of `others` is called.
-    /// The results are in the order of the services, up to where `run` has none.
+    /// Runs `services`, and any of `others` that a run queues as its partner. Stops when `run`
+    /// returns `None`. The results have the order of the arguments.
     pub fn run_all<T>(
         &self,
         services: &[&Service],
@@ -73,90 +78,91 @@ impl RunQueue {
     ) -> Vec<T> {
         self.set_pending(services);
         let all: Vec<&Service> = services.iter().chain(others).copied().collect();
-        in_turn(services.len(), |index, waits_no_more| {
+        take_turns(services.len(), |index, is_deadlocked| {
             let service = all[index];
             let name = service.name.as_str();
-            if waits_no_more {
-                self.impatient.borrow_mut().insert(name.to_owned());
+            if is_deadlocked {
+                self.deadlocked.borrow_mut().insert(name.to_owned());
             }
             let result = run(service);
-            let called = self.called.take().into_iter();
-            let called =
-                called.filter_map(|name| all.iter().position(|one| one.name.as_str() == name));
+            let mut next = Vec::new();
+            for partner in self.next.take() {
+                next.extend(all.iter().position(|service| service.name.as_str() == partner));
+            }
             let turn = match result {
                 None => Turn::End,
-                Some(_) if self.postponed.borrow_mut().remove(name) => Turn::Later,
+                Some(_) if self.postponed.borrow_mut().remove(name) => Turn::Postponed,
                 Some(result) => {
-                    self.to_come.borrow_mut().remove(name);
-                    self.ran.borrow_mut().insert(name.to_owned());
+                    self.pending.borrow_mut().remove(name);
+                    self.finished.borrow_mut().insert(name.to_owned());
                     Turn::Done(result)
                 }
             };
-            (turn, called.collect())
+            (turn, next)
         })
     }
 
-    /// Enters the services of a pass.
+    /// Registers the services that the pass is going to run.
     pub fn set_pending(&self, services: &[&Service]) {
-        self.to_come.replace(services.iter().map(|one| one.name.to_string()).collect());
+        self.pending.replace(services.iter().map(|service| service.name.to_string()).collect());
     }
 
-    /// Puts the run of a service off behind that of another.
+    /// Moves a service to the back of the queue once its present run returns.
     pub fn postpone(&self, name: &str) {
         self.postponed.borrow_mut().insert(name.to_owned());
     }
 
-    /// Whether a run was put off: nothing came of it.
+    /// Returns true if the present run of a service was postponed and has no result.
     #[must_use]
     pub fn is_postponed(&self, name: &str) -> bool {
         self.postponed.borrow().contains(name)
     }
 
-    /// Lets the partner of a service have its turn next, unless it has had one.
+    /// Queues the handover partner of a service next, unless the partner has run already.
     pub fn run_partner_next(&self, name: &str, partner: &str) {
-        self.called.borrow_mut().push(partner.to_owned());
+        self.next.borrow_mut().push(partner.to_owned());
         self.partners.borrow_mut().extend([name.to_owned(), partner.to_owned()]);
     }
 
-    /// Whether the run that is under way has let somebody else have the next turn.
+    /// Returns true if the present run has queued a partner.
     #[must_use]
     pub fn has_queued_partner(&self) -> bool {
-        !self.called.borrow().is_empty()
+        !self.next.borrow().is_empty()
     }
 
-    /// Whether something changes hands between a service and another one in this pass.
+    /// Returns true if a service takes part in a handover in this pass.
     #[must_use]
     pub fn has_partner(&self, name: &str) -> bool {
         self.partners.borrow().contains(name)
     }
 
-    /// Whether a service of this pass has its turn still before it.
+    /// Returns true if a service belongs to this pass and has not run yet.
     #[must_use]
     pub fn is_pending(&self, name: &str) -> bool {
-        self.to_come.borrow().contains(name)
+        self.pending.borrow().contains(name)
     }
 
-    /// Whether a service has had its turn.
+    /// Returns true if a service has finished its run.
     #[must_use]
     pub fn has_run(&self, name: &str) -> bool {
-        self.ran.borrow().contains(name)
+        self.finished.borrow().contains(name)
     }
 
-    /// Whether a service was put off and could not be again: whom it waits for waits for it.
+    /// Returns true if a service must not be postponed again, because the waiting is circular.
     #[must_use]
     pub fn is_deadlocked(&self, name: &str) -> bool {
-        self.impatient.borrow().contains(name)
+        self.deadlocked.borrow().contains(name)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Turn, in_turn};
+    use super::{Turn, take_turns};
 
     #[test]
-    fn who_needs_another_comes_after_it() {
-        // Whom each needs; in which order they run; with `!` those that ran without what they need. Those
-        // behind the bar are only called.
+    fn a_service_runs_after_the_one_it_needs() {
+        // The index that each service needs, and the order of the runs. `!` marks a run without
+        // its dependency. Services after the bar run only as partners.
         for (needs, expected) in [
             ("- - -", "0 1 2"),
             ("1 - -", "1 2 0"),
@@ -172,26 +178,26 @@ mod tests {
             ("2 - | 1", "1 2 0"),
             ("1 | 0", "0! 1"),
         ] {
-            let words = needs.split_whitespace();
-            let count = words.clone().take_while(|word| *word != "|").count();
+            let tokens = needs.split_whitespace();
+            let count = tokens.clone().take_while(|token| *token != "|").count();
             let needs: Vec<Option<usize>> =
-                words.filter(|word| *word != "|").map(|text| text.parse().ok()).collect();
-            let (mut ran, mut said) = (Vec::new(), Vec::new());
-            let results = in_turn(count, |index, waits_no_more| {
+                tokens.filter(|token| *token != "|").map(|text| text.parse().ok()).collect();
+            let (mut ran, mut order) = (Vec::new(), Vec::new());
+            let results = take_turns(count, |index, is_deadlocked| {
                 let lacks = needs[index].filter(|other| !ran.contains(other));
-                if lacks.is_some() && !waits_no_more {
-                    return (Turn::Later, lacks.into_iter().collect());
+                if lacks.is_some() && !is_deadlocked {
+                    return (Turn::Postponed, lacks.into_iter().collect());
                 }
                 ran.push(index);
-                said.push(format!("{index}{}", if lacks.is_some() { "!" } else { "" }));
+                order.push(format!("{index}{}", if lacks.is_some() { "!" } else { "" }));
                 (Turn::Done(index), Vec::new())
             });
-            assert_eq!(said.join(" "), expected, "{needs:?}");
+            assert_eq!(order.join(" "), expected, "{needs:?}");
             assert!(results.is_sorted(), "each has its result, in order");
         }
         let to = |end| {
             move |index, _| (if index == end { Turn::End } else { Turn::Done(index) }, vec![])
         };
-        assert_eq!(in_turn(3, to(1)), [0]);
+        assert_eq!(take_turns(3, to(1)), [0]);
     }
 }

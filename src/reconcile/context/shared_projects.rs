@@ -1,5 +1,5 @@
-//! What the services of a configuration know of each other when they share a compose project: whose
-//! a compose service is, so that nobody takes it for an orphan and no two fight over it.
+//! Tracks the owner of each compose service in a project that several services share, so that no
+//! service removes it as an orphan and no two services manage it.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,30 +8,30 @@ use super::Context;
 use crate::config::Service;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::renamed_projects::renamed;
-use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::ServiceLock;
 use crate::sys::env;
 
 /// Compose service names by project.
-pub type Names = BTreeMap<String, BTreeSet<String>>;
+pub type NamesByProject = BTreeMap<String, BTreeSet<String>>;
 
-/// What was learned in one pass.
+/// The owners, declarations and planned orphan removals seen so far in a pass.
 #[derive(Debug, Default)]
 pub struct SharedProjects {
     owners: RefCell<BTreeMap<ServiceKey, String>>,
-    names: RefCell<BTreeMap<String, Result<Names, String>>>,
+    names: RefCell<BTreeMap<String, Result<NamesByProject, String>>>,
     removed: RefCell<BTreeSet<ServiceKey>>,
 }
 
 impl SharedProjects {
-    /// Whether a service of this pass declares it as active.
+    /// Returns true if a service of this pass declares the compose service in an active profile.
     #[must_use]
     pub fn is_claimed(&self, key: &ServiceKey) -> bool {
         self.owners.borrow().contains_key(key)
     }
 
-    /// Whether a plan may say this: of an orphan that two services see only the first removes it.
+    /// Notes the removal of an orphan. Returns false only if an earlier plan removes it already.
     pub fn is_first_to_remove(&self, action: &Action) -> bool {
         let removes = action.step == Step::Remove && action.reason == Reason::Orphan;
         !removes || self.removed.borrow_mut().insert(action.key())
@@ -39,64 +39,63 @@ impl SharedProjects {
 }
 
 impl Context<'_> {
-    /// Enters what a service declares.
+    /// Registers a service as the owner of the compose services that it declares.
     ///
     /// # Errors
-    /// When another stack declares the same compose service: both would make it anew for ever. Of two
-    /// services the one that already runs it goes on; if both do, or neither, the first of the
-    /// configuration.
+    /// Fails if another stack declares the same compose service, since the two would recreate it
+    /// forever. The service that already runs it wins; in a tie, the first in the configuration.
     pub fn claim(&self, service: &Service, stacks: &Stacks) -> Result<(), Problem> {
         let name = service.name.as_str();
         self.shared_projects.names.borrow_mut().insert(name.to_owned(), names(stacks));
-        let mut mine = BTreeSet::new();
+        let mut claimed = BTreeSet::new();
         for key in declared(stacks) {
-            let owner = match mine.contains(&key) {
+            let owner = match claimed.contains(&key) {
                 true => Some(name.to_owned()),
-                // A run that was put off is begun a second time.
+                // A postponed run claims its compose services a second time.
                 false => self.owner(name, &key).filter(|owner| owner != name),
             };
             if let Some(owner) = owner {
                 return Err(declared_twice(&key, &owner, name));
             }
-            mine.insert(key);
+            claimed.insert(key);
         }
         self.shared_projects
             .owners
             .borrow_mut()
-            .extend(mine.into_iter().map(|key| (key, name.to_owned())));
+            .extend(claimed.into_iter().map(|key| (key, name.to_owned())));
         Ok(())
     }
 
-    /// The other service that a compose service is left to: it claimed it in this pass, or ran it
-    /// before and still declares it.
+    /// Returns the service with a prior right to a compose service: one that claimed it in this
+    /// pass, or ran it before and still declares it.
     fn owner(&self, name: &str, key: &ServiceKey) -> Option<String> {
         if let Some(owner) = self.shared_projects.owners.borrow().get(key) {
             return Some(owner.clone());
         }
         let ownership = self.worktree.ownership();
-        let before =
-            ownership.recorded_owners(key).iter().take_while(|repository| *repository != name);
-        let services = before.filter_map(|repository| {
-            self.services().iter().find(|s| s.name.as_str() == repository)
-        });
-        let declares = |other: &&Service| {
+        for owner in ownership.recorded_owners(key).iter().take_while(|owner| *owner != name) {
+            let Some(other) = self.services().iter().find(|s| s.name.as_str() == owner) else {
+                continue;
+            };
             let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
-            stacks.is_ok_and(|stacks| declared(&stacks).any(|one| one == *key))
-        };
-        services.into_iter().find(declares).map(|other| other.name.to_string())
+            if stacks.is_ok_and(|stacks| declared(&stacks).contains(key)) {
+                return Some(owner.clone());
+            }
+        }
+        None
     }
 
-    /// What all other services of the configuration declare, those of other hosts included. With
-    /// the lock of a run, what had to be resolved of those is kept.
+    /// Returns the compose services that all other services declare, including services of other
+    /// hosts. With the `lock` of a run, the models resolved for other hosts are cached on disk.
     ///
     /// # Errors
-    /// When it cannot be told of one of them, and why.
+    /// Returns the reason if one of the services does not resolve.
     pub fn declared_by_others(
         &self,
         service: &Service,
         lock: Option<&ServiceLock>,
-    ) -> Result<Names, String> {
-        let mut all = Names::new();
+    ) -> Result<NamesByProject, String> {
+        let mut all = NamesByProject::new();
         for other in self.services().iter().filter(|other| other.name != service.name) {
             for (project, names) in self.declared_by(other, lock)? {
                 all.entry(project).or_default().extend(names);
@@ -105,12 +104,12 @@ impl Context<'_> {
         Ok(all)
     }
 
-    /// What the services of this host declare.
+    /// Returns the compose services that the services of this host declare.
     ///
     /// # Errors
-    /// When it cannot be told of one of them, and why.
-    pub fn declared_here(&self) -> Result<Names, String> {
-        let mut all = Names::new();
+    /// Returns the reason if one of the services does not resolve.
+    pub fn declared_here(&self) -> Result<NamesByProject, String> {
+        let mut all = NamesByProject::new();
         for service in self.config.here() {
             for (project, names) in self.declared_by(service, None)? {
                 all.entry(project).or_default().extend(names);
@@ -119,12 +118,16 @@ impl Context<'_> {
         Ok(all)
     }
 
-    fn declared_by(&self, other: &Service, lock: Option<&ServiceLock>) -> Result<Names, String> {
+    fn declared_by(
+        &self,
+        other: &Service,
+        lock: Option<&ServiceLock>,
+    ) -> Result<NamesByProject, String> {
         let name = other.name.as_str();
         if let Some(known) = self.shared_projects.names.borrow().get(name) {
             return known.clone();
         }
-        // Who runs on this host keeps its own, and would find itself busy with our lock.
+        // A service of this host writes its own cache, and taking its lock would block its run.
         let here = [env::hostname()];
         let lock = lock.filter(|_| !other.runs_on(&here));
         let lock = lock.and_then(|_| self.state.lock(name).ok());
@@ -144,16 +147,14 @@ impl Context<'_> {
 }
 
 /// The compose services of active profiles.
-fn declared(stacks: &Stacks) -> impl Iterator<Item = ServiceKey> {
-    let of = |stack: &Stack| {
-        let project = stack.project().to_owned();
-        let model = stack.model();
-        model
-            .services()
-            .map(|(name, _)| ServiceKey::new(&project, name))
-            .collect::<Vec<ServiceKey>>()
-    };
-    stacks.list.iter().flat_map(of)
+fn declared(stacks: &Stacks) -> Vec<ServiceKey> {
+    let mut keys = Vec::new();
+    for stack in &stacks.list {
+        keys.extend(
+            stack.model().services().map(|(name, _)| ServiceKey::new(stack.project(), name)),
+        );
+    }
+    keys
 }
 
 fn declared_twice(key: &ServiceKey, owner: &str, name: &str) -> Problem {
@@ -168,17 +169,17 @@ fn declared_twice(key: &ServiceKey, owner: &str, name: &str) -> Problem {
     )
 }
 
-/// Those of inactive profiles included. Unsure while the target does not resolve.
-fn names(stacks: &Stacks) -> Result<Names, String> {
+/// Returns the compose services of all profiles. Fails while the target does not resolve.
+fn names(stacks: &Stacks) -> Result<NamesByProject, String> {
     if let Some(problem) = &stacks.fallen_back {
         return Err(format!("a stack does not resolve ({})", problem.cause));
     }
-    let mut names = Names::new();
+    let mut names = NamesByProject::new();
     for stack in &stacks.list {
         let of_project = names.entry(stack.project().to_owned()).or_default();
         of_project.extend(stack.resolved.services.iter().cloned());
     }
-    // What goes by another name now is still theirs under the old one.
+    // The compose services of a renamed project keep their owner under the old project name.
     for renamed in &stacks.renamed {
         names.entry(renamed.from.clone()).or_default().extend(renamed.services.iter().cloned());
     }

@@ -1,4 +1,4 @@
-//! What the services of a configuration want of each other's containers, and what comes of it. Pure.
+//! The claims of services on each other's containers, and the handovers that result. Pure.
 
 use std::collections::BTreeSet;
 
@@ -9,17 +9,17 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::{Blocked, Claim, keeps, needed};
 use crate::reconcile::stack::{Stack, declared};
 
-/// What a service is about to do in this pass.
+/// The predicted run of a service in this pass.
 #[derive(Default)]
 pub struct Outlook {
-    /// Its actions, those included that cannot be.
+    /// The planned actions, including blocked ones.
     pub actions: Vec<Action>,
-    /// What its containers are made from.
+    /// The stacks from which the run creates containers.
     pub made: Vec<Stack>,
 }
 
 impl Outlook {
-    /// Whether it takes something from a container of its own.
+    /// Returns true if the run releases a claim of one of its own containers.
     #[must_use]
     pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {
         let own = container.key();
@@ -32,7 +32,7 @@ impl Outlook {
         })
     }
 
-    /// Whether it makes a container that has this.
+    /// Returns true if the run creates a container of `wanted` that needs the claim.
     #[must_use]
     pub fn takes(&self, wanted: &ServiceKey, claim: &Claim) -> bool {
         let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(wanted));
@@ -40,8 +40,8 @@ impl Outlook {
             .is_some_and(|(s, value)| needed(s.model(), value).contains(claim))
     }
 
-    /// Whether a compose service is still to be made, now or later. Not so where all is as it is to be, or
-    /// renew only looks on.
+    /// Returns true if a compose service is still to be created, now or later. False if it is
+    /// settled or only observed.
     #[must_use]
     pub fn is_awaited(&self, wanted: &ServiceKey) -> bool {
         let action = self.actions.iter().find(|action| action.belongs_to(wanted));
@@ -50,167 +50,181 @@ impl Outlook {
 }
 
 /// A container, with the service that it belongs to.
-pub type Owned<'c> = (String, &'c Container);
+pub type OwnedContainer<'c> = (String, &'c Container);
 
-/// Something that changes hands, or was to.
-pub struct Thing {
-    /// The container that has it.
+/// A requested handover of one claim. It may or may not take place.
+pub struct Transfer {
+    /// The container that has the claim now.
     pub container: ContainerId,
-    /// Who gives it to whom.
-    pub over: HandOver<Claim>,
+    /// The claim, its giver and its taker.
+    pub handover: HandOver<Claim>,
 }
 
-/// All that changes hands between a service and others.
+/// All handovers between one service and the others.
 #[derive(Default)]
 pub struct Exchange {
-    /// Each of them.
-    pub things: Vec<Thing>,
-    /// Those who do their half.
+    /// The requested handovers.
+    pub transfers: Vec<Transfer>,
+    /// The givers and takers that will do their part.
     pub agreed: BTreeSet<Side>,
-    /// The services that fetch an image first.
-    pub fetching: BTreeSet<String>,
-    /// Who else may want what is given up.
-    pub unknown: Option<Unknown>,
+    /// The services that have to pull an image first.
+    pub pulling: BTreeSet<String>,
+    /// A service that may also want a released claim.
+    pub unresolved: Option<UnresolvedTaker>,
 }
 
-/// A service that does not resolve, and names something that another one gives up.
-pub struct Unknown {
-    /// The one that does not resolve.
+/// A service that does not resolve, and whose files mention a claim that another one releases.
+pub struct UnresolvedTaker {
+    /// The name of the service.
     pub service: String,
-    /// What it names.
+    /// The claim that its files mention.
     pub claim: Claim,
-    /// Who gives that up.
+    /// The compose service that releases the claim.
     pub giver: ServiceKey,
 }
 
 impl Exchange {
-    /// Containers of others that give way to a service.
+    /// Returns the containers of other services that release a claim to `own`.
     #[must_use]
     pub fn given_to(&self, own: &str) -> Vec<ContainerId> {
-        let given =
-            self.things.iter().filter(|one| one.over.taker.service == own && one.over.is_given);
-        let given = given.filter(|one| self.agreed.contains(&one.over.giver));
-        given.map(|one| one.container.clone()).collect()
+        let mut given = Vec::new();
+        for Transfer { container, handover } in &self.transfers {
+            if handover.taker.service == own
+                && handover.is_given
+                && self.agreed.contains(&handover.giver)
+            {
+                given.push(container.clone());
+            }
+        }
+        given
     }
 
-    /// Who gives something to a service.
+    /// Returns the services that hand a claim to `own`.
     #[must_use]
     pub fn givers(&self, own: &str) -> BTreeSet<String> {
-        self.happen()
-            .filter(|one| one.taker.service == own)
-            .map(|one| one.giver.service.clone())
+        self.agreed_handovers()
+            .filter(|handover| handover.taker.service == own)
+            .map(|handover| handover.giver.service.clone())
             .collect()
     }
 
-    /// Who is given something by a service.
+    /// Returns the services that take a claim from `own`.
     #[must_use]
     pub fn takers(&self, own: &str) -> BTreeSet<String> {
-        self.happen()
-            .filter(|one| one.giver.service == own)
-            .map(|one| one.taker.service.clone())
+        self.agreed_handovers()
+            .filter(|handover| handover.giver.service == own)
+            .map(|handover| handover.taker.service.clone())
             .collect()
     }
 
-    /// Those of the takers who have to fetch an image for it.
+    /// Returns the takers that have to pull an image first.
     #[must_use]
     pub fn pulling_takers(&self, own: &str) -> BTreeSet<String> {
-        self.takers(own).intersection(&self.fetching).cloned().collect()
+        self.takers(own).intersection(&self.pulling).cloned().collect()
     }
 
-    fn happen(&self) -> impl Iterator<Item = &HandOver<Claim>> {
-        let agreed = |side| self.agreed.contains(side);
-        let all = self.things.iter().map(|one| &one.over);
-        all.filter(move |one| one.is_given && agreed(&one.giver) && agreed(&one.taker))
+    fn agreed_handovers(&self) -> impl Iterator<Item = &HandOver<Claim>> {
+        self.transfers.iter().map(|transfer| &transfer.handover).filter(|handover| {
+            handover.is_given
+                && self.agreed.contains(&handover.giver)
+                && self.agreed.contains(&handover.taker)
+        })
     }
 
-    /// Who of a service keeps what it has, since whoever is to have it cannot be made; and why.
+    /// Returns the compose services of `own` that keep a claim because its taker is blocked.
     #[must_use]
     pub fn blocked_givers(&self, own: &str) -> Blocked {
-        let mut kept = Blocked::new();
-        if let Some(Unknown { service, claim, giver }) = &self.unknown {
-            let who = format!("{service} names it too, and does not resolve");
-            let message = format!("{} keeps {claim}: {who}", giver.service);
-            let resolution = format!("`renew plan --service {service}` says what that one lacks");
-            kept.insert(giver.clone(), Problem::engine(Cause::NotReached, message, resolution));
+        let mut blocked = Blocked::new();
+        if let Some(UnresolvedTaker { service, claim, giver }) = &self.unresolved {
+            let reason = format!("{service} names it too, and does not resolve");
+            let message = format!("{} keeps {claim}: {reason}", giver.service);
+            let resolution = format!("`renew plan --service {service}` shows the error");
+            blocked.insert(giver.clone(), Problem::engine(Cause::NotReached, message, resolution));
         }
-        let own = self.things.iter().map(|one| &one.over).filter(|one| one.giver.service == own);
-        let stays = |side| !self.agreed.contains(side);
-        let own = own.filter(|one| one.is_given && stays(&one.giver) && stays(&one.taker));
-        kept.extend(own.map(|one| (one.giver.key.clone(), waits_for(one))));
-        kept
+        for Transfer { handover, .. } in &self.transfers {
+            let is_agreed =
+                self.agreed.contains(&handover.giver) || self.agreed.contains(&handover.taker);
+            if handover.giver.service == own && handover.is_given && !is_agreed {
+                blocked.insert(handover.giver.key.clone(), taker_is_blocked(handover));
+            }
+        }
+        blocked
     }
 
-    /// The same where another run of the taker is in the way.
+    /// Returns the compose services of `own` that keep a claim because another run locks `taker`.
     #[must_use]
     pub fn blocked_by_busy_taker(&self, own: &str, taker: &str, busy: &Problem) -> Blocked {
-        let given =
-            self.happen().filter(|one| one.giver.service == own && one.taker.service == taker);
-        let keeps = |one: &HandOver<Claim>| {
-            let message =
-                format!("{} keeps {}: {}", one.giver.key.service, one.thing, busy.message);
-            let problem = Problem::engine(Cause::NotReached, message, "the next run gives it up");
-            (one.giver.key.clone(), problem)
-        };
-        given.map(keeps).collect()
+        let mut blocked = Blocked::new();
+        for handover in self.agreed_handovers() {
+            let giver = &handover.giver;
+            if giver.service == own && handover.taker.service == taker {
+                let message =
+                    format!("{} keeps {}: {}", giver.key.service, handover.thing, busy.message);
+                let problem =
+                    Problem::engine(Cause::NotReached, message, "the next run gives it up");
+                blocked.insert(giver.key.clone(), problem);
+            }
+        }
+        blocked
     }
 }
 
-/// A taker is said by name: the way out is there.
-fn waits_for(one: &HandOver<Claim>) -> Problem {
-    let HandOver { thing, giver, taker: Side { service, key }, .. } = one;
+/// Builds the problem of a waiting giver. It names the taker, which is the one to fix.
+fn taker_is_blocked(handover: &HandOver<Claim>) -> Problem {
+    let HandOver { thing, giver, taker: Side { service, key }, .. } = handover;
     let until = format!("{} of {service} can be made, which takes it over", key.service);
     let message = format!("{} keeps {thing} until {until}", giver.key.service);
     let resolution = format!(
-        "`renew why {service}` says what keeps that one; should both wait for each other, have one of \
-         them give it up in a push of its own"
+        "`renew why {service}` shows what blocks it; if both wait for each other, have one of \
+         them give it up in a separate push"
     );
     Problem::engine(Cause::NotReached, message, resolution)
 }
 
-/// What the compose services of a service want of containers of others.
+/// Returns the claims that a service needs and that containers of other services have now.
 #[must_use]
-pub fn wanted(service: &str, stacks: &[Stack], containers: &[Owned<'_>]) -> Vec<Thing> {
-    let mut things = Vec::new();
+pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]) -> Vec<Transfer> {
+    let mut transfers = Vec::new();
     for stack in stacks {
         let model = stack.model();
         for (name, value) in model.services().filter(|(_, value)| model.replicas(value) > 0) {
             let key = ServiceKey::new(stack.project(), name);
             let taker = Side { service: service.to_owned(), key: key.clone() };
-            let own = |(_, one): &&Owned<'_>| one.belongs_to(&key);
-            let own: Vec<&Container> = containers.iter().filter(own).map(|(_, one)| *one).collect();
+            let own = containers.iter().map(|(_, container)| *container);
+            let own: Vec<&Container> = own.filter(|container| container.belongs_to(&key)).collect();
             for claim in needed(model, value) {
                 if claim.is_shared_by(own.iter().copied()) {
                     continue;
                 }
                 let theirs = containers.iter().filter(|(owner, _)| owner != service);
-                things.extend(theirs.filter(|(_, one)| claim.is_of(one)).map(|(owner, one)| {
-                    let key = one.key();
-                    let giver = Side { service: owner.clone(), key };
+                for (owner, container) in theirs.filter(|(_, container)| claim.is_of(container)) {
+                    let giver = Side { service: owner.clone(), key: container.key() };
                     let (thing, taker) = (claim.clone(), taker.clone());
-                    let over = HandOver { thing, giver, is_given: false, taker };
-                    Thing { container: one.id.clone(), over }
-                }));
+                    let handover = HandOver { thing, giver, is_given: false, taker };
+                    transfers.push(Transfer { container: container.id.clone(), handover });
+                }
             }
         }
     }
-    things
+    transfers
 }
 
-/// Whether compose files name something. What follows a colon is a port inside of a container.
+/// Returns true if the text of compose files mentions a claim. A number after the last colon is a
+/// port inside a container and does not count.
 #[must_use]
 pub fn is_named(text: &str, claim: &Claim) -> bool {
     let word = match claim {
         Claim::Port(port) => port.number.to_string(),
         Claim::Name(name) => name.clone(),
         Claim::Address(_, address) => address.to_string(),
-        // Whoever names it may only read it.
+        // A service that mentions the data may only want to read it.
         Claim::Data(_) => return false,
     };
     text.match_indices(&word).any(|(at, _)| {
         let before = text[..at].chars().next_back();
         let after = text[at + word.len()..].chars().next();
-        let goes_on = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
-        !goes_on(before) && !goes_on(after) && (before != Some(':') || after == Some(':'))
+        let is_whole_word = !before.into_iter().chain(after).any(char::is_alphanumeric);
+        is_whole_word && (before != Some(':') || after == Some(':'))
     })
 }
 
@@ -220,7 +234,7 @@ mod tests {
     use crate::sys::ports::{Port, Protocol};
 
     #[test]
-    fn what_files_name_that_compose_cannot_read() {
+    fn claims_are_found_in_files_that_do_not_resolve() {
         let port = Claim::Port(Port { address: None, number: 80, protocol: Protocol::Tcp });
         for (text, named) in [
             ("ports: [\"80:8080\"]", true),

@@ -11,7 +11,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
 
-/// What `accept` found of one service.
+/// The accepted dangers of one service.
 #[derive(Debug, Default)]
 pub struct Accepted {
     /// Accepted now.
@@ -21,7 +21,7 @@ pub struct Accepted {
 }
 
 impl Accepted {
-    /// The same, fit to be said.
+    /// Masks secrets, so that the dangers can be printed.
     #[must_use]
     pub fn without_secrets(mut self) -> Accepted {
         for danger in self.now.iter_mut().chain(&mut self.before) {
@@ -32,20 +32,19 @@ impl Accepted {
     }
 }
 
-/// Takes down that a person accepts what renew refuses to do to a service at the newest commit.
-/// Nothing else changes.
+/// Records that the operator accepts the changes that the data guard refuses at the newest commit.
 ///
 /// # Errors
-/// When no plan can be made, or the state cannot be written.
+/// Fails if no plan can be made, or the state cannot be written.
 pub fn accept(
-    host: &Clients<'_>,
-    order: &PassRequest<'_>,
+    clients: &Clients<'_>,
+    request: &PassRequest<'_>,
     service: &Service,
 ) -> Result<Accepted, Problem> {
     let _run = secrets::SecretScope::open();
-    let accepted = with_preview_context(host, order, |cx, fetch_error| {
+    let accepted = with_preview_context(clients, request, |cx, fetch_error| {
         for problem in cx.report(fetch_error).problems {
-            // The next run works towards the same older commit, or refuses what is not this.
+            // Safe to continue: the next run has the same older target, or refuses other dangers.
             log::warn!("{problem}");
         }
         cx.state.prepare()?;
@@ -54,11 +53,11 @@ pub fn accept(
     accepted.flatten().map(Accepted::without_secrets).map_err(Problem::without_secrets)
 }
 
-/// Takes down that a person accepts exactly what renew refuses to do to a service now.
+/// Adds the fingerprints of the present dangers to the record.
 ///
 /// # Errors
-/// When no plan can be made, another run works on the service, or the state cannot be written; `not_allowed` where
-/// nothing is refused that a person could accept.
+/// Fails if no plan can be made, another run has the lock, or the state cannot be written. Fails
+/// with `not_allowed` if the only refusals are of a kind that cannot be accepted.
 fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let lock = cx.state.lock(service.name.as_str())?;
     let scope = RunScope::preview(cx, service);
@@ -66,27 +65,31 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
-    let sight = target.observe(scope, &record)?;
-    let memory = target.stacks.memory(&sight.record);
-    let actions = wanted(&target.desired, &memory, &sight.observed);
-    let mut found = dangers(&target.desired, &memory, &sight.observed);
-    let stands = |danger: &Danger| match danger.kind {
+    let observation = target.observe(scope, &record)?;
+    let memory = target.stacks.memory(&observation.record);
+    let actions = wanted(&target.desired, &memory, &observation.observed);
+    let mut found = dangers(&target.desired, &memory, &observation.observed);
+    let applies = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,
         // It can be accepted before any change is refused for it.
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
         _ => actions.iter().any(|action| danger.is_caused_by(action)),
     };
-    // What was made otherwise and needs no change is made anew only for somebody who has nothing else to accept.
-    let only_otherwise = !found.iter().any(stands);
-    found.retain(|one| stands(one) || only_otherwise && one.kind == DangerKind::MadeOtherwise);
+    // A container that was created differently but needs no change is recreated only if the
+    // operator has nothing else to accept.
+    let only_otherwise = !found.iter().any(applies);
+    found.retain(|danger| {
+        applies(danger) || only_otherwise && danger.kind == DangerKind::MadeOtherwise
+    });
     let (refused, found): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
-    let of = refused
-        .iter()
-        .flat_map(|one| one.services.iter().map(move |name| ServiceKey::new(&one.project, name)));
-    match not_allowed(&target.desired, of) {
+    let keys = refused.iter().flat_map(|danger| {
+        danger.services.iter().map(move |name| ServiceKey::new(&danger.project, name))
+    });
+    match not_allowed(&target.desired, keys) {
         Some(problem) if found.is_empty() => return Err(problem),
-        problem => problem.into_iter().for_each(|problem| log::warn!("{problem}")),
+        Some(problem) => log::warn!("{problem}"),
+        None => {}
     }
     let found = found.into_iter();
     let (before, now): (Vec<Danger>, Vec<Danger>) =

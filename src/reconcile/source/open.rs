@@ -1,27 +1,27 @@
-//! Opens the repository with its credentials, and clones it where there is none. Chooses no commit.
+//! Opens the repository with its credentials, and clones it if it is missing. Chooses no commit.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use super::validate::brings_no_state;
+use super::validate::clone_check;
 use crate::config::Config;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 
-/// Opens the working tree, with the credentials of the configuration for its remote. Where these are
-/// missing or open to others, the remote cannot be asked, and that is all.
+/// Opens the working tree with the configured credentials. If these are missing or accessible to
+/// other users, only requests to the remote fail.
 ///
 /// # Errors
-/// When there is no working tree.
+/// Fails if there is no working tree.
 pub fn open<'a>(
-    host: &'a Clients<'_>,
+    clients: &'a Clients<'_>,
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
     let repo = &config.repo;
     let access = access(config);
-    let git = git::open(&repo.dir, deadline, host.exec.as_ref())?;
+    let git = git::open(&repo.dir, deadline, clients.exec.as_ref())?;
     let git = if repo.submodules { git.with_submodules(&repo.remote) } else { git };
     let git =
         if repo.allowed_signers.is_some() { git::settings::require_own_tree(git) } else { git };
@@ -32,53 +32,53 @@ pub fn open<'a>(
         Err(problem) if problem.trouble != Trouble::Interrupted => {
             Ok(git.without_credentials(problem))
         }
-        known => known,
+        result => result,
     }
 }
 
-/// As [`open`]; a tree that is not there yet is cloned from `repo.url`, if the configuration has one.
+/// Like [`open`], but clones a missing working tree from `repo.url` if that is set.
 ///
 /// # Errors
 /// As [`open`], or when it cannot be cloned.
 pub fn open_or_clone<'a>(
-    host: &'a Clients<'_>,
+    clients: &'a Clients<'_>,
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
-    // Of several runs that begin on a fresh host one clones, and the others find what it made.
+    // If several runs start on a fresh host, one clones and the others wait for it.
     static CLONING: Mutex<()> = Mutex::new(());
     let repo = &config.repo;
-    let _turn = repo.url.as_ref().map(|_| CLONING.lock().unwrap_or_else(PoisonError::into_inner));
-    match (open(host, config, deadline), &repo.url) {
+    let _guard = repo.url.as_ref().map(|_| CLONING.lock().unwrap_or_else(PoisonError::into_inner));
+    match (open(clients, config, deadline), &repo.url) {
         (Err(problem), Some(url)) if is_missing(&problem) => {
             log::info!("cloning {} into {}", redact(url), repo.dir.display());
             let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
             let access = access(config);
-            let may_come = brings_no_state(config);
+            let check = clone_check(config);
             git::clone::create(
                 &source,
                 &repo.dir,
                 &access,
-                &may_come,
+                &check,
                 deadline,
-                host.exec.as_ref(),
+                clients.exec.as_ref(),
             )?;
-            open(host, config, deadline)
+            open(clients, config, deadline)
         }
         (opened, _) => opened,
     }
 }
 
-/// As [`open`], for a plan, which clones nothing.
+/// Like [`open`], but the error for a missing working tree says that a sync would clone it.
 ///
 /// # Errors
 /// As [`open`].
 pub fn open_for_plan<'a>(
-    host: &'a Clients<'_>,
+    clients: &'a Clients<'_>,
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
-    open(host, config, deadline).map_err(|problem| match config.repo.url {
+    open(clients, config, deadline).map_err(|problem| match config.repo.url {
         Some(_) if is_missing(&problem) => {
             problem.with_resolution("`renew sync` clones it from repo.url".to_owned())
         }

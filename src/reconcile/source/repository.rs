@@ -1,5 +1,5 @@
-//! Git work of a sync: one renew at a time, past locks of a git that was killed, and past damage that
-//! the remote can make good. A plan has no repository: it leaves all as it is.
+//! Locks the repository for a sync, removes the stale locks of a killed git, and fetches damaged
+//! objects again. A plan does none of this.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -13,45 +13,45 @@ use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
 
-/// Keeps the repository of a pass fit for work.
+/// Write access to the repository, with locking and repair.
 #[derive(Clone, Copy)]
 pub struct Repository<'a> {
     /// The repository.
     pub git: &'a Git<'a>,
-    /// Tells how old a lock is.
+    /// The clock for timeouts and the age of lock files.
     pub clock: &'a dyn Clock,
-    /// Where damaged objects are had again from.
+    /// The remote from which damaged objects are fetched again.
     pub remote: &'a str,
     /// The branch that is followed.
     pub branch: &'a str,
-    /// Set when we are to stop.
+    /// Set when renew is asked to stop.
     pub cancel: &'a Cancel,
-    /// How long another renew is waited for.
-    pub patience: Duration,
-    /// Where the git process in flight is written down.
-    pub child: &'a Path,
+    /// The longest wait for another renew to release the lock.
+    pub lock_timeout: Duration,
+    /// The file that records the running git process.
+    pub child_record: &'a Path,
 }
 
-/// How long the git of a killed run may take to end after TERM: it removes its locks then.
-const LEFTOVER_PATIENCE: Duration = Duration::from_secs(10);
+/// The time that the git of a killed run gets after SIGTERM to remove its locks and exit.
+const TERMINATE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Repository<'_> {
-    /// Takes the lock of the repository, which lies in its git directory and belongs to its owner. A
-    /// git that a killed run left is ended, and what it left is removed or taken up.
+    /// Takes the repository lock, a file in the git directory that belongs to the tree's owner.
+    /// Then terminates the git of a killed run, removes its leftovers and recovers its checkout.
     ///
     /// # Errors
-    /// When another renew has it for too long, or it cannot be made.
+    /// Fails if another renew keeps the lock for too long, or the file cannot be created.
     pub fn lock(&self) -> Result<Lock, Problem> {
         let lock = self.take()?;
-        if let Some(since) = ChildRecord::made_at(self.child) {
-            if ChildRecord::end(self.child, LEFTOVER_PATIENCE, self.clock) {
-                log::warn!("ended a git of a run that was killed");
+        if let Some(since) = ChildRecord::made_at(self.child_record) {
+            if ChildRecord::end(self.child_record, TERMINATE_TIMEOUT, self.clock) {
+                log::warn!("ended a git process that a killed run left behind");
             }
             git::locks::remove_leftovers(self.git, since);
-            ChildRecord::clear(self.child);
+            ChildRecord::clear(self.child_record);
         }
         if git::partial_checkout::exists(self.git) {
-            // Where that fails, what is in the way is told once something is to move.
+            // If recovery fails, the next move reports the files that are in the way.
             if let Err(problem) = self.with_repair(&lock, git::partial_checkout::recover) {
                 log::debug!("{problem}");
             }
@@ -71,18 +71,19 @@ impl Repository<'_> {
             LockError::Io(..) => Problem::setup(
                 Cause::GitLock,
                 error.to_string(),
-                "let the tree and all of its .git belong to one user, who may write there; remove what is in the way",
+                "let the tree and all of its .git belong to one user, who may write there; \
+                 remove what is in the way",
             ),
         })
     }
 
-    /// Does some work under the lock, which the caller holds.
+    /// Runs `work` under the caller's lock, and retries it after a stale git lock or damage.
     ///
     /// # Errors
-    /// What the work says once neither a stale lock nor damage that can be mended stops it.
+    /// Returns the error of `work` if no repair helps.
     pub fn with_repair<T>(
         &self,
-        _held: &Lock,
+        _lock: &Lock,
         mut work: impl FnMut(&Git<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         git::repair::retry_if_damaged(self.git, self.remote, self.branch, |git| {
@@ -90,10 +91,10 @@ impl Repository<'_> {
         })
     }
 
-    /// Does some work that only reads. The lock is taken if there is damage to mend.
+    /// Runs read-only `work`. Takes the lock only if there is damage to repair.
     ///
     /// # Errors
-    /// As [`Repository::work`].
+    /// As [`Repository::with_repair`].
     pub fn read_with_repair<T>(
         &self,
         mut work: impl FnMut(&Git<'_>) -> Result<T, Problem>,
@@ -106,30 +107,30 @@ impl Repository<'_> {
         }
     }
 
-    /// Takes the lock in the name of the tree's owner. Where the repository is not believed, or its owner may not
-    /// have the lock, one in the state directory stands in: what runs is still to be healed.
+    /// Takes the lock as the tree's owner. If the repository is distrusted or the owner lacks
+    /// permission, locks a file in the state directory instead, so that healing still works.
     fn take_at(&self, path: &Path) -> Result<Lock, LockError> {
         let waits = (self.clock, self.cancel);
         if self.git.distrust().is_none() {
-            match Lock::take(path, self.git.files(), self.patience, waits) {
+            match Lock::take(path, self.git.files(), self.lock_timeout, waits) {
                 Err(LockError::Io(_, cause))
                     if cause.kind() == ErrorKind::PermissionDenied
                         && self.git.identity().is_some() => {}
                 outcome => return outcome,
             }
         }
-        Lock::take(&self.child.with_extension("lock"), Files::OWN, self.patience, waits)
+        Lock::take(&self.child_record.with_extension("lock"), Files::OWN, self.lock_timeout, waits)
     }
 }
 
-/// Damage as a plan tells it: the next sync mends what the remote still has.
+/// Adds to a plan's error about a damaged repository that the next sync tries to repair it.
 #[must_use]
 pub fn with_repair_hint(problem: Problem) -> Problem {
     if problem.cause != Cause::GitCorrupt {
         return problem;
     }
     let resolution = format!(
-        "`renew sync` has what is damaged sent again by the remote; should that not help, {}",
+        "`renew sync` fetches the damaged objects again; if that does not help, {}",
         problem.resolution
     );
     problem.with_resolution(resolution)

@@ -1,12 +1,13 @@
-//! The repository of a pass: opened with its credentials, and which commit may be worked towards.
-//! A refusal never stops healing: what was accepted last stays in force.
+//! Fetches and chooses the target commit of a pass. A refused commit never stops healing: the last
+//! accepted commit remains the target.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::open::open;
 use super::repository::Repository;
-use super::validate::{Listed, sound};
+use super::validate::{CheckedListing, check_commit};
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
@@ -15,34 +16,32 @@ use crate::state::{StateDir, commits};
 use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
 
-pub use super::open::{open, open_for_plan, open_or_clone};
-
 /// The commit that a pass works towards, and how the tree differs from it.
 pub struct TargetChoice {
-    /// Where the tree stands before.
+    /// The position of the working tree at the start of the pass.
     pub position: TreePosition,
-    /// The commit.
+    /// The chosen commit.
     pub target: Commit,
-    /// The differences, when they are known.
+    /// The paths in which the working tree differs from the target, if already listed.
     pub differences: Option<Rc<Vec<Move>>>,
-    /// Why it is not the commit that was wanted.
+    /// The reason why the newest commit was not chosen.
     pub refused: Option<Problem>,
-    /// What the commit has, if it had to be looked at.
-    pub listing: Listed,
-    /// What to stay on if this cannot be reached.
+    /// The paths of the target, if validation had to list them.
+    pub listing: CheckedListing,
+    /// The commit to stay on if the working tree cannot move to the target.
     fallback: Option<Commit>,
 }
 
 impl TargetChoice {
-    /// To stay on what may be deployed already, and why.
+    /// Chooses the fallback commit, because the target was `refused`.
     ///
     /// # Errors
-    /// The reason itself, when there is no such commit.
-    pub fn stay(&self, refused: Problem) -> Result<TargetChoice, Problem> {
-        TargetChoice::staying(&self.position, self.fallback.as_ref(), refused)
+    /// Returns `refused` if there is no fallback.
+    pub fn fall_back(&self, refused: Problem) -> Result<TargetChoice, Problem> {
+        TargetChoice::from_fallback(&self.position, self.fallback.as_ref(), refused)
     }
 
-    fn staying(
+    fn from_fallback(
         position: &TreePosition,
         fallback: Option<&Commit>,
         refused: Problem,
@@ -54,13 +53,13 @@ impl TargetChoice {
     }
 }
 
-/// Fetches for a sync, and says what to work towards. The second is why the remote gave nothing.
+/// Fetches and chooses the target of a sync. Also returns the error of the fetch if it failed.
 ///
 /// # Errors
-/// When it cannot be told where the tree stands, another branch is checked out, we are asked to
-/// stop; or as [`choice`].
+/// Fails if the position of the tree cannot be read, another branch is checked out, renew is asked
+/// to stop, or [`choose`] fails.
 pub fn fetch_and_choose(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     config: &Config,
     state: &StateDir,
     repository: &Repository<'_>,
@@ -68,46 +67,50 @@ pub fn fetch_and_choose(
 ) -> Result<(TargetChoice, Option<Problem>), Problem> {
     let repo = &config.repo;
     let (remote, branch) = (&repo.remote, &repo.branch);
-    let stands = || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
+    let read_position =
+        || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
     let settled = settled(config, state, repository.git);
     let was_settled = settled.is_some();
-    let mut position = settled.map_or_else(stands, Ok)?;
+    let mut position = settled.map_or_else(read_position, Ok)?;
     let known = position.upstream.as_ref();
-    let shared = host.fetched_meanwhile(config);
+    let shared = clients.fetched_meanwhile(config);
     let is_shared = shared.is_some();
-    let fetch =
-        || repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known));
-    let news = shared.map_or_else(fetch, |outcome| outcome.map(|()| FetchOutcome::Fetched));
-    if host.cancel.is_set() {
+    let fetched = match shared {
+        Some(outcome) => outcome.map(|()| FetchOutcome::Fetched),
+        None => {
+            repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
+        }
+    };
+    if clients.cancel.is_set() {
         return Err(Problem::interrupted());
     }
     if !is_shared {
-        host.note_fetch(config, news.as_ref().map(|_| ()).map_err(Problem::clone));
+        clients.note_fetch(config, fetched.as_ref().map(|_| ()).map_err(Problem::clone));
     }
-    if news == Ok(FetchOutcome::Fetched) {
-        position = stands()?;
+    if fetched == Ok(FetchOutcome::Fetched) {
+        position = read_position()?;
     }
     check_branch(repository.git, &position, branch)?;
     let wanted = position.upstream.as_ref().unwrap_or(&position.head);
-    // From where it stands a settled tree differs nowhere.
-    let nowhere = (was_settled && *wanted == position.head).then(Vec::new);
+    // A settled tree does not differ from its own HEAD.
+    let differences = (was_settled && *wanted == position.head).then(Vec::new);
     let choice = repository.with_repair(lock, |git| {
-        choose(config, state, git, &position, wanted.clone(), nowhere.clone())
+        choose(config, state, git, &position, wanted.clone(), differences.clone())
     })?;
-    // Where the tree stands in the end, for the next look: unkept, that costs a git process more.
+    // Saving the final position spares the next pass a git process.
     let Commit { id, tree } = &choice.target;
-    // What is kept is known to be sound.
+    // A saved commit is not validated again, so only a valid one may be saved.
     let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
-    let is_sound = is_whole && (choice.refused.is_none() || choice.target != *wanted);
-    if is_sound && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
+    let is_valid = is_whole && (choice.refused.is_none() || choice.target != *wanted);
+    if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
     {
         log::debug!("{problem}");
     }
-    Ok((choice, news.err()))
+    Ok((choice, fetched.err()))
 }
 
-/// Writes down that a commit passed the rules, once the tree follows it. Once there were rules, they may
-/// come back.
+/// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up
+/// to date after the rules are switched off, because they may be switched on again.
 pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &TargetChoice) {
     let follows_rules = has_rules(config) || commits::accepted(state).is_some();
     if follows_rules
@@ -118,11 +121,11 @@ pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &Ta
     }
 }
 
-/// Where a tree stands of which one look tells that it is settled. The look does not tell the tree
-/// object; the state knows it since the commit was first met.
+/// Returns the position of a working tree that `git status` shows as clean and up to date. The
+/// tree id comes from the state, because `git status` does not print it.
 fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
-    // Without what the state knows, the look would be in vain.
+    // Read the state first: without it, running `git status` is useless.
     let (id, tree) = commits::head(state)?;
     let head = Commit { id, tree };
     (git::status::settled_commit(git, remote, branch)? == head.id).then(|| TreePosition {
@@ -133,22 +136,22 @@ fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosit
     })
 }
 
-/// Where the tree stands, with the branch of the configuration checked out.
+/// Reads the position of the working tree and checks that the configured branch is checked out.
 ///
 /// # Errors
-/// When git fails, or another branch, or none, is checked out.
+/// Fails if git fails, or another branch, or none, is checked out.
 pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem> {
     let position = git::position::read(git, &config.repo.remote, &config.repo.branch)?;
     check_branch(git, &position, &config.repo.branch)?;
     Ok(position)
 }
 
-/// The wanted commit, unless it may not be deployed or something untracked is in its way: then the
-/// pass stays on what was accepted before, so that what runs is still healed. Where the tree differs
-/// from it is looked up unless it is known.
+/// Chooses `wanted`, unless it may not be deployed or an untracked file is in its way. Then it
+/// stays on the last accepted commit, so that healing continues. `known` gives the differences
+/// between the working tree and `wanted`, if the caller has them.
 ///
 /// # Errors
-/// When git fails, or the commit is refused and there is none that was accepted before.
+/// Fails if git fails, or the commit is refused and there is none that was accepted before.
 pub fn choose(
     config: &Config,
     state: &StateDir,
@@ -163,17 +166,17 @@ pub fn choose(
         && accepted.as_ref() != Some(&wanted.id)
         && let Err(problem) = may_deploy(config, git, &wanted, accepted.as_deref())
     {
-        return TargetChoice::staying(position, fallback.as_ref(), problem);
+        return TargetChoice::from_fallback(position, fallback.as_ref(), problem);
     }
-    let listing = match sound(config, state, git, &wanted) {
+    let listing = match check_commit(config, state, git, &wanted) {
         Err(problem) if problem.cause.owner() == Owner::Commit => {
-            return TargetChoice::staying(position, fallback.as_ref(), problem);
+            return TargetChoice::from_fallback(position, fallback.as_ref(), problem);
         }
         listed => listed?,
     };
     let differences = match known.map_or_else(|| git::differences::list(git, &wanted), Ok) {
         Err(problem) if problem.cause == Cause::Unmerged => {
-            return TargetChoice::staying(position, fallback.as_ref(), problem);
+            return TargetChoice::from_fallback(position, fallback.as_ref(), problem);
         }
         found => found?,
     };
@@ -187,17 +190,19 @@ pub fn choose(
             listing,
             fallback,
         }),
-        Err(problem) => TargetChoice::staying(position, fallback.as_ref(), problem),
+        Err(problem) => TargetChoice::from_fallback(position, fallback.as_ref(), problem),
     }
 }
 
-/// Whether not every commit of the branch may be deployed.
+/// Returns true if the configuration restricts which commits may be deployed.
 fn has_rules(config: &Config) -> bool {
     config.repo.allowed_signers.is_some() || config.repo.fast_forward_only
 }
 
-/// The commit to stay on. Under rules not what happens to be checked out: a person, or a new clone, put
-/// it there and vouches for nothing, unless it was deployed before there were rules.
+/// Returns the commit to stay on after a refusal.
+///
+/// Under deploy rules HEAD is not trusted, since a person or a fresh clone may have put it there.
+/// It qualifies only if it passes the rules or was deployed before they were set.
 fn fallback_commit(
     config: &Config,
     state: &StateDir,
@@ -206,24 +211,28 @@ fn fallback_commit(
     accepted: Option<&str>,
 ) -> Result<Option<Commit>, Problem> {
     let head = &position.head;
-    let deployed = |name: &str| state.record(name).is_ok_and(|record| record.commit == head.id);
-    let vouched = || {
-        config.services.iter().any(|service| deployed(service.name.as_str()))
-            || may_deploy(config, git, head, None).is_ok()
-    };
     let known = match accepted {
         Some(id) if *id == head.id => Some(head.clone()),
         Some(id) => git.commit(id)?,
         None => None,
     };
-    Ok(match known {
-        Some(known) => Some(known),
-        None if has_rules(config) && !vouched() => None,
-        None => Some(head.clone()),
+    if known.is_some() {
+        return Ok(known);
+    }
+    let is_trusted = !has_rules(config)
+        || is_deployed(config, state, head)
+        || may_deploy(config, git, head, None).is_ok();
+    Ok(is_trusted.then(|| head.clone()))
+}
+
+/// Returns true if the current release of any service comes from `commit`.
+fn is_deployed(config: &Config, state: &StateDir, commit: &Commit) -> bool {
+    config.services.iter().any(|service| {
+        state.record(service.name.as_str()).is_ok_and(|record| record.commit == commit.id)
     })
 }
 
-/// Holds a commit against the rules of the configuration, and against the last that passed them.
+/// Checks a commit against the deploy rules. `accepted` is the last commit that passed them.
 pub fn may_deploy(
     config: &Config,
     git: &Git<'_>,
@@ -242,35 +251,35 @@ pub fn may_deploy(
     Ok(())
 }
 
-/// The configuration file as the remote branch has it, when the fetch of a sync would change it:
-/// what a plan has to work from to foretell that sync.
+/// Returns the content of the configuration file at the target, if a sync would change the file.
+/// A plan needs it to predict that sync.
 ///
 /// # Errors
-/// When the repository cannot be read. An unreachable remote is no error: nothing would change.
-pub fn incoming_config(host: &Clients<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
-    let git = open(host, config, Duration::from_secs(120))?;
+/// Fails if the repository cannot be read. An unreachable remote is no error: nothing would change.
+pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
+    let git = open(clients, config, Duration::from_secs(120))?;
     let Some(path) = config_path(config, &git) else { return Ok(None) };
-    let Ok(looked) = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch) else {
+    let Ok(fetched) = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch) else {
         return Ok(None);
     };
     let state = StateDir::at(&config.state_dir);
     state.check()?;
     let position = git::position::read(&git, &config.repo.remote, &config.repo.branch)?;
-    let choice = choose(config, &state, &looked.git, &position, looked.target.clone(), None)?;
+    let choice = choose(config, &state, &fetched.git, &position, fetched.target.clone(), None)?;
     let path = path.to_string_lossy().into_owned();
-    let Some(incoming) = looked.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
+    let Some(incoming) = fetched.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
     Ok((incoming != present && git::tracked::list(&git)?.has(Path::new(&path))).then_some(incoming))
 }
 
-/// Where the configuration file lies in the repository, if it does.
+/// Returns the path of the configuration file within the repository, if it lies there.
 #[must_use]
 pub fn config_path(config: &Config, git: &Git<'_>) -> Option<PathBuf> {
     let real = std::fs::canonicalize(&config.path).ok()?;
     git.inside(&real).map(Path::to_path_buf)
 }
 
-/// A tree with another branch checked out is somebody's work.
+/// Refuses a tree with another branch checked out, since somebody is working in it.
 fn check_branch(git: &Git<'_>, position: &TreePosition, branch: &str) -> Result<(), Problem> {
     if position.branch == format!("refs/heads/{branch}") {
         return Ok(());
@@ -283,7 +292,7 @@ fn check_branch(git: &Git<'_>, position: &TreePosition, branch: &str) -> Result<
     ))
 }
 
-/// A commit id as people read it.
+/// Abbreviates a commit id for display.
 #[must_use]
 pub fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)

@@ -1,5 +1,5 @@
-//! The working tree of a pass: which of its paths follow the branch at once, and which wait for the
-//! run of a service. Moves files and nothing else.
+//! Moves the working tree to the target: unused paths at once, the others in the run of a service
+//! that uses them. Changes no container.
 
 mod local_work;
 
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 
-use super::path_owners::{Ownership, meets};
+use super::path_owners::{Ownership, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
 use super::unmoved::Unmoved;
@@ -20,10 +20,10 @@ use crate::state::StateDir;
 use crate::sys::env::hostname;
 use crate::sys::lock::Lock;
 
-/// Which files of a service may move.
+/// The files of a service that may move to the target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Moving {
-    /// None: its changes wait, or it is only observed.
+    /// No files: the changes of the service are deferred, or it is only observed.
     Nothing,
     /// All but these mounted ones, whose compose services are only observed.
     AllBut(BTreeSet<String>),
@@ -94,14 +94,14 @@ impl<'a> Worktree<'a> {
         self.ownership.borrow()
     }
 
-    /// Moves every path that no service uses. Returns whether the configuration file was one. Where renew only
-    /// looks on, the tree is somebody else's to move, unless that file itself changes.
+    /// Moves every path that no service uses. Returns true if the configuration file moved.
+    /// If all services are only observed, nothing moves unless that file changes.
     ///
     /// # Errors
-    /// When an untracked file is in the way or git fails.
+    /// Fails if an untracked file is in the way or git fails.
     pub fn follow_branch(&self, lock: &Lock) -> Result<bool, Problem> {
         let changes = self.differences()?;
-        let (moving, held): (Vec<&Move>, Vec<&Move>) =
+        let (moving, staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));
         let config = target::config_path(self.config, self.git);
         let config_moves =
@@ -111,38 +111,40 @@ impl<'a> Worktree<'a> {
         }
         let behind = self.position.borrow().head != self.choice.target;
         if behind || !moving.is_empty() {
-            let put_aside = self.move_tree(self.git, &moving, &held)?;
-            self.tell_aside(lock, self.git, put_aside, None);
+            let saved = self.move_tree(self.git, &moving, &staying)?;
+            self.report_saved_work(lock, saved, None);
         }
         Ok(config_moves)
     }
 
-    /// Whether no service of this host is ever changed.
+    /// Returns true if this host has services and all of them are only observed.
     fn only_observes(&self) -> bool {
         let mut here = self.config.here().peekable();
         here.peek().is_some() && here.all(Service::is_observed)
     }
 
-    /// The paths that a service uses and that are not yet as the target has them.
+    /// Registers `paths` for a service, and returns its paths that still differ from the target.
     ///
     /// # Errors
-    /// When git fails.
+    /// Fails if git fails.
     pub fn unmoved(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
         self.ownership.borrow_mut().add(service, paths);
         let ownership = self.ownership.borrow();
-        let uses =
-            |change: &Move| ownership.uses(service, &change.path).then(|| change.path.clone());
-        match self.differences() {
-            // Nothing moves in the middle of somebody's merge, whatever it is.
-            Err(problem) if problem.cause == Cause::Unmerged => Ok(Unmoved(ownership.of(service))),
-            changes => Ok(Unmoved(changes?.iter().filter_map(uses).collect())),
-        }
+        let changes = match self.differences() {
+            // No path moves during an unfinished merge.
+            Err(problem) if problem.cause == Cause::Unmerged => {
+                return Ok(Unmoved(ownership.paths(service)));
+            }
+            changes => changes?,
+        };
+        let used = changes.iter().filter(|change| ownership.uses(service, &change.path));
+        Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
     }
 
-    /// Moves the paths that one service uses, now that it may, but for those that stay.
+    /// Moves the paths of one service to the target, as far as `moving` allows.
     ///
     /// # Errors
-    /// When an untracked file is in the way or git fails; nothing was moved then.
+    /// Fails if an untracked file is in the way or git fails; nothing was moved then.
     pub fn move_files(
         &self,
         service: &Service,
@@ -152,10 +154,10 @@ impl<'a> Worktree<'a> {
         if *moving == Moving::Nothing {
             return Ok(());
         }
-        self.take_up_checkout()?;
+        self.recover_checkout()?;
         self.ownership.borrow_mut().add(service.name.as_str(), used.all.clone());
         let changes = self.differences()?;
-        let (moving, held): (Vec<&Move>, Vec<&Move>) =
+        let (moving, staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.moves_with(service, moving, change));
         let large = &used.large;
         if moving.is_empty() && large.is_empty() {
@@ -168,9 +170,9 @@ impl<'a> Worktree<'a> {
             return Err(Problem::interrupted());
         }
         if !moving.is_empty() {
-            let put_aside =
-                repository.with_repair(&lock, |git| self.move_tree(git, &moving, &held))?;
-            self.tell_aside(&lock, self.git, put_aside, Some(used));
+            let saved =
+                repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
+            self.report_saved_work(&lock, saved, Some(used));
         }
         if !large.is_empty() {
             repository.with_repair(&lock, |git| git::lfs::fill_pointers(git, large))?;
@@ -178,17 +180,17 @@ impl<'a> Worktree<'a> {
         Ok(())
     }
 
-    /// Whether a path moves with the files of a service.
+    /// Returns true if a path moves with the files of a service.
     fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
         let Moving::AllBut(staying) = moving else { return false };
         self.ownership.borrow().uses(service.name.as_str(), &change.path)
-            && !meets(staying, &change.path)
+            && !overlaps(staying, &change.path)
     }
 
-    /// Takes paths that nobody else uses back to an earlier commit.
+    /// Restores `paths` from an earlier commit, except paths that another service uses.
     ///
     /// # Errors
-    /// When an untracked file is in the way, git fails, or the commit is not there any more.
+    /// Fails if an untracked file is in the way, git fails, or the commit is not there any more.
     pub fn move_back(
         &self,
         service: &Service,
@@ -207,15 +209,17 @@ impl<'a> Worktree<'a> {
                 "what runs stays; push a good commit, or put the files back by hand",
             ));
         };
-        self.take_up_checkout()?;
+        self.recover_checkout()?;
         let changes = git::differences::list(self.git, &target)?;
         let ownership = self.ownership.borrow();
-        let goes = |change: &&Move| {
-            let alone = ownership.others(service.name.as_str(), &change.path).is_empty();
-            let free = alone && !self.is_config(change);
-            free && change.changes_file() && meets(paths, &change.path)
-        };
-        let moving: Vec<&Move> = changes.iter().filter(goes).collect();
+        let mut moving = Vec::new();
+        for change in &changes {
+            let is_exclusive = ownership.others(service.name.as_str(), &change.path).is_empty()
+                && !self.is_config(change);
+            if is_exclusive && change.changes_file() && overlaps(paths, &change.path) {
+                moving.push(change);
+            }
+        }
         if moving.is_empty() {
             return Ok(());
         }
@@ -231,8 +235,8 @@ impl<'a> Worktree<'a> {
             save_as: &save_as,
         };
         *self.differences.borrow_mut() = None;
-        let put_aside = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
-        self.tell_aside(&lock, self.git, put_aside, None);
+        let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
+        self.report_saved_work(&lock, saved, None);
         let paths = if count == 1 { "path" } else { "paths" };
         log::info!("moved {count} {paths} back to {}", short(commit));
         let behind = self.differences()?;
@@ -240,8 +244,8 @@ impl<'a> Worktree<'a> {
         Ok(())
     }
 
-    /// After a checkout of this pass that was cut off the tree is looked at anew.
-    fn take_up_checkout(&self) -> Result<(), Problem> {
+    /// Recovers an interrupted checkout by taking the lock, and drops the cached differences.
+    fn recover_checkout(&self) -> Result<(), Problem> {
         if let Some(repository) =
             self.repository.filter(|repository| git::partial_checkout::exists(repository.git))
         {
@@ -255,7 +259,7 @@ impl<'a> Worktree<'a> {
         target::config_path(self.config, self.git).as_deref() == Some(Path::new(&change.path))
     }
 
-    /// A name for local work that has to give way: the time.
+    /// Returns the timestamp under which local work is saved.
     fn save_as(&self) -> String {
         self.clients.clock.now().format("%Y%m%dT%H%M%S%.3fZ").to_string().replace('.', "-")
     }
@@ -264,20 +268,20 @@ impl<'a> Worktree<'a> {
         &self,
         git: &Git<'_>,
         moving: &[&Move],
-        held: &[&Move],
+        staying: &[&Move],
     ) -> Result<Option<SavedWork>, Problem> {
-        // Should it fail on the way, it is looked at again how far it came.
+        // Drop the cache first: the checkout may fail halfway.
         *self.differences.borrow_mut() = None;
         let save_as = self.save_as();
         let count = moving.len();
         let position = self.position();
-        let put_aside = git::checkout::follow(
+        let saved = git::checkout::follow(
             git,
             &Moves {
                 from: &position,
                 target: &self.choice.target,
                 moving: moving.to_vec(),
-                staying: held.to_vec(),
+                staying: staying.to_vec(),
                 save_as: &save_as,
             },
         )?;
@@ -285,20 +289,20 @@ impl<'a> Worktree<'a> {
             let paths = if count == 1 { "path" } else { "paths" };
             log::info!("moved {count} {paths} to {}", short(&self.choice.target.id));
         } else {
-            // Only the branch moved: what differed still does, or it is looked at again.
-            let taught: Option<Vec<Move>> =
-                held.iter().map(|change| change.after_index_update()).collect();
-            *self.differences.borrow_mut() = taught.map(Rc::new);
+            // Only the branch moved, so the differences can usually be derived without git.
+            let remaining: Option<Vec<Move>> =
+                staying.iter().map(|change| change.after_index_update()).collect();
+            *self.differences.borrow_mut() = remaining.map(Rc::new);
         }
         let mut position = self.position.borrow_mut();
         if position.head != self.choice.target {
             position.before =
                 Some(std::mem::replace(&mut position.head, self.choice.target.clone()));
         }
-        Ok(put_aside)
+        Ok(saved)
     }
 
-    /// Where the tree differs from the target, looked up again after every move.
+    /// Returns the paths that differ from the target. They are cached until the next move.
     fn differences(&self) -> Result<Rc<Vec<Move>>, Problem> {
         if let Some(known) = self.differences.borrow().as_ref() {
             return Ok(Rc::clone(known));
@@ -308,17 +312,21 @@ impl<'a> Worktree<'a> {
         Ok(found)
     }
 
-    /// Changed paths that a service shares with others: they move with the first of them.
+    /// Returns a note for each changed path that a service shares with others. Such a path moves
+    /// with the first of them.
     #[must_use]
     pub fn shared_paths(&self, service: &str, paths: BTreeSet<String>) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         self.ownership.borrow_mut().add(service, paths);
         let ownership = self.ownership.borrow();
-        let note = |change: &Move| {
-            let others = ownership.others(service, &change.path);
-            let mine = ownership.uses(service, &change.path) && !others.is_empty();
-            mine.then(|| format!("{} moves for {} too", change.path, others.join(", ")))
-        };
-        changes.iter().filter_map(note).collect()
+        let mut notes = Vec::new();
+        for Move { path, .. } in changes.iter() {
+            let others = ownership.others(service, path);
+            if ownership.uses(service, path) && !others.is_empty() {
+                let others = others.join(", ");
+                notes.push(format!("{path} is also used by {others} and changes for all at once"));
+            }
+        }
+        notes
     }
 }

@@ -1,4 +1,4 @@
-//! Local work in the tree that gives way to git: told before, told when it happens, and kept for a while.
+//! Predicts, reports and expires the local work that a checkout saves before overwriting it.
 
 use std::collections::BTreeSet;
 
@@ -13,18 +13,18 @@ use crate::state::{SavedWorkEntry, local_work};
 use crate::sys::lock::Lock;
 
 impl Worktree<'_> {
-    /// What a sync would put aside of that which no service uses.
+    /// Describes the local work that a sync would save when it moves the paths no service uses.
     #[must_use]
     pub fn unowned_local_work_notes(&self) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         if self.only_observes() {
             return Vec::new();
         }
-        let free = |change: &&Move| self.ownership.borrow().is_free(change);
-        self.foretell_aside(changes.iter().filter(free).collect(), None)
+        let free = changes.iter().filter(|change| self.ownership.borrow().is_free(change));
+        self.preview_saved_work(free.collect(), None)
     }
 
-    /// What a sync would put aside when it moves the files of a service.
+    /// Describes the local work that a sync would save when it moves the files of a service.
     #[must_use]
     pub fn local_work_notes(
         &self,
@@ -33,15 +33,15 @@ impl Worktree<'_> {
         moving: &Moving,
     ) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
-        let moves = |change: &&Move| self.moves_with(service, moving, change);
-        let own: Vec<&Move> = changes.iter().filter(moves).collect();
+        let own: Vec<&Move> =
+            changes.iter().filter(|change| self.moves_with(service, moving, change)).collect();
         match own.is_empty() {
             true => Vec::new(),
-            false => self.foretell_aside(own, Some(used)),
+            false => self.preview_saved_work(own, Some(used)),
         }
     }
 
-    fn foretell_aside(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
+    fn preview_saved_work(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
         let position = self.position.borrow();
         let moves = Moves {
             from: &position,
@@ -55,51 +55,51 @@ impl Worktree<'_> {
             Err(problem) => return vec![problem.message.clone()],
         };
         if used.is_some() {
-            // Told with what no service uses.
+            // Local commits are reported once, with the paths that no service uses.
             work.commits.clear();
         }
         let top = self.git.top().display();
         let mounted_by = used.map(|used| mounting(used, &work.edited));
-        let said = said(&work, mounted_by.as_deref());
-        let told = |what| format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…");
-        said.map(told).into_iter().collect()
+        let Some(what) = describe(&work, mounted_by.as_deref()) else { return Vec::new() };
+        vec![format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…")]
     }
 
-    /// Tells what was put aside, takes it down for `renew status`, and lets go of what is kept long enough.
-    pub(super) fn tell_aside(
+    /// Logs saved local work, records it for `renew status`, and deletes expired entries.
+    pub(super) fn report_saved_work(
         &self,
         lock: &Lock,
-        git: &Git<'_>,
-        put: Option<git::SavedWork>,
+        saved: Option<git::SavedWork>,
         used: Option<&UsedPaths>,
     ) {
-        let Some(git::SavedWork { reference, work }) = put else { return };
+        let Some(git::SavedWork { reference, work }) = saved else { return };
         let mounted_by = used.map(|used| mounting(used, &work.edited));
-        let what = said(&work, mounted_by.as_deref()).unwrap_or_default();
+        let what = describe(&work, mounted_by.as_deref()).unwrap_or_default();
         let now = self.clients.clock.now();
-        let one = SavedWorkEntry {
+        let entry = SavedWorkEntry {
             reference,
             at: now,
-            tree: git.top().to_path_buf(),
-            repository: git.common_dir(),
+            tree: self.git.top().to_path_buf(),
+            repository: self.git.common_dir(),
             edited: work.edited,
             mounted_by: mounted_by.unwrap_or_default(),
             commits: work.commits,
         };
         let mut all = local_work::load(self.state);
-        let is_again = one.commits.is_empty() && all.iter().any(|old| old.edited == one.edited);
-        let (top, how) = (one.tree.display(), one.show_command());
-        let message = format!("{what} in {top}, which gave way to git: `{how}` shows it");
-        match is_again {
-            // A program that writes what git brings does so again and again.
+        let is_repeat =
+            entry.commits.is_empty() && all.iter().any(|old| old.edited == entry.edited);
+        let (top, how) = (entry.tree.display(), entry.show_command());
+        let message =
+            format!("{what} in {top}; renew saved that and followed git: `{how}` shows it");
+        match is_repeat {
+            // A program that writes to a tracked file does so repeatedly: warn only once.
             true => log::info!("{message}"),
             false => log::warn!("{message}"),
         }
-        all.push(one);
+        all.push(entry);
         all.retain(SavedWorkEntry::exists);
-        let (kept, expired) = sort_out(all, &self.config.retention, now);
-        let forgotten = forget(git, &expired);
-        if let Err(problem) = forgotten.and_then(|()| local_work::save(self.state, lock, kept)) {
+        let (kept, expired) = split_expired(all, &self.config.retention, now);
+        let deleted = delete_references(self.git, &expired);
+        if let Err(problem) = deleted.and_then(|()| local_work::save(self.state, lock, kept)) {
             log::warn!("{problem}");
         }
     }
@@ -116,12 +116,12 @@ fn mounting(used: &UsedPaths, paths: &[String]) -> Vec<String> {
     names
 }
 
-/// Local work in words, if there is any.
-fn said(work: &LocalWork, mounted_by: Option<&[String]>) -> Option<String> {
+/// Describes local work for a message. Returns `None` if there is none.
+fn describe(work: &LocalWork, mounted_by: Option<&[String]>) -> Option<String> {
     let edited = match &work.edited[..] {
         [] => None,
-        [one] => Some(format!("{one} was edited")),
-        [one, rest @ ..] => Some(format!("{one} and {} more files were edited", rest.len())),
+        [file] => Some(format!("{file} was edited")),
+        [file, rest @ ..] => Some(format!("{file} and {} more files were edited", rest.len())),
     };
     let users = mounted_by.filter(|names| !names.is_empty()).map(|names| names.join(", "));
     let edited = match (edited, users) {
@@ -135,36 +135,39 @@ fn said(work: &LocalWork, mounted_by: Option<&[String]>) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", and "))
 }
 
-/// What is kept, and what is kept long enough: by age, and of edits of the same files by number. A program that
-/// writes one of them makes many, and must not drive out what a person did.
-fn sort_out(
+/// Splits entries, oldest first, into kept and expired ones.
+///
+/// The limit on their number applies to each set of edited files, so that the many writes of a
+/// program do not push out the edit of a person.
+fn split_expired(
     all: Vec<SavedWorkEntry>,
     retention: &Retention,
     now: DateTime<Utc>,
 ) -> (Vec<SavedWorkEntry>, Vec<SavedWorkEntry>) {
     let age = TimeDelta::from_std(retention.age).unwrap_or(TimeDelta::MAX);
-    let newer = |at: usize| {
-        let same = |one: &&SavedWorkEntry| one.edited == all[at].edited && one.commits.is_empty();
-        all[at + 1..].iter().filter(same).count()
-    };
-    let is_old = |at: usize| {
-        let one = &all[at];
-        let is_one_of_many = one.commits.is_empty() && newer(at) >= retention.count;
-        is_one_of_many || now.signed_duration_since(one.at) > age
-    };
-    let old: Vec<bool> = (0..all.len()).map(is_old).collect();
-    let (expired, kept): (Vec<_>, Vec<_>) = all.into_iter().zip(old).partition(|(_, old)| *old);
-    let plain = |all: Vec<(SavedWorkEntry, bool)>| all.into_iter().map(|(one, _)| one).collect();
-    (plain(kept), plain(expired))
+    let (mut kept, mut expired) = (Vec::new(), Vec::new());
+    let mut rest = all.into_iter();
+    while let Some(entry) = rest.next() {
+        let newer = rest.as_slice().iter();
+        let repeats =
+            newer.filter(|newer| newer.edited == entry.edited && newer.commits.is_empty());
+        let is_surplus = entry.commits.is_empty() && repeats.count() >= retention.count;
+        if is_surplus || now.signed_duration_since(entry.at) > age {
+            expired.push(entry);
+        } else {
+            kept.push(entry);
+        }
+    }
+    (kept, expired)
 }
 
-fn forget(git: &Git<'_>, expired: &[SavedWorkEntry]) -> Result<(), Problem> {
+fn delete_references(git: &Git<'_>, expired: &[SavedWorkEntry]) -> Result<(), Problem> {
     if expired.is_empty() {
         return Ok(());
     }
-    let there: BTreeSet<String> = git::stash::references(git)?.into_iter().collect();
-    let names = expired.iter().map(|one| one.reference.clone());
-    git::stash::delete(git, &names.filter(|name| there.contains(name)).collect::<Vec<_>>())
+    let existing: BTreeSet<String> = git::stash::references(git)?.into_iter().collect();
+    let names = expired.iter().map(|entry| entry.reference.clone());
+    git::stash::delete(git, &names.filter(|name| existing.contains(name)).collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -174,14 +177,14 @@ mod tests {
 
     use chrono::{DateTime, TimeDelta};
 
-    use super::sort_out;
+    use super::split_expired;
     use crate::config::Retention;
     use crate::state::SavedWorkEntry;
 
     #[test]
     fn what_a_program_writes_does_not_drive_out_what_a_person_did() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000);
-        let one = |days: i64, file: &str, commits: &[&str]| SavedWorkEntry {
+        let entry = |days: i64, file: &str, commits: &[&str]| SavedWorkEntry {
             reference: format!("refs/renew/saved/{days}-{file}"),
             at: now - TimeDelta::days(days),
             tree: PathBuf::new(),
@@ -191,17 +194,17 @@ mod tests {
             commits: commits.iter().map(|&text| text.to_owned()).collect(),
         };
         let all = vec![
-            one(91, "person", &[]),
-            one(89, "person", &[]),
-            one(50, "app", &["abc A commit"]),
-            one(4, "app", &[]),
-            one(3, "app", &[]),
-            one(2, "app", &[]),
+            entry(91, "person", &[]),
+            entry(89, "person", &[]),
+            entry(50, "app", &["abc A commit"]),
+            entry(4, "app", &[]),
+            entry(3, "app", &[]),
+            entry(2, "app", &[]),
         ];
         let retention = Retention { age: Duration::from_secs(90 * 86_400), count: 2, bytes: 0 };
-        let (kept, expired) = sort_out(all, &retention, now);
+        let (kept, expired) = split_expired(all, &retention, now);
         let names = |all: Vec<SavedWorkEntry>| -> Vec<String> {
-            all.into_iter().map(|one| one.reference.replace("refs/renew/saved/", "")).collect()
+            all.into_iter().map(|entry| entry.reference.replace("refs/renew/saved/", "")).collect()
         };
         assert_eq!(names(kept), ["89-person", "50-app", "3-app", "2-app"]);
         assert_eq!(names(expired), ["91-person", "4-app"]);
