@@ -9,5 +9,23 @@ use std::collections::BTreeMap;
 
 use crate::problem::Problem;
 
-/// The images that could not be had, and why.
+/// The problem of each image that cannot be pulled, by reference.
 pub type UnavailableImages = BTreeMap<String, Problem>;
+
+/// A record of one compose service with a `current` image id and space-separated `previous` ones.
+#[cfg(test)]
+fn record_with_images(current: &str, previous: &str) -> crate::state::Record {
+    use crate::state::{Record, ServiceRecord};
+
+    let mut record = Record::default();
+    let service = ServiceRecord { image_id: current.to_owned(), ..ServiceRecord::default() };
+    record
+        .projects
+        .entry("shop".to_owned())
+        .or_default()
+        .services
+        .insert("web".to_owned(), service);
+    let previous = previous.split_whitespace().map(str::to_owned).collect();
+    record.images.previous = [("shop".to_owned(), [("web".to_owned(), previous)].into())].into();
+    record
+}

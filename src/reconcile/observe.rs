@@ -1,4 +1,4 @@
-//! Looking at the engine and the registries. Changes nothing, decides nothing.
+//! Asks the engine and the registries about containers and images. Changes and decides nothing.
 
 pub mod condition;
 pub mod definition;
@@ -32,145 +32,144 @@ use condition::Stopped;
 use definition::made_from;
 use sharing::Joins;
 
-/// What was seen, and the containers behind it.
+/// The state of a service's containers and images at one moment.
 pub struct Observation {
-    /// For the planner.
+    /// The planner's input.
     pub observed: Observed,
-    /// As the engine told.
+    /// The containers as the engine lists them.
     pub containers: Vec<Container>,
-    /// The record, with the changes that the containers prove.
+    /// The record, plus the attempts whose containers exist.
     pub record: Record,
-    /// Those changes: nobody has seen yet whether they are good.
+    /// The compose services of those attempts. They are not verified yet.
     pub unproven: BTreeSet<ServiceKey>,
 }
 
 impl Observation {
-    /// Whether a container of a compose service lost a network of its own.
+    /// Returns true if a container of the compose service has lost one of its networks.
     #[must_use]
     pub fn has_lost_a_network(&self, key: &ServiceKey) -> bool {
-        let mut all = self.observed.containers.iter();
-        let mine = |c: &ContainerFact| c.belongs_to(key);
-        all.any(|c| mine(c) && !c.lost_networks.is_empty())
+        self.facts_of(key).any(|fact| !fact.lost_networks.is_empty())
     }
 
-    /// The containers of one compose service.
+    /// The containers of a compose service, without half-made replacements.
     pub fn containers_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
-        let mine = |c: &&Container| c.belongs_to(key);
-        self.containers.iter().filter(mine).filter(|c| !is_temporary(&c.name))
+        self.containers.iter().filter(|c| c.belongs_to(key) && !is_temporary(&c.name))
     }
 
-    /// Whether it has containers, and all of them ended well.
+    /// The planner's facts about all containers of a compose service.
+    pub fn facts_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s ContainerFact> {
+        self.observed.containers.iter().filter(|fact| fact.belongs_to(key))
+    }
+
+    /// Returns true if the compose service has containers and all of them exited with code 0.
     #[must_use]
     pub fn is_completed(&self, key: &ServiceKey) -> bool {
-        let all = self.observed.containers.iter();
-        let mut mine = all.filter(|c| c.belongs_to(key)).peekable();
-        mine.peek().is_some() && mine.all(|c| c.state == ContainerState::Exited(0))
+        let mut facts = self.facts_of(key).peekable();
+        facts.peek().is_some() && facts.all(|fact| fact.state == ContainerState::Exited(0))
     }
 
-    /// Whether one of them runs and has not passed its first health check yet.
+    /// Returns true if a container of the compose service has yet to pass its first health check.
     #[must_use]
     pub fn is_starting(&self, key: &ServiceKey) -> bool {
         self.containers_of(key)
-            .any(|one| one.state == State::Running && StatusText::HealthStarting.is_in(&one.status))
+            .any(|c| c.state == State::Running && StatusText::HealthStarting.is_in(&c.status))
     }
 
-    /// Their ids.
+    /// The container ids of a compose service.
     #[must_use]
     pub fn ids_of(&self, key: &ServiceKey) -> BTreeSet<String> {
         self.containers_of(key).map(|container| container.id.0.clone()).collect()
     }
 }
 
-/// Looks at everything the planner needs to know of a service, and of what is in force instead of
-/// `desired` if changes wait.
+/// Collects the planner's input for `desired` and, if changes are deferred, for the `fallback`.
 ///
 /// # Errors
-/// When the engine does not answer. A registry that does not is "unknown", never an error.
+/// Fails if the engine does not answer. A registry that does not answer counts as unknown.
 pub fn observe(
     cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
     desired: &Desired,
-    in_force: Option<&Desired>,
+    fallback: Option<&Desired>,
     record: &Record,
 ) -> Result<Observation, Problem> {
-    let host = cx.clients;
+    let clients = cx.clients;
     let mut containers = Vec::new();
     for project in stacks.projects() {
-        containers.extend(host.engine()?.containers(&project)?);
+        containers.extend(clients.engine()?.containers(&project)?);
     }
-    // Compose takes the highest numbers away first; so do we.
+    // Compose removes the highest numbers first, and so does renew.
     containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
     let top = cx.git.top();
     let files = stacks.list.iter().map(|stack| stack.files_label(top)).collect();
     let models = cx.state.models();
-    let mut joins = Joins::new(host, desired, cx.replaced());
-    // What was to become something that git does not declare any more is replaced anyway.
-    let is_else = |container: &Container, goal: &ServiceRecord| {
+    let mut joins = Joins::new(clients, desired, cx.replaced());
+    // An attempt whose goal git no longer declares needs no check: it is replaced anyway.
+    let is_foreign = |container: &Container, goal: &ServiceRecord| {
         let declared = desired.service(&container.key());
-        declared.is_some_and(|one| one.definition == goal.definition_sha256)
+        declared.is_some_and(|declared| declared.definition == goal.definition_sha256)
             && joins
                 .for_container(container)
                 .is_ok_and(|joins| made_from(cx, stacks, container, &joins) == Definition::Foreign)
     };
-    let (mut record, unproven) = interrupted::settle(record, &containers, &models, &files, is_else);
-    topology::forget(host, desired, &containers, &mut record)?;
-    let mut stopped = Stopped::new(host, desired, &record.stopped);
-    let facts = containers
-        .iter()
-        .map(|container| {
-            let state = state_of(host, container, &mut stopped)?;
-            let joins = match state {
-                ContainerState::Absent => Vec::new(),
-                _ => joins.for_container(container)?,
-            };
-            let definition = definition_of(cx, stacks, &record, container, &joins);
-            let lost_networks = match state {
-                ContainerState::Absent => Vec::new(),
-                _ => networks::of_container(cx, stacks, &record, container, (definition, &joins))?,
-            };
-            Ok(ContainerFact {
-                id: container.id.0.clone(),
-                project: container.project.clone(),
-                compose_service: container.compose_service.clone(),
-                state,
-                image_id: container.image_id.0.clone(),
-                definition,
-                mounts: mounts_of(cx, &record, container),
-                working_dir: container
-                    .working_dir
-                    .as_deref()
-                    .map(|dir| crate::sys::fs::real(Path::new(dir)).to_string_lossy().into_owned()),
-                joins,
-                lost_networks,
-            })
-        })
-        .collect::<Result<Vec<_>, Problem>>()?;
-    let mut known = BTreeMap::new();
-    for desired in in_force.into_iter().chain([desired]) {
-        known.extend(images(host, service, desired, &containers, &record)?);
-        mounts::ask_for_volumes(host, desired, &facts, &mut known)?;
+    let (mut record, unproven) =
+        interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
+    topology::forget(clients, desired, &containers, &mut record)?;
+    let mut stopped = Stopped::new(clients, desired, &record.stopped);
+    let mut facts = Vec::with_capacity(containers.len());
+    for container in &containers {
+        let state = state_of(clients, container, &mut stopped)?;
+        let joins = match state {
+            ContainerState::Absent => Vec::new(),
+            _ => joins.for_container(container)?,
+        };
+        let definition = definition_of(cx, stacks, &record, container, &joins);
+        let lost_networks = match state {
+            ContainerState::Absent => Vec::new(),
+            _ => networks::lost_by(cx, stacks, &record, container, definition, &joins)?,
+        };
+        facts.push(ContainerFact {
+            id: container.id.0.clone(),
+            project: container.project.clone(),
+            compose_service: container.compose_service.clone(),
+            state,
+            image_id: container.image_id.0.clone(),
+            definition,
+            mounts: mounts_of(cx, &record, container),
+            working_dir: container
+                .working_dir
+                .as_deref()
+                .map(|dir| crate::sys::fs::real(Path::new(dir)).to_string_lossy().into_owned()),
+            joins,
+            lost_networks,
+        });
+    }
+    let mut images = BTreeMap::new();
+    for desired in fallback.into_iter().chain([desired]) {
+        images.extend(image_facts(clients, service, desired, &containers, &record)?);
+        mounts::add_image_volumes(clients, desired, &facts, &mut images)?;
     }
     record.stopped = stopped.found;
-    let unhealthy = condition::failing(host, desired, &containers, &unproven)?;
+    let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = record.attempts.iter();
     let begun = begun
         .flat_map(|(project, services)| services.keys().map(|name| ServiceKey::new(project, name)));
-    let observed = Observed { containers: facts, images: known, unhealthy, begun: begun.collect() };
+    let observed = Observed { containers: facts, images, unhealthy, begun: begun.collect() };
     Ok(Observation { observed, containers, record, unproven })
 }
 
-/// The mounts of a container that the data guard looks at.
+/// The mounts of a container that the data guard checks.
 fn mounts_of(cx: &Context<'_>, record: &Record, container: &Container) -> Vec<Mount> {
     let known = record.service(&container.key());
     let none = BTreeMap::new();
     mounts::observed(&container.mounts, cx.git.top(), known.map_or(&none, |known| &known.files))
 }
 
-/// The state, with the exit code that only an inspection tells. A container with compose's
-/// temporary name is a half-made replacement: it does not count as there.
+/// The state of a container; an exited one is inspected for its exit code. A container with
+/// compose's temporary name is a half-made replacement and counts as absent.
 fn state_of(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     container: &Container,
     stopped: &mut Stopped<'_>,
 ) -> Result<ContainerState, Problem> {
@@ -180,16 +179,16 @@ fn state_of(
     Ok(match container.state {
         State::Running | State::Restarting => ContainerState::Running,
         State::Paused => ContainerState::Paused,
-        State::Exited => match host.engine()?.inspect(&container.id)? {
-            Some(inspected) => stopped.ended(container, &inspected)?,
+        State::Exited => match clients.engine()?.inspect(&container.id)? {
+            Some(inspected) => stopped.exit_state(container, &inspected)?,
             None => ContainerState::Absent,
         },
         _ => ContainerState::Absent,
     })
 }
 
-/// Whether a container is the one that renew recorded, or carries a label that says the same
-/// definition. Only for a stranger is compose asked what the label should be.
+/// The origin of a container's definition. Compose is asked for the expected hash only if the
+/// record has neither the container's id nor its hash label.
 fn definition_of(
     cx: &Context<'_>,
     stacks: &Stacks,
@@ -207,15 +206,16 @@ fn definition_of(
     made_from(cx, stacks, container, joins)
 }
 
-fn images(
-    host: &Clients<'_>,
+/// The local and the registry state of every image that `desired` declares.
+fn image_facts(
+    clients: &Clients<'_>,
     service: &Service,
     desired: &Desired,
     containers: &[Container],
     record: &Record,
 ) -> Result<BTreeMap<String, ImageFact>, Problem> {
     let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
-    let now = host.clock.now();
+    let now = clients.clock.now();
     for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {
         let due = match declared.policy.fetch {
             Fetch::Follow => true,
@@ -226,59 +226,61 @@ fn images(
     }
     let mut parsed: BTreeMap<&str, Reference> = BTreeMap::new();
     for name in wanted.keys() {
-        // What is no reference is nowhere: whoever is to be made from it will hear of it.
+        // An invalid reference counts as a missing image. The action that needs it reports it.
         if let Ok(reference) = Reference::parse(name) {
             parsed.insert(name, reference);
         }
     }
     let references: Vec<Reference> = parsed.values().cloned().collect();
-    let local = host.engine()?.images(&references)?;
-    let fact = |(name, ask): (&str, bool)| -> Result<_, Problem> {
+    let local = clients.engine()?.images(&references)?;
+    let mut facts = BTreeMap::new();
+    for (name, is_due) in wanted {
         let reference = parsed.get(name);
         let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
-        // One that is not here is asked for only where it might be one that failed.
-        let ask = ask && (image.is_some() || !record.quarantine.is_empty());
+        // The digest of a missing image matters only if it could be a quarantined one.
+        let ask = is_due && (image.is_some() || !record.quarantine.is_empty());
         let (registry, meant) = match reference.filter(|_| ask) {
-            Some(reference) => compare(host, service, reference, image),
+            Some(reference) => compare_with_registry(clients, service, reference, image),
             None => (Registry::NotAsked, None),
         };
         let local_id = image.map(|image| image.id.0.clone());
-        // What a pull did not bring is not what the engine can have.
+        // A digest that an earlier pull did not deliver is not available to this engine.
         let withheld = local_id.as_ref().zip(meant.as_ref()).is_some_and(|(here, meant)| {
             registry == Registry::Newer && record.images.is_withheld(name, meant, here, now)
         });
         let registry = if withheld { Registry::Same } else { registry };
         let aliases = match image {
-            Some(image) => aliases(host, image, made_for(name, desired, containers))?,
+            Some(image) => {
+                aliases(clients, image, containers_declaring(name, desired, containers))?
+            }
             None => BTreeSet::new(),
         };
         let digests = image.map(|image| image.repo_digests.iter().cloned().collect());
         let digests = digests.unwrap_or_default();
         let fact = ImageFact { local_id, aliases, digests, registry, meant, volumes: None };
-        Ok((name.to_owned(), fact))
-    };
-    wanted.into_iter().map(fact).collect()
+        facts.insert(name.to_owned(), fact);
+    }
+    Ok(facts)
 }
 
 /// The containers of the compose services that declare an image.
-fn made_for<'c>(
+fn containers_declaring<'c>(
     image: &'c str,
     desired: &'c Desired,
     containers: &'c [Container],
 ) -> impl Iterator<Item = &'c Container> {
-    let declares = move |container: &&Container| {
+    containers.iter().filter(move |container| {
         let stacks = desired.stacks.iter().filter(|stack| stack.project == container.project);
         let mut services =
             stacks.filter_map(|stack| stack.services.get(&container.compose_service));
         services.any(|service| service.image == image)
-    };
-    containers.iter().filter(declares)
+    })
 }
 
-/// The other ids under which containers run what `image` means on this platform: those made from
-/// one of its manifests. Nothing is asked while the ids agree.
+/// Other image ids of containers that were created from one of the manifests of `image`.
+/// Makes no request if all ids equal that of `image`.
 fn aliases<'c>(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     image: &Image,
     containers: impl Iterator<Item = &'c Container>,
 ) -> Result<BTreeSet<String>, Problem> {
@@ -289,15 +291,15 @@ fn aliases<'c>(
     if others.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let manifests = host.engine()?.manifests(&image.id)?;
+    let manifests = clients.engine()?.manifests(&image.id)?;
     let same = others.into_iter().filter(|(_, digest)| manifests.contains(digest));
     Ok(same.map(|(container, _)| container.image_id.0.clone()).collect())
 }
 
-/// What the registry says of a moving tag, and which digest it means. An image without any registry
-/// digest was built or loaded here: it is nobody else's to move.
-fn compare(
-    host: &Clients<'_>,
+/// Compares a moving tag with its registry, and returns the digest that it has there. An image
+/// without a registry digest was built or loaded locally and does not follow a registry.
+fn compare_with_registry(
+    clients: &Clients<'_>,
     service: &Service,
     reference: &Reference,
     image: Option<&Image>,
@@ -309,11 +311,11 @@ fn compare(
         return (Registry::NotAsked, None);
     }
     let name = named.familiar_name();
-    let here = image.map(|image| image.id.0.as_str());
-    match host.registry_digest(named, here, service.image_check_every) {
+    let local_id = image.map(|image| image.id.0.as_str());
+    match clients.registry_digest(named, local_id, service.image_check_every) {
         Ok(digest) => {
-            let here = image.is_some_and(|image| image.has_digest(&name, &digest));
-            let registry = if here { Registry::Same } else { Registry::Newer };
+            let is_local = image.is_some_and(|image| image.has_digest(&name, &digest));
+            let registry = if is_local { Registry::Same } else { Registry::Newer };
             (registry, Some(format!("{name}@{digest}")))
         }
         Err(unknown) => (Registry::Unknown(unknown.why), None),

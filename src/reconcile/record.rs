@@ -1,5 +1,5 @@
-//! What a run writes down: the release that is now in force. What was not acted on and is not
-//! settled keeps its old record.
+//! Builds the record of the current release after a run.
+//! A compose service that is neither settled nor acted on keeps its old record.
 
 pub mod attempt;
 pub mod explanation;
@@ -19,23 +19,23 @@ use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::{Attempt, Projects, Record, ServiceRecord};
 
-/// Everything that a record is made of.
+/// The inputs and results of a run, from which its record is built.
 pub struct Deployment<'a> {
     /// The stacks.
     pub stacks: &'a Stacks,
-    /// What they declare.
+    /// The state that the stacks declare.
     pub desired: &'a Desired,
-    /// What was decided.
+    /// The planned actions.
     pub actions: &'a [Action],
-    /// What became of it.
+    /// The verdicts on the actions.
     pub verdicts: &'a Verdicts,
-    /// The world after it.
+    /// The containers and images after the actions.
     pub observation: &'a Observation,
     /// The target commit.
     pub commit: &'a str,
-    /// Whether all of the service is at the target now, and nothing of it waits.
+    /// True if the whole service is at the target and nothing is deferred.
     pub arrived: bool,
-    /// Files that did not move to it.
+    /// Files that did not move to the target.
     pub unmoved: &'a Unmoved,
 }
 
@@ -50,14 +50,14 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);
         for (name, hash) in &desired.topology {
-            // A definition that changed was not applied: what exists is what was recorded.
+            // A changed definition was not applied, so the recorded hash still describes it.
             let existing = existed.and_then(|past| past.topology.get(name)).unwrap_or(hash);
             project.topology.insert(name.clone(), existing.clone());
         }
         for (name, service) in &desired.services {
             let past = before.and_then(|before| before.services.get(name));
             let key = ServiceKey::new(&desired.project, name);
-            let fresh = one(deployment, stack, &key, service);
+            let fresh = record_service(deployment, stack, &key, service);
             if fresh.is_none() {
                 carry_over_attempt(&mut record, old, &key, deployment.observation);
             }
@@ -74,11 +74,11 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     }
     carry_over_leaving(&mut record, old, deployment);
     carry_over_renamed(&mut record, old, deployment.desired, deployment.observation);
-    record.left = left(old, &record, deployment);
+    record.left = left_running(old, &record, deployment);
     if deployment.stacks.fallen_back.is_none() {
         record.paths = deployment.stacks.paths();
         if !deployment.unmoved.0.is_empty() {
-            // What runs still uses them.
+            // Running containers still use the old paths.
             record.paths.extend(old.paths.iter().cloned());
         }
     }
@@ -94,8 +94,8 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     record
 }
 
-/// What git no longer declares is in force until it is gone: as long as its removal is only planned, it
-/// is what a change that goes bad is undone to.
+/// Keeps a compose service that left git in the release until its planned removal has happened,
+/// so that a rollback includes it.
 fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
     let leaving = deployment.actions.iter().filter(|action| {
         let reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
@@ -113,43 +113,48 @@ fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment
     }
 }
 
-/// What left git and still runs: should it come back, here or in another service of the configuration, it is
-/// compared with that. What is no project of this service any more is not looked at.
-fn left(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
-    let seen = deployment.stacks.projects();
+/// The records of compose services that left git and still have containers. One that returns, to
+/// any service, is compared with its record. Former projects are kept without being observed.
+fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
+    let observed = deployment.stacks.projects();
     let mut left = Projects::new();
     for (project, past) in old.left.iter().chain(&old.projects) {
-        for (name, one) in &past.services {
+        for (name, service) in &past.services {
             let key = ServiceKey::new(project, name);
-            let is_there = !seen.contains(project)
+            let is_there = !observed.contains(project)
                 || deployment.observation.containers_of(&key).next().is_some();
             if is_there && now.service(&key).is_none() {
                 let of_project = left.entry(project.clone()).or_default();
-                of_project.services.insert(name.clone(), one.clone());
+                of_project.services.insert(name.clone(), service.clone());
             }
         }
     }
     left
 }
 
-/// A change that is not known to be good is remembered: the next run looks at it again, and does not
-/// make it again. The hash of containers that are known to be made for it tells them from others later.
-fn carry_over_attempt(record: &mut Record, old: &Record, key: &ServiceKey, sight: &Observation) {
+/// Keeps an unverified attempt, so that the next run verifies the change and does not repeat it.
+/// The config hashes of its containers distinguish them from foreign ones later.
+fn carry_over_attempt(
+    record: &mut Record,
+    old: &Record,
+    key: &ServiceKey,
+    observation: &Observation,
+) {
     if let Some(attempt) = old.attempt(key) {
         let attempts = record.attempts.entry(key.project.clone()).or_default();
         let mut attempt = Attempt { ended: true, ..attempt.clone() };
-        if sight.unproven.contains(key) {
+        if observation.unproven.contains(key) {
             attempt.goal.labels =
-                sight.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
-            let made_from = sight.containers_of(key).next().map(|c| c.image_id.0.clone());
+                observation.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
+            let made_from = observation.containers_of(key).next().map(|c| c.image_id.0.clone());
             attempt.goal.image_id = made_from.unwrap_or_default();
         }
         attempts.insert(key.service.clone(), attempt);
     }
 }
 
-/// The new record of one compose service, if this run has something to say about it.
-fn one(
+/// The new record of a compose service, or `None` if the old one stays.
+fn record_service(
     deployment: &Deployment<'_>,
     stack: &Stack,
     key: &ServiceKey,
@@ -157,55 +162,82 @@ fn one(
 ) -> Option<ServiceRecord> {
     let action = deployment.actions.iter().find(|a| a.belongs_to(key))?;
     let past = deployment.observation.record.service(key);
-    let verdict = deployment.verdicts.get(key);
-    if matches!(verdict, Some(Verdict::Bad(_))) {
-        return None;
-    }
-    let standing = match (action.step, action.reason) {
-        // Still starting counts: these containers are the ones in force.
-        // It went since it is no part of what is in force.
-        (Step::Remove, reason) if reason.is_fallback() => return None,
-        (Step::Recreate | Step::Start | Step::Remove, _) if verdict.is_none() => return None,
-        (Step::Recreate, _) => Standing::Applied,
-        (Step::Start, _) if saw_files(deployment, key, action, declared) => Standing::Told,
-        (Step::Start, _) if action.starts_again() || action.image.running.is_some() => {
-            Standing::Kept
-        }
-        (Step::Start, _) => Standing::Applied,
-        (Step::Remove, _) => Standing::Kept,
-        (Step::Signal, _) if verdict.is_none() => return None,
-        (Step::Signal, _) => Standing::Told,
-        _ if deployment.observation.unproven.contains(key) && verdict.is_none() => return None,
-        (_, Reason::Files) => Standing::Told,
-        (_, reason) if reason.is_in_sync() || reason == Reason::Completed => Standing::Kept,
-        _ => return None,
-    };
+    let change = definition_change(deployment, key, action, declared)?;
     let mut now = current(deployment, stack, key, declared, past)?;
-    now.apart = match (&standing, action.reason) {
-        (_, Reason::Adopted) if past.is_none() => networks::apart(
-            &now.definition,
-            &deployment.observation.containers_of(key).collect::<Vec<_>>(),
-        ),
-        (Standing::Applied, _) => BTreeSet::new(),
-        (Standing::Kept | Standing::Told, _) => past.map(|p| p.apart.clone()).unwrap_or_default(),
-    };
-    Some(match (standing, past) {
-        (Standing::Applied, _) | (Standing::Kept, None) => now,
-        (Standing::Kept, Some(past)) => keep(past, now, definition(deployment.observation, key)),
-        (Standing::Told, past) => {
+    if action.reason == Reason::Adopted && past.is_none() {
+        let containers: Vec<_> = deployment.observation.containers_of(key).collect();
+        now.apart = networks::apart(&now.definition, &containers);
+    } else if change == DefinitionChange::Applied {
+        now.apart.clear();
+    } else {
+        now.apart = past.map(|past| past.apart.clone()).unwrap_or_default();
+    }
+    let origin = running_definition(deployment.observation, key);
+    Some(match (change, past) {
+        (DefinitionChange::Applied, _) | (DefinitionChange::Unchanged, None) => now,
+        (DefinitionChange::Unchanged, Some(past)) => refresh(past, now, origin),
+        (DefinitionChange::FilesDelivered, past) => {
             let (files, whole) = (now.files.clone(), now.whole);
             let past = past.cloned().unwrap_or_else(|| now.clone());
-            ServiceRecord {
-                files,
-                whole,
-                ..keep(&past, now, definition(deployment.observation, key))
-            }
+            ServiceRecord { files, whole, ..refresh(&past, now, origin) }
         }
     })
 }
 
-/// Whether every container was started just now, and so sees the files that no recreate is wanted
-/// for.
+/// The effect of an action on the record; `None` if it failed or was not carried out. A verdict of
+/// "still starting" counts as carried out.
+fn definition_change(
+    deployment: &Deployment<'_>,
+    key: &ServiceKey,
+    action: &Action,
+    declared: &DesiredService,
+) -> Option<DefinitionChange> {
+    let needs_verdict =
+        action.step != Step::Nothing || deployment.observation.unproven.contains(key);
+    match deployment.verdicts.get(key) {
+        Some(Verdict::Bad(_)) => return None,
+        None if needs_verdict => return None,
+        Some(Verdict::Good | Verdict::Starting) | None => {}
+    }
+    Some(match action.step {
+        // The service was removed because the current release does not have it.
+        Step::Remove if action.reason.is_fallback() => return None,
+        Step::Remove => DefinitionChange::Unchanged,
+        Step::Start if saw_files(deployment, key, action, declared) => {
+            DefinitionChange::FilesDelivered
+        }
+        Step::Start if action.starts_again() || action.image.running.is_some() => {
+            DefinitionChange::Unchanged
+        }
+        Step::Start | Step::Recreate => DefinitionChange::Applied,
+        Step::Signal => DefinitionChange::FilesDelivered,
+        Step::Nothing => match action.reason {
+            Reason::Files => DefinitionChange::FilesDelivered,
+            Reason::Settled | Reason::Adopted | Reason::Unknown | Reason::Completed => {
+                DefinitionChange::Unchanged
+            }
+            Reason::Image
+            | Reason::Env
+            | Reason::Config
+            | Reason::Dependent
+            | Reason::Missing
+            | Reason::Stopped
+            | Reason::Unhealthy
+            | Reason::Orphan
+            | Reason::NeedsBuild
+            | Reason::Held
+            | Reason::Refused
+            | Reason::Observed
+            | Reason::Deferred
+            | Reason::Paused
+            | Reason::Quarantined
+            | Reason::Blocked => return None,
+        },
+    })
+}
+
+/// Returns true if this action started every container, which delivers changed files unless the
+/// policy asks for a recreate.
 fn saw_files(
     deployment: &Deployment<'_>,
     key: &ServiceKey,
@@ -217,31 +249,33 @@ fn saw_files(
     declared.policy.files != FilesAction::Recreate && action.starts_again() && started
 }
 
-/// Whether a service took on the declared definition in this run, or had it before.
-enum Standing {
+/// The effect of a run on the definition that a compose service runs.
+#[derive(PartialEq, Eq)]
+enum DefinitionChange {
     Applied,
-    Kept,
-    /// It had it before, and nothing more is due for its mounted files.
-    Told,
+    Unchanged,
+    /// Unchanged, and the new mounted files count as delivered.
+    FilesDelivered,
 }
 
-/// Where the definition of what runs comes from: that of the strangest of the containers.
-fn definition(sight: &Observation, key: &ServiceKey) -> Definition {
-    let mine = |c: &&crate::decide::plan::ContainerFact| c.belongs_to(key);
-    let all: Vec<Definition> =
-        sight.observed.containers.iter().filter(mine).map(|c| c.definition).collect();
-    match () {
-        () if all.contains(&Definition::Foreign) => Definition::Foreign,
-        () if all.iter().all(|one| *one == Definition::Declared) => Definition::Declared,
-        () => Definition::Known,
+/// The origin of the running definition: `Foreign` if any container is foreign, `Declared` if all
+/// are declared, else `Known`.
+fn running_definition(observation: &Observation, key: &ServiceKey) -> Definition {
+    if observation.facts_of(key).any(|fact| fact.definition == Definition::Foreign) {
+        Definition::Foreign
+    } else if observation.facts_of(key).all(|fact| fact.definition == Definition::Declared) {
+        Definition::Declared
+    } else {
+        Definition::Known
     }
 }
 
-/// A settled service: what it runs is refreshed, what it was made from stays, since a drift that
-/// `recreate_on` ignores has not been applied. A reading that only compose changed is taken over,
-/// and so is the declared definition when somebody else applied it. The files stay as recorded, and
-/// so does the env file that the containers were made with, unless it was not known.
-fn keep(past: &ServiceRecord, now: ServiceRecord, definition: Definition) -> ServiceRecord {
+/// Updates the containers and the image in the record of a service that was not recreated.
+///
+/// The definition stays, since drift that `recreate_on` ignores was not applied. It is replaced if
+/// only the compose version changed it, or if somebody else applied the declared one. The files
+/// stay as recorded, and so does the hash of the env file, unless it was unknown.
+fn refresh(past: &ServiceRecord, now: ServiceRecord, definition: Definition) -> ServiceRecord {
     let same_meaning = past.definition_sha256 == now.definition_sha256;
     let by_compose_alone = past.inputs == now.inputs && past.compose_version != now.compose_version;
     let labels = match definition {
@@ -299,8 +333,8 @@ fn current(
     })
 }
 
-/// Under which names registries have an image: what the engine says of one that has a name here, else
-/// what was known.
+/// The registry digests of an image: from the engine if a declared reference names the image, else
+/// from the old record.
 fn digests(
     deployment: &Deployment<'_>,
     id: &str,
@@ -310,20 +344,20 @@ fn digests(
     let named = named.find(|image| image.local_id.as_deref() == Some(id));
     let known = past.filter(|past| past.image_id == id).map(|past| &past.image_digests);
     match (named.map(|image| &image.digests), known) {
-        (Some(said), _) if !said.is_empty() => said.clone(),
+        (Some(digests), _) if !digests.is_empty() => digests.clone(),
         (_, Some(known)) => known.clone(),
         (_, None) => BTreeSet::new(),
     }
 }
 
-/// What a compose service is about to become.
+/// The record that a compose service will have once the action is applied.
 #[must_use]
 pub fn goal(
     stacks: &Stacks,
     desired: &Desired,
     record: &Record,
     action: &Action,
-    held: &Unmoved,
+    unmoved: &Unmoved,
 ) -> Option<ServiceRecord> {
     let name = &action.compose_service;
     let past = record.service(&action.key());
@@ -331,17 +365,17 @@ pub fn goal(
     let (stack, declared) = pairs
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
-    declared_record(stack, name, declared, past, held)
+    declared_record(stack, name, declared, past, unmoved)
 }
 
-/// A compose service as a stack declares it, with the files that it really sees. Who has its containers, and
-/// from which image, is not known yet.
+/// The record of a compose service as declared, with the files that it really sees. Container ids
+/// and the image id are left empty.
 pub fn declared_record(
     stack: &Stack,
     name: &str,
     declared: &DesiredService,
     past: Option<&ServiceRecord>,
-    held: &Unmoved,
+    unmoved: &Unmoved,
 ) -> Option<ServiceRecord> {
     if stack.recorded.contains(name) {
         return past.cloned();
@@ -351,9 +385,9 @@ pub fn declared_record(
         image: declared.image.clone(),
         definition_sha256: declared.definition.clone(),
         definition: stack.model().definition(value),
-        files: held.files_on_disk(&declared.files, past.map(|past| &past.files)),
+        files: unmoved.files_on_disk(&declared.files, past.map(|past| &past.files)),
         whole: stack.resolved.behind.is_some()
-            && (held.0.is_empty() || past.is_none_or(|past| past.whole)),
+            && (unmoved.0.is_empty() || past.is_none_or(|past| past.whole)),
         env_sha256: declared.env.clone(),
         replicas: declared.replicas,
         inputs: stack.inputs_to_record(),
@@ -362,23 +396,22 @@ pub fn declared_record(
     })
 }
 
-/// Takes down what is in force under the old names for as long as the new ones are not, and forgets what has
-/// moved.
+/// Keeps the records of a renamed project under its old name until the move is complete, and drops
+/// them afterwards.
 pub fn carry_over_renamed(
     record: &mut Record,
     old: &Record,
     desired: &Desired,
-    sight: &Observation,
+    observation: &Observation,
 ) {
     for renamed in &desired.renamed {
         let Renamed { from, to, services } = renamed;
-        let stays =
-            |name: &String| sight.containers_of(&ServiceKey::new(from, name)).next().is_some();
-        let is_missed = |name: &String| {
-            desired.service(&ServiceKey::new(to, name)).is_some()
-                && record.service(&ServiceKey::new(to, name)).is_none()
-        };
-        let is_through = !services.iter().any(|name| stays(name) || is_missed(name))
+        let is_moving = services.iter().any(|name| {
+            let new = ServiceKey::new(to, name);
+            observation.containers_of(&ServiceKey::new(from, name)).next().is_some()
+                || desired.service(&new).is_some() && record.service(&new).is_none()
+        });
+        let is_complete = !is_moving
             && !record.attempts.contains_key(to)
             && record.projects.get(to).is_some_and(|project| !project.services.is_empty());
         let past = old.projects.get(from);
@@ -386,13 +419,13 @@ pub fn carry_over_renamed(
         for name in services {
             let known = past.and_then(|past| past.services.get(name));
             match known {
-                Some(known) if !is_through => {
+                Some(known) if !is_complete => {
                     project.services.entry(name.clone()).or_insert_with(|| known.clone());
                 }
                 _ => drop(project.services.remove(name)),
             }
         }
-        if let Some(past) = past.filter(|_| !is_through) {
+        if let Some(past) = past.filter(|_| !is_complete) {
             project.topology.clone_from(&past.topology);
         }
         for name in [from, to] {

@@ -1,4 +1,4 @@
-//! What a pass has to say: values for the command line to print. Prints nothing itself.
+//! The results of a pass, as values for the command line to print. Prints nothing itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,19 +18,19 @@ pub const STEP_LOG: &str = "renew::reconcile::apply::step";
 pub struct Report {
     /// Commit the working tree was on, and the commit the pass worked towards.
     pub commit: Option<Commits>,
-    /// One entry a service, in the order of the configuration.
+    /// One entry per service, in the order of the configuration.
     pub services: Vec<ServiceReport>,
-    /// What went wrong for the pass as a whole: git, engine, state.
+    /// Problems of the whole pass: git, engine, state.
     pub problems: Vec<Problem>,
-    /// What else is worth knowing of it, for a person.
+    /// Notes for the user about the whole pass.
     pub notes: Vec<String>,
-    /// Bytes that the planned pulls would bring at the most, when all registries told.
+    /// The upper bound of the planned downloads, if all registries reported sizes.
     pub pull_bytes: Option<u64>,
     /// Bytes free under docker's root directory.
     pub free_bytes: Option<u64>,
 }
 
-/// From where to where.
+/// The commits that a pass moves between.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Commits {
     /// Object id of the commit that was checked out.
@@ -39,20 +39,20 @@ pub struct Commits {
     pub target: String,
 }
 
-/// What became of one service.
+/// The result of one service in a pass.
 #[derive(Debug)]
 pub struct ServiceReport {
     /// Its name in the configuration.
     pub name: String,
-    /// The result; nothing in a plan.
+    /// The result; `None` in a plan.
     pub result: Option<Outcome>,
-    /// What the gate said.
+    /// The decision of the quorum gate.
     pub gate: Gate,
     /// The first thing that went wrong.
     pub error: Option<Problem>,
-    /// What was decided per compose service.
+    /// The action planned for each compose service.
     pub actions: Vec<Action>,
-    /// Remarks that are no failure.
+    /// Notes for the user that are not failures.
     pub notes: Vec<String>,
     /// The starting point of the run.
     pub baseline: Baseline,
@@ -81,12 +81,12 @@ pub struct Baseline {
     pub grown: BTreeSet<ServiceKey>,
 }
 
-/// What is so, and changes nothing.
+/// Findings of a run that lead to no action.
 #[derive(Debug, Default)]
 pub struct Remarks {
     /// Images whose registries could not be asked, and why.
     pub unasked: Vec<(String, LookupFailure)>,
-    /// Who runs and is not active, since its profile is off.
+    /// Compose services that run although their profile is off.
     pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
     pub exposures: Vec<String>,
@@ -107,15 +107,15 @@ pub enum Outcome {
     Refused,
     /// A change waits for its window.
     Deferred,
-    /// There is something to do, and it is only looked at.
+    /// There is drift, and the mode is `observe`.
     Observed,
-    /// A person paused it: it was not even looked at.
+    /// An operator paused the service, so it was not examined.
     Paused,
-    /// What was changed went bad, and what was in force before is again.
+    /// The change failed, and the previous release runs again.
     RolledBack,
     /// The target has failed before and is not tried again.
     Quarantined,
-    /// A person put it back and wants it to stay there.
+    /// An operator rolled the service back and holds it there.
     Held,
     /// Another run works on it.
     Skipped,
@@ -142,7 +142,7 @@ impl Outcome {
     }
 }
 
-/// What the gate said before a running container would stop.
+/// The decision of the quorum gate on stopping a running container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gate {
     /// It was not asked: nothing would stop, or none is configured.
@@ -151,7 +151,7 @@ pub enum Gate {
     Open,
     /// The service is down here, so that stopping it takes nothing away.
     Bypassed,
-    /// Too few peers are healthy: what runs goes on running.
+    /// Too few peers are healthy, so the containers keep running.
     Refused,
 }
 
@@ -169,7 +169,7 @@ impl Gate {
 }
 
 impl ServiceReport {
-    /// A report that says nothing yet.
+    /// An empty report.
     #[must_use]
     pub fn new(name: &str) -> ServiceReport {
         ServiceReport {
@@ -202,8 +202,8 @@ impl ServiceReport {
         ServiceReport { result: Some(result), error: Some(problem), ..ServiceReport::new(name) }
     }
 
-    /// The same, fit to leave the run: kept, printed and logged from here on. Each field is named, so that whoever
-    /// adds one has to say whether it has words of others in it.
+    /// Hides secrets, so that the report can be stored, printed and logged. Every field is named,
+    /// so that a new one does not compile until its secrets have been considered.
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
         let ServiceReport {
@@ -216,37 +216,42 @@ impl ServiceReport {
             baseline,
             tried,
             evidence,
-            remarks: seen,
+            remarks,
         } = self;
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Baseline { from, commit, used, untracked: beside, images, grown } = baseline;
-        let say_all = |actions: Vec<Action>| actions.into_iter().map(say).collect();
+        let Baseline { from, commit, used, untracked, images, grown } = baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
-        let seen = seen.map(|Remarks { unasked, inactive, exposures }| {
+        let remarks = remarks.map(|Remarks { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, LookupFailure { why, resolution })| {
                 (hide(&image), LookupFailure { why: hide(&why), resolution })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
             Remarks { unasked: unasked.collect(), inactive, exposures }
         });
-        let tried = say_all(tried);
+        let tried = tried.into_iter().map(action_without_secrets).collect();
         ServiceReport {
             name,
             result,
             gate,
             error: error.map(Problem::without_secrets),
-            actions: say_all(actions),
+            actions: actions.into_iter().map(action_without_secrets).collect(),
             notes: notes.iter().map(|note| hide(note)).collect(),
-            baseline: Baseline { from, commit, used, untracked: beside, images, grown },
+            baseline: Baseline { from, commit, used, untracked, images, grown },
             tried,
             evidence,
-            remarks: seen,
+            remarks,
         }
+    }
+
+    /// The images that the actions pull.
+    pub fn pulled(&self) -> impl Iterator<Item = String> {
+        let pulled = self.actions.iter().filter(|action| action.pull);
+        pulled.filter_map(|action| action.image.declared.clone())
     }
 }
 
-/// An action without secrets. What it is called by is no secret: everybody sees that who may ask docker.
-fn say(action: Action) -> Action {
+/// Hides the secrets in an action. Names stay: anybody with access to docker can see them.
+fn action_without_secrets(action: Action) -> Action {
     let Action { project, compose_service, step, pull, reason, detail, image, containers } = action;
     let ImagePair { running, declared } = image;
     let image = ImagePair { running, declared: declared.map(|image| hide(&image)) };
@@ -254,34 +259,28 @@ fn say(action: Action) -> Action {
     Action { project, compose_service, step, pull, reason, detail, image, containers }
 }
 
-impl ServiceReport {
-    /// The images that are to be fetched.
-    pub fn pulled(&self) -> impl Iterator<Item = String> {
-        let pulled = self.actions.iter().filter(|action| action.pull);
-        pulled.filter_map(|action| action.image.declared.clone())
-    }
-}
-
 impl Report {
-    /// Learns how much the pulls of these images would bring and how much room there is. Asked only by a
-    /// plan, for people: a registry that does not tell leaves the number out.
-    pub fn measure(&mut self, host: &Clients<'_>, images: &BTreeSet<String>) {
-        self.pull_bytes = images.iter().map(|image| host.pull_size(image)).sum();
-        self.free_bytes =
-            host.info().and_then(|info| crate::sys::fs::free_bytes(Path::new(&info.root_dir)).ok());
+    /// Fills in the download size of `images` and the free space, for a plan. The size stays
+    /// unknown if a registry does not report it.
+    pub fn measure(&mut self, clients: &Clients<'_>, images: &BTreeSet<String>) {
+        self.pull_bytes = images.iter().map(|image| clients.pull_size(image)).sum();
+        self.free_bytes = clients
+            .info()
+            .and_then(|info| crate::sys::fs::free_bytes(Path::new(&info.root_dir)).ok());
     }
 
-    /// Every kind of trouble in it.
+    /// The kinds of trouble of all problems and refusals in the report.
     #[must_use]
     pub fn troubles(&self) -> Vec<Trouble> {
-        let refused = |s: &ServiceReport| {
-            (s.result == Some(Outcome::Refused) && s.error.is_none()).then_some(Trouble::Refused)
-        };
+        let refused = self
+            .services
+            .iter()
+            .filter(|service| service.result == Some(Outcome::Refused) && service.error.is_none());
         self.problems
             .iter()
             .chain(self.services.iter().filter_map(|service| service.error.as_ref()))
             .map(|problem| problem.trouble)
-            .chain(self.services.iter().filter_map(refused))
+            .chain(refused.map(|_| Trouble::Refused))
             .collect()
     }
 }

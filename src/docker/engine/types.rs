@@ -283,6 +283,32 @@ pub struct Inspected {
     pub volumes_from: Vec<String>,
 }
 
+impl Inspected {
+    /// Returns true if the container's process exists: running or paused, not awaiting a restart.
+    #[must_use]
+    pub fn has_process(&self) -> bool {
+        matches!(self.state, State::Running | State::Paused)
+    }
+
+    /// Returns true if the container exited with code 0.
+    #[must_use]
+    pub fn has_succeeded(&self) -> bool {
+        self.state == State::Exited && self.exit_code == 0
+    }
+
+    /// The status of the health check, if the container has one.
+    #[must_use]
+    pub fn health_status(&self) -> Option<&HealthStatus> {
+        self.health.as_ref().map(|health| &health.status)
+    }
+
+    /// Returns true if the container has a health check that fails.
+    #[must_use]
+    pub fn is_unhealthy(&self) -> bool {
+        self.health_status() == Some(&HealthStatus::Unhealthy)
+    }
+}
+
 /// The environment of a container as `NAME=value`. Its `Debug` form hides it: it holds secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Environment(pub Vec<String>);

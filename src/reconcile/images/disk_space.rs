@@ -1,5 +1,4 @@
-//! Room on docker's disk: no pull begins that would leave less than `disk_floor`. It only measures;
-//! it never frees anything.
+//! Refuses pulls that would leave less than `disk_floor` on docker's disk. Never frees space.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,34 +8,38 @@ use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 
-/// No image is as large. With so much to spare the registry is not asked for the size: on docker.io
-/// every question counts as a pull.
+/// An upper bound for the size of an image. With this much to spare the registry is not asked for
+/// the size, because docker.io counts every such request as a pull.
 const PULL_BYTES_MAX: u64 = 64 << 30;
 
-/// Whether an image may be pulled. Where docker's folder cannot be seen from here, it may.
+/// Checks that there is room to pull an image. Passes if docker's root directory is not visible.
 ///
 /// # Errors
 /// `disk_low`, when less than `floor_bytes` would be left.
-pub fn room_for(host: &Clients<'_>, image: &str, floor_bytes: u64) -> Result<(), Problem> {
+pub fn check_room(clients: &Clients<'_>, image: &str, floor_bytes: u64) -> Result<(), Problem> {
     if floor_bytes == 0 {
         return Ok(());
     }
-    let Some(root) = host.info().map(|info| Path::new(&info.root_dir)) else { return Ok(()) };
+    let Some(root) = clients.info().map(|info| Path::new(&info.root_dir)) else { return Ok(()) };
     let Ok(free) = crate::sys::fs::free_bytes(root) else { return Ok(()) };
-    let refused = judge(free, floor_bytes, || host.pull_size(image), || host.missing_size(image));
+    let refused = refused_size(
+        free,
+        floor_bytes,
+        || clients.pull_size(image),
+        || clients.missing_size(image),
+    );
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
     Err(Problem::engine(
         Cause::DiskLow,
-        too_little(image, root, pull, floor_bytes),
+        refusal_message(image, root, pull, floor_bytes),
         "see what takes the space with `docker system df` and free some \
          (`docker image prune`, `docker builder prune`), or lower disk_floor",
     ))
 }
 
-/// Why a pull does not begin. How much is free changes from run to run though the trouble is the same, and
-/// is not said.
-fn too_little(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> String {
+/// The message for a refused pull. It omits the free space, so that it is the same in every run.
+fn refusal_message(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> String {
     let (root, floor) = (root.display(), bytes(floor_bytes));
     match pull {
         0 => {
@@ -50,15 +53,14 @@ fn too_little(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> String {
     }
 }
 
-/// A pull that found docker's disk full, with what only this host knows: where that disk is, and how
-/// much the image wants of it. No number that changes from run to run, so that what fails like the
-/// last time is said in the same words. Any other problem stays as it is.
-pub fn name_the_disk(host: &Clients<'_>, image: &str, problem: Problem) -> Problem {
+/// Adds docker's root directory and the image's size to a "disk full" problem; returns any other
+/// problem unchanged. It omits the free space, so that a repeated failure has the same message.
+pub fn add_disk_details(clients: &Clients<'_>, image: &str, problem: Problem) -> Problem {
     if problem.cause != Cause::DiskFull {
         return problem;
     }
-    let Some(root) = host.info().map(|info| &info.root_dir) else { return problem };
-    let brings = host.missing_size(image).map(|size| {
+    let Some(root) = clients.info().map(|info| &info.root_dir) else { return problem };
+    let brings = clients.missing_size(image).map(|size| {
         format!("; its layers bring {} to {root}, and more once they are unpacked", bytes(size))
     });
     let message = format!("{}{}", problem.message, brings.unwrap_or_default());
@@ -68,28 +70,33 @@ pub fn name_the_disk(host: &Clients<'_>, image: &str, problem: Problem) -> Probl
     ))
 }
 
-/// Planned pulls that would fail: for want of room, or of an image that this host may have and can run. For
-/// a person all sizes are asked for anyway, which tell for what processors the images are.
+/// The planned pulls that would fail for lack of space or because the registry refuses them.
+/// A plan for a person also checks the platform, since it fetches the manifests for sizes anyway.
 #[must_use]
 pub fn failing_pulls(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     actions: &[Action],
     floor_bytes: u64,
     for_a_person: bool,
 ) -> UnavailableImages {
     let pulls = actions.iter().filter(|action| action.pull);
     let images: BTreeSet<&String> = pulls.filter_map(|a| a.image.declared.as_ref()).collect();
-    let lacks = |image: &String| {
-        let refused = room_for(host, image, floor_bytes).err().or_else(|| host.refusal(image));
-        refused.or_else(|| for_a_person.then(|| host.other_platform(image)).flatten())
-    };
-    images.into_iter().filter_map(|image| Some((image.clone(), lacks(image)?))).collect()
+    let mut unavailable = UnavailableImages::new();
+    for image in images {
+        let mut problem =
+            check_room(clients, image, floor_bytes).err().or_else(|| clients.refusal(image));
+        if problem.is_none() && for_a_person {
+            problem = clients.other_platform(image);
+        }
+        unavailable.extend(problem.map(|problem| (image.clone(), problem)));
+    }
+    unavailable
 }
 
-/// How many bytes a refused pull would bring, 0 when the disk is too full without it; nothing when
-/// it may go on. The better size is dear: it is asked for only where the first one does not fit. A
-/// size that nobody knows refuses nothing.
-fn judge(
+/// The size of a pull that does not fit, or 0 if the disk is below the floor already. `None` if
+/// the pull fits or its size is unknown. The size of the `missing` layers is expensive, and is
+/// asked for only if the `whole` image does not fit.
+fn refused_size(
     free: u64,
     floor: u64,
     whole: impl FnOnce() -> Option<u64>,
@@ -126,7 +133,7 @@ pub fn bytes(count: u64) -> String {
 mod tests {
     use std::cell::Cell;
 
-    use super::{PULL_BYTES_MAX, bytes, judge};
+    use super::{PULL_BYTES_MAX, bytes, refused_size};
 
     #[test]
     fn the_floor_counts_what_would_be_left() {
@@ -144,11 +151,11 @@ mod tests {
         ];
         for (free, floor, whole, missing, expected, asked) in cases {
             let count = Cell::new(0);
-            let told = |size: Option<u64>| {
+            let counted = |size: Option<u64>| {
                 count.set(count.get() + 1);
                 size
             };
-            let found = judge(free, floor, || told(whole), || told(missing));
+            let found = refused_size(free, floor, || counted(whole), || counted(missing));
             assert_eq!((found, count.get()), (expected, asked), "{free} {floor} {whole:?}");
         }
     }

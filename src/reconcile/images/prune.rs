@@ -1,5 +1,5 @@
-//! Removing images that renew pulled itself and that nothing needs any more. Whatever is in doubt
-//! stays: an image of somebody else's is never removed, nor is anything by force.
+//! Removes images that renew pulled and that nothing needs any more.
+//! Never removes an image that somebody else pulled, and never uses force.
 
 use std::collections::BTreeSet;
 
@@ -15,19 +15,18 @@ use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::state::{Images, Record};
 
-/// The images that are here before a pull: none of them was brought by it.
+/// The ids of the local images before a pull, which shows the ones that the pull added.
 pub struct ImagesBeforePull(Option<BTreeSet<ImageId>>);
 
 impl ImagesBeforePull {
-    /// Looks. Where images are not to be removed, or the engine does not say, nothing that is pulled
-    /// will count as ours.
+    /// Lists the images. If pruning is off or the request fails, no pull counts as renew's own.
     #[must_use]
-    pub fn list(host: &Clients<'_>, service: &Service) -> ImagesBeforePull {
-        let asked = service.prune_images.then(|| host.engine().ok()?.image_ids().ok());
+    pub fn list(clients: &Clients<'_>, service: &Service) -> ImagesBeforePull {
+        let asked = service.prune_images.then(|| clients.engine().ok()?.image_ids().ok());
         ImagesBeforePull(asked.flatten())
     }
 
-    /// Notes what pulls have brought. `actions` are those they were made for.
+    /// Records the images that the pulls of `actions` added.
     pub fn record_pulled(
         &self,
         images: &mut Images,
@@ -47,26 +46,26 @@ impl ImagesBeforePull {
     }
 }
 
-/// Takes down what a change has put out of force, and removes what is no longer kept then.
+/// Records the images that a change replaced, and removes those that no kept release uses.
 pub fn supersede(
     cx: &Context<'_>,
     service: &Service,
     before: &Record,
     record: &mut Record,
-    sight: &Observation,
+    observation: &Observation,
 ) {
     let n_kept = service.keep_releases.saturating_sub(1);
-    let news = record.images.supersede(&before.projects, &record.projects, n_kept);
-    remove_unneeded(cx, record, sight);
-    if news {
-        prune(cx, service, record, sight);
+    let has_changed = record.images.supersede(&before.projects, &record.projects, n_kept);
+    remove_unneeded(cx, record, observation);
+    if has_changed {
+        prune(cx, service, record, observation);
     }
 }
 
-/// Removes what is no longer needed, and forgets it. That something cannot be removed is no failure:
-/// it is tried again after the next change.
-pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, sight: &Observation) {
-    let declared = sight.observed.images.values().filter_map(|fact| fact.local_id.as_deref());
+/// Removes unneeded images from the engine and the record. A failed removal is not an error; it is
+/// retried after the next change.
+pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, observation: &Observation) {
+    let declared = observation.observed.images.values().filter_map(|fact| fact.local_id.as_deref());
     let superseded = superseded(record, declared);
     if superseded.is_empty() || !service.prune_images {
         return;
@@ -77,8 +76,7 @@ pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, sight: &O
     }
 }
 
-/// The images that renew pulled and that are neither in force, nor kept from before, nor what the
-/// declared names mean now.
+/// The images that renew pulled and that no release uses and no declared reference names.
 fn superseded<'i>(record: &'i Record, declared: impl Iterator<Item = &'i str>) -> BTreeSet<String> {
     let kept: BTreeSet<&str> = record
         .image_pairs()
@@ -89,18 +87,18 @@ fn superseded<'i>(record: &'i Record, declared: impl Iterator<Item = &'i str>) -
     record.images.pulled.keys().filter(|id| !kept.contains(id.as_str())).cloned().collect()
 }
 
-/// What somebody else needs.
+/// The images that containers or other services need.
 struct Needed {
     /// Images of containers of any kind.
     in_use: BTreeSet<ImageId>,
     /// Images that other services of the configuration run or keep.
     ids: BTreeSet<String>,
-    /// The names that they declare.
+    /// The references that those services declare.
     names: BTreeSet<String>,
 }
 
 impl Needed {
-    fn look(cx: &Context<'_>, service: &Service) -> Result<Needed, Problem> {
+    fn collect(cx: &Context<'_>, service: &Service) -> Result<Needed, Problem> {
         let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
         for other in cx.services().iter().filter(|other| other.name != service.name) {
             let record = cx.state.record(other.name.as_str())?;
@@ -116,23 +114,25 @@ impl Needed {
         Ok(Needed { in_use: cx.clients.engine()?.images_in_use()?, ids, names })
     }
 
-    /// Whether an image may go: nobody needs it, and it has no name but those it was pulled under.
+    /// Returns true if an image may be removed: it is unneeded and has only tags that renew pulled.
     fn allows(&self, image: &Image, pulled_as: &BTreeSet<String>) -> bool {
-        let ours = |tag: &String| pulled_as.contains(tag) && !self.names.contains(tag);
         !self.in_use.contains(&image.id)
             && !self.ids.contains(image.id.as_str())
-            && image.repo_tags.iter().all(ours)
+            && image
+                .repo_tags
+                .iter()
+                .all(|tag| pulled_as.contains(tag) && !self.names.contains(tag))
     }
 }
 
-/// Removes those of the images that may go, and returns the ids of those that are not here any more.
+/// Removes the superseded images that nobody needs. Returns the ids of those that are gone.
 fn remove_all(
     cx: &Context<'_>,
     service: &Service,
     images: &Images,
     superseded: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, Problem> {
-    let needed = Needed::look(cx, service)?;
+    let needed = Needed::collect(cx, service)?;
     let engine = cx.clients.engine()?;
     let mut gone = BTreeSet::new();
     for id in superseded {
@@ -143,7 +143,7 @@ fn remove_all(
         match engine.image(&reference)? {
             None => drop(gone.insert(id)),
             Some(image) if needed.allows(&image, pulled_as) => {
-                if remove(engine, &image)? == Left::Nothing {
+                if try_remove(engine, &image)? {
                     log::info!("{}: removed image {}", service.name.as_str(), image.id.short());
                     gone.insert(id);
                 }
@@ -154,25 +154,18 @@ fn remove_all(
     Ok(gone)
 }
 
-/// Whether an image is still there.
-#[derive(PartialEq, Eq)]
-enum Left {
-    Nothing,
-    Image,
-}
-
-/// Removes an image with its names. One that came into use meanwhile stays.
-fn remove(engine: &Engine, image: &Image) -> Result<Left, Problem> {
+/// Removes an image and its tags. Returns false if it has come into use meanwhile.
+fn try_remove(engine: &Engine, image: &Image) -> Result<bool, Problem> {
     let id = [image.id.as_str().to_owned()];
     let names = if image.repo_tags.is_empty() { id.as_slice() } else { &image.repo_tags };
     for name in names {
         match engine.remove_image(name) {
             Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}
-            Err(EngineError::Refused { status: 409, .. }) => return Ok(Left::Image),
+            Err(EngineError::Refused { status: 409, .. }) => return Ok(false),
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(Left::Nothing)
+    Ok(true)
 }
 
 /// A reference as the engine lists it.
@@ -186,34 +179,26 @@ mod tests {
 
     use super::{Needed, superseded};
     use crate::docker::engine::{Image, ImageId};
-    use crate::state::{ProjectRecord, Record, ServiceRecord};
+    use crate::reconcile::images::record_with_images;
 
     fn set(words: &str) -> BTreeSet<String> {
         words.split_whitespace().map(str::to_owned).collect()
     }
 
     #[test]
-    fn what_is_in_force_kept_or_declared_stays() {
-        for (pulled, in_force, before, declared, expected) in [
+    fn current_kept_and_declared_images_stay() {
+        for (pulled, current, before, declared, expected) in [
             ("1 2 3 4", "4", "3", "4", "1 2"),
             ("2 3 4", "1", "", "4", "2 3"),
             ("1", "1", "", "", ""),
             ("1", "2", "", "", "1"),
             ("", "2", "1", "2", ""),
         ] {
-            let service =
-                ServiceRecord { image_id: in_force.to_owned(), ..ServiceRecord::default() };
-            let services = [("web".to_owned(), service)].into();
-            let project = ProjectRecord { services, ..ProjectRecord::default() };
-            let mut record = Record::default();
-            record.projects.insert("shop".to_owned(), project);
+            let mut record = record_with_images(current, before);
             record.images.pulled =
                 set(pulled).into_iter().map(|id| (id, BTreeSet::default())).collect();
-            let kept = set(before).into_iter().collect();
-            record.images.previous =
-                [("shop".to_owned(), [("web".to_owned(), kept)].into())].into();
             let found = superseded(&record, declared.split_whitespace());
-            assert_eq!(found, set(expected), "{pulled}, {in_force}, {before}, {declared}");
+            assert_eq!(found, set(expected), "{pulled}, {current}, {before}, {declared}");
         }
     }
 

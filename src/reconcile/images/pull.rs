@@ -1,28 +1,28 @@
-//! Bringing images to this host, one reference at a time: a bad one does not cancel the others.
+//! Pulls images one at a time. A failed pull does not cancel the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::UnavailableImages;
-use super::disk_space::{name_the_disk, room_for};
+use super::disk_space::{add_disk_details, check_room};
 use crate::decide::plan::Action;
 use crate::docker::engine::{PullProgress, pull_image};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 
-/// How far a pull may go.
+/// The limits of a pull.
 #[derive(Debug, Clone, Copy)]
 pub struct PullLimits {
-    /// It is given up when it stands still for this long.
+    /// The time without progress after which a pull is given up.
     pub stall: Duration,
-    /// It does not begin when less than this would be left on docker's disk.
+    /// The space that a pull must leave free on docker's disk.
     pub floor_bytes: u64,
 }
 
-/// Pulls every image that the actions want, but for those that have `failed` already.
+/// Pulls the images that the actions need, except those that have `failed` already.
 pub fn pull(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     actions: &[Action],
     mut failed: UnavailableImages,
     limits: PullLimits,
@@ -34,14 +34,16 @@ pub fn pull(
         .filter(|image| !failed.contains_key(*image))
         .collect();
     for reference in wanted {
-        let room = room_for(host, reference, limits.floor_bytes);
-        if let Err(problem) = room.and_then(|()| pull_one(host, reference, limits.stall)) {
+        let room = check_room(clients, reference, limits.floor_bytes);
+        if let Err(problem) = room.and_then(|()| pull_one(clients, reference, limits.stall)) {
             failed.insert(reference.clone(), problem);
         }
     }
     failed
 }
 
+/// Parses the `image` of a compose service.
+///
 /// # Errors
 /// `image_reference`.
 pub fn parse(reference: &str) -> Result<Reference, Problem> {
@@ -54,7 +56,7 @@ pub fn parse(reference: &str) -> Result<Reference, Problem> {
     })
 }
 
-fn pull_one(host: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), Problem> {
+fn pull_one(clients: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), Problem> {
     let parsed = parse(reference)?;
     log::info!("pulling {reference}");
     let Some(image) = parsed.named() else {
@@ -64,30 +66,30 @@ fn pull_one(host: &Clients<'_>, reference: &str, stall: Duration) -> Result<(), 
             "name an image that a registry has",
         ));
     };
-    let auth = host.pull_auth(image)?;
-    let start = host.clock.monotonic();
-    let engine = host.engine()?;
-    let mut last_said = start;
-    let pulled = pull_image(engine, image, auth.as_ref(), stall, &host.cancel, &mut |progress| {
-        let now = host.clock.monotonic();
-        if now - last_said >= Duration::from_secs(10) {
-            last_said = now;
-            log::info!("pulling {reference}: {}", progress_words(progress));
-        }
-    });
-    pulled.map_err(|error| name_the_disk(host, reference, error.into()))?;
-    host.note_pull(reference);
-    let took = host.clock.monotonic() - start;
+    let auth = clients.pull_auth(image)?;
+    let start = clients.clock.monotonic();
+    let engine = clients.engine()?;
+    let mut last_logged = start;
+    let pulled =
+        pull_image(engine, image, auth.as_ref(), stall, &clients.cancel, &mut |progress| {
+            let now = clients.clock.monotonic();
+            if now - last_logged >= Duration::from_secs(10) {
+                last_logged = now;
+                log::info!("pulling {reference}: {}", describe_progress(progress));
+            }
+        });
+    pulled.map_err(|error| add_disk_details(clients, reference, error.into()))?;
+    clients.note_pull(reference);
+    let took = clients.clock.monotonic() - start;
     log::info!("pulled {reference} in {:.1} s", took.as_secs_f64());
     Ok(())
 }
 
-fn progress_words(progress: &PullProgress) -> String {
-    let megabytes = |bytes: u64| bytes / 1_000_000;
+fn describe_progress(progress: &PullProgress) -> String {
     format!(
         "{} of {} MB, {} of {} layers",
-        megabytes(progress.bytes),
-        megabytes(progress.bytes_total),
+        progress.bytes / 1_000_000,
+        progress.bytes_total / 1_000_000,
         progress.layers,
         progress.layers_total
     )

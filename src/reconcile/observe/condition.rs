@@ -1,151 +1,172 @@
-//! How containers stand, beyond what a list of them tells: whether a person stopped one, and whose
-//! health check fails. Asks the engine only where the answer matters.
+//! Conditions that the container list does not show: stopped by hand, unhealthy, restart loop.
+//! Asks the engine only where the answer matters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::{SETTLING, is_up_since};
-use super::incidents::was_stopped;
-use crate::decide::plan::{ContainerState, Desired, DesiredService, Heal, ServiceKey};
+use crate::decide::plan::{ContainerState, Desired, Heal, ServiceKey};
 use crate::docker::engine::{
-    Container, Engine, EventKind, HealthStatus, Inspected, State, first_event_time, project_events,
+    Container, Engine, EventKind, Inspected, State, first_event_time, has_stop_event,
+    project_events,
 };
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 
-/// Who was restarted so often by its restart policy is in a loop.
+/// The restart count from which a container may be in a restart loop.
 pub const RESTARTS_MAX: u64 = 3;
 
-/// Docker waits for at most a minute before it starts a container again: one in a loop ends more than once
-/// in this time.
-const LATELY: TimeDelta = TimeDelta::minutes(5);
+/// A container in a restart loop exits more than once in this time, because docker waits at most
+/// a minute between restarts.
+const LOOP_PERIOD: TimeDelta = TimeDelta::minutes(5);
 
-/// What is known of containers that a person stopped.
+/// The longest time between the exit of a container and the engine's stop event.
+const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(5);
+
+/// Tracks the containers that were stopped by hand.
 pub struct Stopped<'a> {
-    host: &'a Clients<'a>,
+    clients: &'a Clients<'a>,
     desired: &'a Desired,
     known: &'a BTreeMap<String, DateTime<Utc>>,
-    /// Those seen now, by id, and when each ended. To be remembered: the engine forgets its events
-    /// when it restarts, and after 256 others.
+    /// The exit time of each stopped container, by id. It goes into the record, because the engine
+    /// keeps only 256 events and loses them when it restarts.
     pub found: BTreeMap<String, DateTime<Utc>>,
 }
 
 impl<'a> Stopped<'a> {
-    /// Nobody was looked at yet; `known` is what the record says.
+    /// Starts from the stops that are `known` from the record.
     #[must_use]
     pub fn new(
-        host: &'a Clients<'a>,
+        clients: &'a Clients<'a>,
         desired: &'a Desired,
         known: &'a BTreeMap<String, DateTime<Utc>>,
     ) -> Self {
-        Stopped { host, desired, known, found: BTreeMap::new() }
+        Stopped { clients, desired, known, found: BTreeMap::new() }
     }
 
-    /// How a container ended. Exit 0 is the success of a one-shot, and also how a well-behaved server
-    /// answers `docker stop`: only the engine's events tell the two apart. Of other codes they are
-    /// asked where it matters who stopped it. What they do not tell counts as ended by itself.
+    /// Distinguishes a stopped container from one that exited by itself.
+    ///
+    /// Code 0 is the success of a one-shot and also a server's answer to `docker stop`, so the
+    /// engine's events decide. For other codes they are read only if the heal policy depends on
+    /// them. Without a stop event the container counts as exited.
     ///
     /// # Errors
-    /// When the engine does not answer.
-    pub fn ended(
+    /// Fails if the engine does not answer.
+    pub fn exit_state(
         &mut self,
         container: &Container,
         inspected: &Inspected,
     ) -> Result<ContainerState, Problem> {
         let code = inspected.exit_code;
-        let heal = declared(self.desired, container).map_or(Heal::All, |one| one.policy.heal);
+        let declared = self.desired.service(&container.key());
+        let heal = declared.map_or(Heal::All, |service| service.policy.heal);
         let matters = code == 0 || heal != Heal::All;
         let (true, Some(finished)) = (matters, inspected.finished_at) else {
             return Ok(ContainerState::Exited(code));
         };
-        let id = &inspected.id;
-        if self.known.get(&id.0) != Some(&finished) && !was_stopped(self.host, inspected)? {
+        if !was_stopped(self.clients, inspected, self.known)? {
             return Ok(ContainerState::Exited(code));
         }
         if heal != Heal::All {
-            self.found.insert(id.0.clone(), finished);
+            self.found.insert(inspected.id.0.clone(), finished);
         }
         Ok(ContainerState::Stopped(code))
     }
 }
 
-/// The running containers whose health check fails, of compose services in which that is acted on.
-/// One that a change of ours left so is not among them: making it once more would not help, and it is
-/// watched already.
+/// Returns true if an exited container was stopped by hand, according to the `recorded` stops or
+/// to the events that the engine still has.
 ///
 /// # Errors
-/// When the engine does not answer.
-pub fn failing(
-    host: &Clients<'_>,
+/// Fails if the engine does not answer.
+pub fn was_stopped(
+    clients: &Clients<'_>,
+    inspected: &Inspected,
+    recorded: &BTreeMap<String, DateTime<Utc>>,
+) -> Result<bool, Problem> {
+    let Some(finished) = inspected.finished_at else { return Ok(false) };
+    if recorded.get(&inspected.id.0) == Some(&finished) {
+        return Ok(true);
+    }
+    let Some(started) = inspected.started_at else { return Ok(false) };
+    // The engine would block until a time in the future has come.
+    let until = (finished + STOP_EVENT_DELAY).min(clients.clock.now());
+    Ok(has_stop_event(clients.engine()?, &inspected.id, started, until)?)
+}
+
+/// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left
+/// out: they are watched already, and recreating them again would not help.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn unhealthy(
+    clients: &Clients<'_>,
     desired: &Desired,
     containers: &[Container],
     unproven: &BTreeSet<ServiceKey>,
 ) -> Result<BTreeSet<String>, Problem> {
     let mut ids = BTreeSet::new();
     for container in containers.iter().filter(|c| c.state == State::Running) {
-        let acts = declared(desired, container).is_some_and(|one| one.policy.on_unhealthy);
         let key = container.key();
-        // The words of the list are a hint that costs nothing; the verdict is asked for.
+        let acts = desired.service(&key).is_some_and(|service| service.policy.on_unhealthy);
+        // The status text is a free hint; the inspection decides.
         if !acts || unproven.contains(&key) || !StatusText::Unhealthy.is_in(&container.status) {
             continue;
         }
-        let seen = host.engine()?.inspect(&container.id)?;
-        let health = seen.and_then(|seen| seen.health).map(|health| health.status);
-        if health == Some(HealthStatus::Unhealthy) {
+        if clients.engine()?.inspect(&container.id)?.as_ref().is_some_and(Inspected::is_unhealthy) {
             ids.insert(container.id.0.clone());
         }
     }
     Ok(ids)
 }
 
-/// Containers that end and are started again by their restart policy, over and over. The words of the list
-/// tell who has just been started; only those are asked about.
+/// The containers in a restart loop. Inspects only those that the list shows as just started.
 ///
 /// # Errors
-/// When the engine does not answer.
+/// Fails if the engine does not answer.
 pub fn looping<'c>(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     containers: &'c [Container],
 ) -> Result<Vec<&'c Container>, Problem> {
-    let fresh = |one: &&Container| match one.state {
-        State::Restarting => true,
-        // docker/go-units `HumanDuration`: "Less than a second" up to "59 seconds".
-        State::Running => StatusText::UpUnderOneMinute.is_in(&one.status),
-        _ => false,
-    };
     let mut found = Vec::new();
-    for container in containers.iter().filter(fresh) {
-        let seen = host.engine()?.inspect(&container.id)?;
-        let again = seen.filter(|seen| seen.restart_count >= RESTARTS_MAX);
-        found.extend(again.map(|_| container));
+    for container in containers.iter().filter(|c| has_just_started(c)) {
+        let inspected = clients.engine()?.inspect(&container.id)?;
+        if inspected.is_some_and(|inspected| inspected.restart_count >= RESTARTS_MAX) {
+            found.push(container);
+        }
     }
-    // An engine that has just started starts all at once, and they have to find each other first.
-    let now = host.clock.now();
-    if !found.is_empty() && !is_up_since(host.engine()?, now - SETTLING, now)? {
+    // After a start of the engine, containers may restart until their dependencies are up.
+    let now = clients.clock.now();
+    if !found.is_empty() && !is_up_since(clients.engine()?, now - SETTLING, now)? {
         found.clear();
     }
     let mut loops = Vec::new();
     for container in found {
-        if container.state == State::Restarting || ends_often(host.engine()?, container, now)? {
+        if container.state == State::Restarting || ends_often(clients.engine()?, container, now)? {
             loops.push(container);
         }
     }
     Ok(loops)
 }
 
-/// Whether a container has ended more than once lately: who is restarted every night counts many restarts as
-/// well. Where the engine does not remember that long, the count is all there is.
+fn has_just_started(container: &Container) -> bool {
+    match container.state {
+        State::Restarting => true,
+        // docker/go-units `HumanDuration`: "Less than a second" up to "59 seconds".
+        State::Running => StatusText::UpUnderOneMinute.is_in(&container.status),
+        _ => false,
+    }
+}
+
+/// Returns true if a container exited more than once in [`LOOP_PERIOD`], or the events do not reach
+/// back that far. The restart count alone is also high for a container that restarts every night.
 fn ends_often(engine: &Engine, container: &Container, now: DateTime<Utc>) -> Result<bool, Problem> {
-    let since = now - LATELY;
+    let since = now - LOOP_PERIOD;
     let events = project_events(engine, &container.project, since, now)?.into_iter();
     let ends = events.filter(|event| {
         event.kind == EventKind::Died && event.compose_service == container.compose_service
     });
     Ok(ends.count() > 1 || first_event_time(engine, now)?.is_none_or(|first| first > since))
-}
-
-fn declared<'d>(desired: &'d Desired, container: &Container) -> Option<&'d DesiredService> {
-    desired.service(&container.key())
 }

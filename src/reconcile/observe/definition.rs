@@ -19,10 +19,10 @@ use crate::sys::temp::TempDir;
 /// Compose computes a hash in tens of milliseconds.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
 
-/// What compose labels containers with, by compose service.
+/// Compose's config hashes, by compose service.
 pub type Hashes = BTreeMap<String, String>;
 
-/// Whether a container of somebody else was made from what is declared now, as compose says.
+/// Asks compose whether a container that renew did not create has the declared definition.
 pub fn made_from(
     cx: &Context<'_>,
     stacks: &Stacks,
@@ -30,12 +30,12 @@ pub fn made_from(
     joins: &[Join],
 ) -> Definition {
     let label = container.config_hash.as_deref().unwrap_or_default();
-    let declares = |stack: &&Stack| {
+    let stack = stacks.list.iter().find(|stack| {
         stack.project() == container.project
             && stack.model().services().any(|(name, _)| *name == container.compose_service)
-    };
-    let Some(stack) = stacks.list.iter().find(declares) else { return Definition::Known };
-    // Compose puts the id of their container into the hash, and cannot be asked for that.
+    });
+    let Some(stack) = stack else { return Definition::Known };
+    // With `volumes_from` the hash covers the parent's id, and compose cannot be asked for that.
     if joins.iter().any(|join| join.shared == Shared::Volumes) {
         return Definition::Known;
     }
@@ -50,12 +50,12 @@ pub fn made_from(
     }
 }
 
-/// The hashes that compose may give a service of a stack as it is declared: with what it depends
-/// on, and as `--no-deps` makes it, which is another one with compose 2.26. Into both goes which
-/// containers it joined. `temp` is where the model is written for the question.
+/// The two hashes that compose may give a declared service: with its dependencies, and under
+/// `--no-deps`, which differs in compose 2.26. Both cover the containers that the service joined.
+/// The model is written below `temp`.
 ///
 /// # Errors
-/// When compose cannot be run.
+/// Fails if compose cannot be run.
 fn compose_hashes(
     clients: &Clients<'_>,
     stack: &Stack,
@@ -69,27 +69,21 @@ fn compose_hashes(
     Ok(all.map(|mut hashes| hashes.remove(service).unwrap_or_default()))
 }
 
-/// The same for all services of a stack; `model` is that of the stack as compose takes it.
+/// The hashes of all services of `model`, with and without their dependencies.
 ///
 /// # Errors
-/// When compose cannot be run.
+/// Fails if compose cannot be run.
 pub fn hashes_of(
     clients: &Clients<'_>,
     stack: &Stack,
     mut model: Value,
     temp: &Path,
 ) -> Result<[Hashes; 2], Problem> {
-    let fail = |cause: std::io::Error| {
-        Problem::setup(
-            Cause::TempDir,
-            format!("cannot write below {}: {cause}", temp.display()),
-            "free space or make it writable",
-        )
-    };
-    let space = TempDir::create_in(temp).map_err(fail)?;
+    let space = TempDir::create_in(temp).map_err(|error| unwritable(temp, &error))?;
     let hashes = |model: &Value| {
         let file = space.path().join("model.json");
-        crate::sys::fs::replace(&file, model.to_string().as_bytes()).map_err(fail)?;
+        crate::sys::fs::replace(&file, model.to_string().as_bytes())
+            .map_err(|error| unwritable(temp, &error))?;
         let scope = Scope {
             project: Some(stack.project().to_owned()),
             directory: space.path().to_path_buf(),
@@ -117,4 +111,9 @@ pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
             *mode = format!("container:{}", join.with).into();
         }
     }
+}
+
+fn unwritable(temp: &Path, error: &std::io::Error) -> Problem {
+    let message = format!("cannot write below {}: {error}", temp.display());
+    Problem::setup(Cause::TempDir, message, "free space or make it writable")
 }

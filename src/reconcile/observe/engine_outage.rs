@@ -1,6 +1,7 @@
-//! Whether the engine may testify against a change. One that goes down ends containers, and refuses what
-//! is asked, whoever is right; and one that comes up starts all at once. So what it tells counts only if
-//! it was there all the time. Changes nothing.
+//! Detects outages of the engine. Changes nothing.
+//!
+//! An engine that shuts down stops containers and refuses requests, and one that comes up starts
+//! all containers at once. So a failure counts against a change only if the engine stayed up.
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -9,58 +10,60 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::sys::http::OpenConnection;
 
-/// How long after the start of an engine containers may fail for want of each other: it heeds no order.
+/// The time after an engine's start in which containers may fail because it ignores `depends_on`.
 pub const SETTLING: TimeDelta = TimeDelta::minutes(2);
 
-/// The engine while something is changed.
+/// Notices if the engine stops during a change.
 pub struct OutageWatch {
-    /// It breaks when the engine ends. Nothing where it could not be had: then it proves nothing.
-    line: Option<OpenConnection>,
+    /// Breaks when the engine exits. `None` if it could not be opened, which proves no outage.
+    connection: Option<OpenConnection>,
 }
 
 impl OutageWatch {
-    /// Looks at the engine from now on.
+    /// Starts watching the engine.
     ///
     /// # Errors
-    /// When it cannot be reached.
-    pub fn start(host: &Clients<'_>) -> Result<OutageWatch, Problem> {
-        let line = host.engine()?.watch_liveness();
-        Ok(OutageWatch { line: line.inspect_err(|error| log::debug!("{error}")).ok() })
+    /// Fails if the engine cannot be reached.
+    pub fn start(clients: &Clients<'_>) -> Result<OutageWatch, Problem> {
+        let connection = clients.engine()?.watch_liveness();
+        Ok(OutageWatch { connection: connection.inspect_err(|error| log::debug!("{error}")).ok() })
     }
 
-    /// Why nothing counts that was seen since, if the engine has gone meanwhile, or is about to. An
-    /// engine that is told to end first takes no more calls, then ends the containers, and hangs up last
-    /// (moby `cmd/dockerd/daemon.go`): hence the new call, and hence it comes first. Where systemd holds
-    /// the socket, the next engine answers it.
+    /// Returns a problem if the engine has stopped since the watch began, or is stopping.
+    ///
+    /// A stopping engine first refuses new connections, then stops the containers, and closes open
+    /// connections last (moby `cmd/dockerd/daemon.go`), so a new connection is tried first. If
+    /// systemd owns the socket, the next engine accepts it, and only the old connection breaks.
     #[must_use]
-    pub fn outage(&self, host: &Clients<'_>) -> Option<Problem> {
-        match host.connect_engine() {
+    pub fn outage(&self, clients: &Clients<'_>) -> Option<Problem> {
+        match clients.connect_engine() {
             Err(problem) if problem.trouble == Trouble::Interrupted => None,
             Err(problem) => Some(problem),
-            Ok(_) if self.line.as_ref().is_none_or(OpenConnection::is_alive) => None,
+            Ok(_) if self.connection.as_ref().is_none_or(OpenConnection::is_alive) => None,
             Ok(_) => Some(Problem::engine(
                 Cause::EngineInterrupted,
-                "the docker engine was stopped while something was changed, so nothing that was seen \
-                 counts against it",
-                "the next run goes on with it",
+                "the docker engine was stopped during the change, so the change does not count as \
+                 failed",
+                "the next run continues the change",
             )),
         }
     }
 }
 
-/// Whether a problem is that the engine could not be asked.
+/// Returns true if the problem is that the engine did not answer.
 #[must_use]
 pub fn is_unreachable(problem: &Problem) -> bool {
     matches!(problem.cause, Cause::Engine | Cause::EngineNotRunning)
 }
 
-/// Whether the engine has been there since an instant, or whatever ended it let the containers run. One
-/// without a network that tells so is known by its events, which it forgets when it ends, and by the
-/// containers, which end with it unless it is to leave them alone (`live-restore`). What cannot be shown is
-/// not so.
+/// Returns true if the engine has been up since `at`, or restarted without stopping containers.
+///
+/// If no network shows its start time, the proof is an older event (events are lost in a restart)
+/// or a container that has run since then (they stop with the engine, except under
+/// `live-restore`). Without proof the answer is false.
 ///
 /// # Errors
-/// When the engine does not answer.
+/// Fails if the engine does not answer.
 pub fn is_up_since(
     engine: &Engine,
     at: DateTime<Utc>,
@@ -69,10 +72,13 @@ pub fn is_up_since(
     if let Some(began) = engine.started_at()? {
         return Ok(began <= at);
     }
-    let is_older = |created: Option<DateTime<Utc>>| created.is_none_or(|created| created <= at);
-    for container in engine.running_containers()?.iter().filter(|one| is_older(one.created)) {
-        let seen = engine.inspect(&container.id)?;
-        if seen.and_then(|seen| seen.started_at).is_some_and(|started| started <= at) {
+    for container in engine.running_containers()? {
+        if container.created.is_some_and(|created| created > at) {
+            continue;
+        }
+        let inspected = engine.inspect(&container.id)?;
+        if inspected.and_then(|inspected| inspected.started_at).is_some_and(|started| started <= at)
+        {
             return Ok(true);
         }
     }

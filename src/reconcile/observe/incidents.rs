@@ -1,130 +1,112 @@
-//! What happened to containers that nobody of ours touched: which have ended, and how, and which are
-//! gone. Asks the engine about what is recorded, and changes nothing.
+//! Finds recorded containers that have exited, were stopped or are gone. Changes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::{DateTime, Utc};
 
-use crate::docker::engine::{
-    Container, HealthStatus, Inspected, RestartPolicy, State, has_stop_event,
-};
+use super::condition::was_stopped;
+use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::state::{Record, ServiceRecord};
 
-/// How long after the end of a container the engine may tell that it was stopped.
-const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(5);
-
 /// A compose service that does not run as it should, or did not for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Incident {
-    /// Its name.
+    /// The name of the compose service.
     pub compose_service: String,
-    /// What happened.
+    /// The kind of incident.
     pub what: IncidentKind,
-    /// When, if that is known.
+    /// The time of the incident, if known.
     pub at: Option<DateTime<Utc>>,
 }
 
-/// What happened to a container.
+/// The ways in which a container can fail to run normally.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IncidentKind {
-    /// It ended by itself.
+    /// The container exited by itself.
     Exited {
         /// Its exit code.
         code: i64,
-        /// Whether the kernel ended it for want of memory.
+        /// True if the kernel killed it for lack of memory.
         oom: bool,
-        /// How often docker has started it again since; it may run now.
+        /// The number of times that docker has restarted it.
         restarts: u64,
-        /// Whether it runs now.
+        /// True if it runs again.
         runs: bool,
     },
-    /// Somebody stopped it.
+    /// A person or a program stopped the container.
     Stopped,
-    /// Somebody froze it.
+    /// The container was frozen by `docker pause`.
     Paused,
-    /// It says of itself that it is unhealthy.
+    /// The container's health check fails.
     Unhealthy,
-    /// There is none any more.
+    /// The compose service has no container any more.
     Gone,
 }
 
-/// Looks at the containers of everything that is recorded.
+/// Inspects the containers of every compose service in the record.
 ///
 /// # Errors
-/// When the engine does not answer.
-pub fn find_incidents(host: &Clients<'_>, record: &Record) -> Result<Vec<Incident>, Problem> {
-    let mut findings = Vec::new();
+/// Fails if the engine does not answer.
+pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Incident>, Problem> {
+    let mut incidents = Vec::new();
     for (project, past) in &record.projects {
-        let containers = host.engine()?.containers(project)?;
+        let containers = clients.engine()?.containers(project)?;
         for (name, known) in &past.services {
             let own: Vec<&Container> =
-                containers.iter().filter(|one| one.compose_service == *name).collect();
+                containers.iter().filter(|c| c.compose_service == *name).collect();
             if own.is_empty() && is_expected(known) {
-                findings.push(Incident {
+                incidents.push(Incident {
                     compose_service: name.clone(),
                     what: IncidentKind::Gone,
                     at: None,
                 });
             }
             for container in own {
-                if let Some(seen) = host.engine()?.inspect(&container.id)? {
-                    findings.extend(judge(host, name, &seen)?);
+                if let Some(inspected) = clients.engine()?.inspect(&container.id)? {
+                    incidents.extend(incident(clients, name, &inspected)?);
                 }
             }
         }
     }
-    Ok(findings)
+    Ok(incidents)
 }
 
 fn is_expected(known: &ServiceRecord) -> bool {
-    known.replicas > 0 && known.containers != BTreeSet::new()
+    known.replicas > 0 && !known.containers.is_empty()
 }
 
-fn judge(host: &Clients<'_>, name: &str, seen: &Inspected) -> Result<Option<Incident>, Problem> {
-    let found = |what, at| Some(Incident { compose_service: name.to_owned(), what, at });
-    let exited = |runs| IncidentKind::Exited {
-        code: seen.exit_code,
-        oom: seen.oom_killed,
-        restarts: seen.restart_count,
-        runs,
+fn incident(
+    clients: &Clients<'_>,
+    name: &str,
+    inspected: &Inspected,
+) -> Result<Option<Incident>, Problem> {
+    let exited = IncidentKind::Exited {
+        code: inspected.exit_code,
+        oom: inspected.oom_killed,
+        restarts: inspected.restart_count,
+        runs: inspected.state == State::Running,
     };
-    Ok(match &seen.state {
-        State::Paused => found(IncidentKind::Paused, None),
-        State::Exited | State::Dead if was_stopped(host, seen)? => {
-            found(IncidentKind::Stopped, seen.finished_at)
+    let (what, at) = match &inspected.state {
+        State::Paused => (IncidentKind::Paused, None),
+        State::Exited | State::Dead if was_stopped(clients, inspected, &BTreeMap::new())? => {
+            (IncidentKind::Stopped, inspected.finished_at)
         }
-        State::Exited | State::Dead if is_done(seen) => None,
-        State::Exited | State::Dead | State::Restarting => found(exited(false), seen.finished_at),
-        State::Running if is_unhealthy(seen) => found(IncidentKind::Unhealthy, None),
-        State::Running if seen.restart_count > 0 => found(exited(true), seen.finished_at),
-        _ => None,
-    })
+        State::Exited | State::Dead if is_done(inspected) => return Ok(None),
+        State::Exited | State::Dead | State::Restarting => (exited, inspected.finished_at),
+        State::Running if inspected.is_unhealthy() => (IncidentKind::Unhealthy, None),
+        State::Running if inspected.restart_count > 0 => (exited, inspected.finished_at),
+        _ => return Ok(None),
+    };
+    Ok(Some(Incident { compose_service: name.to_owned(), what, at }))
 }
 
-fn is_unhealthy(seen: &Inspected) -> bool {
-    seen.health.as_ref().is_some_and(|health| health.status == HealthStatus::Unhealthy)
-}
-
-/// A one-shot that did its work.
-fn is_done(seen: &Inspected) -> bool {
+/// Returns true if an exited container is a one-shot that succeeded.
+fn is_done(inspected: &Inspected) -> bool {
     let lasting = matches!(
-        seen.restart_policy,
+        inspected.restart_policy,
         RestartPolicy::Always | RestartPolicy::UnlessStopped | RestartPolicy::Unknown(_)
     );
-    seen.exit_code == 0 && !lasting
-}
-
-/// Whether somebody stopped a container that has ended, as far as the engine remembers.
-///
-/// # Errors
-/// When the engine does not answer.
-pub fn was_stopped(host: &Clients<'_>, seen: &Inspected) -> Result<bool, Problem> {
-    let (Some(started), Some(finished)) = (seen.started_at, seen.finished_at) else {
-        return Ok(false);
-    };
-    // The event follows the end by an instant; one in the future would be waited for.
-    let until = (finished + STOP_EVENT_DELAY).min(host.clock.now());
-    Ok(has_stop_event(host.engine()?, &seen.id, started, until)?)
+    inspected.exit_code == 0 && !lasting
 }

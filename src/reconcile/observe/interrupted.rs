@@ -1,4 +1,4 @@
-//! Reads back changes that were begun, and believes each only as far as the containers prove it.
+//! Finds out from the containers which recorded attempts took effect.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,20 +8,19 @@ use crate::docker::engine::Container;
 use crate::docker::temporary_name::is_temporary;
 use crate::state::{Record, ServiceRecord};
 
-/// The record as the containers prove it, and the changes in it that nobody saw to be good.
+/// Returns the record with the goals of the attempts that took effect, and their compose services.
 ///
-/// An attempt took place when the service has containers, none of which it had before, and all of
-/// which were made from a model of ours or from the repository's `files`, as compose names them in its
-/// label: what it was to become is then what it is. A person's `docker compose up` names those files as
-/// well, so `is_else` says of containers that an earlier run may have made whether they were made from
-/// something else. It is only asked where it is not known which hash they would have.
+/// An attempt took effect if the service has containers, all of them new, and their labels name a
+/// file below `models` or the repository's `files`. A manual `docker compose up` names those files
+/// too, so for an attempt of an earlier run the config hash must match. If the attempt has no hash
+/// yet, `is_foreign` decides.
 #[must_use]
-pub fn settle(
+pub fn apply_attempts(
     record: &Record,
     containers: &[Container],
     models: &Path,
     files: &BTreeSet<String>,
-    mut is_else: impl FnMut(&Container, &ServiceRecord) -> bool,
+    mut is_foreign: impl FnMut(&Container, &ServiceRecord) -> bool,
 ) -> (Record, BTreeSet<ServiceKey>) {
     let mut settled = record.clone();
     let mut unproven = BTreeSet::new();
@@ -33,18 +32,19 @@ pub fn settle(
                 .filter(|c| c.belongs_to(&key))
                 .filter(|c| !is_temporary(&c.name))
                 .collect();
-            let mut made = |c: &&Container| {
-                let from = c.config_files.as_deref().unwrap_or_default();
+            let all_from_attempt = now.iter().all(|container| {
+                let from = container.config_files.as_deref().unwrap_or_default();
                 let labels = &attempt.goal.labels;
-                let mut is_meant = || match &c.config_hash {
+                match &container.config_hash {
+                    _ if attempt.before.contains(&container.id.0) => false,
+                    _ if Path::new(from).starts_with(models) => true,
+                    _ if !files.contains(from) => false,
                     _ if attempt.begun_now => true,
                     Some(hash) if !labels.is_empty() => labels.contains(hash),
-                    _ => !is_else(c, &attempt.goal),
-                };
-                !attempt.before.contains(&c.id.0)
-                    && (Path::new(from).starts_with(models) || files.contains(from) && is_meant())
-            };
-            if now.is_empty() || !now.iter().all(&mut made) {
+                    _ => !is_foreign(container, &attempt.goal),
+                }
+            });
+            if now.is_empty() || !all_from_attempt {
                 continue;
             }
             let mut done = attempt.goal.clone();

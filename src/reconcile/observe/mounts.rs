@@ -24,34 +24,34 @@ pub fn directories(cx: &Context<'_>) -> BTreeSet<String> {
     folders.chain([place.clone()]).map(|dir| real(&dir).to_string_lossy().into_owned()).collect()
 }
 
-/// The mounts of a container that may hold data nobody else has: writable, and neither a file of the
-/// repository, which git has, nor a socket or device. `files` are the mounted paths of the repository
-/// at `top`.
+/// The mounts of a container that may hold the only copy of data: writable, and not a tracked
+/// file, a socket or a device. `files` are the mounted paths of the repository at `top`.
 #[must_use]
 pub fn observed(
     mounts: &[engine::ContainerMount],
     top: &Path,
     files: &BTreeMap<String, String>,
 ) -> Vec<Mount> {
-    let of = |mount: &engine::ContainerMount| {
+    let mut found = Vec::new();
+    for mount in mounts.iter().filter(|mount| mount.writable) {
         let source = match mount.kind.as_str() {
             "volume" if is_id(&mount.name) => MountSource::Anonymous(mount.name.clone()),
             "volume" => MountSource::Volume(mount.name.clone()),
             "bind" => {
                 let path = real(Path::new(&mount.source));
                 if holds_no_data(&path, top, files) {
-                    return None;
+                    continue;
                 }
                 MountSource::Bind(path.to_string_lossy().into_owned())
             }
-            _ => return None,
+            _ => continue,
         };
-        Some(Mount { target: clean(&mount.destination), source })
-    };
-    mounts.iter().filter(|mount| mount.writable).filter_map(of).collect()
+        found.push(Mount { target: clean(&mount.destination), source });
+    }
+    found
 }
 
-/// The engine names a volume that nobody named after 32 random bytes.
+/// Returns true for the name of an anonymous volume: 32 random bytes in hex.
 fn is_id(name: &str) -> bool {
     name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
@@ -67,13 +67,13 @@ fn holds_no_data(path: &Path, top: &Path, files: &BTreeMap<String, String>) -> b
     }
 }
 
-/// Asks which volumes the image of a service brings along, where a container has a volume that
-/// nobody declared: whether it stays with the service depends on that.
+/// Adds the `VOLUME` paths to the images of containers that have an undeclared anonymous volume.
+/// The paths decide whether a recreated container keeps that volume.
 ///
 /// # Errors
-/// When the engine does not answer.
-pub fn ask_for_volumes(
-    host: &Clients<'_>,
+/// Fails if the engine does not answer.
+pub fn add_image_volumes(
+    clients: &Clients<'_>,
     desired: &Desired,
     containers: &[ContainerFact],
     images: &mut BTreeMap<String, ImageFact>,
@@ -81,16 +81,16 @@ pub fn ask_for_volumes(
     for stack in &desired.stacks {
         for container in containers.iter().filter(|c| c.project == stack.project) {
             let Some(service) = stack.services.get(&container.compose_service) else { continue };
-            let undeclared = |mount: &Mount| {
-                let nameless = matches!(mount.source, MountSource::Anonymous(_));
-                nameless && !service.mounts.declared.contains_key(&mount.target)
-            };
+            let has_undeclared = container.mounts.iter().any(|mount| {
+                matches!(mount.source, MountSource::Anonymous(_))
+                    && !service.mounts.declared.contains_key(&mount.target)
+            });
             let Some(fact) = images.get_mut(&service.image) else { continue };
-            if fact.volumes.is_some() || !container.mounts.iter().any(undeclared) {
+            if fact.volumes.is_some() || !has_undeclared {
                 continue;
             }
             if let Ok(reference) = Reference::parse(&service.image) {
-                let image = host.engine()?.image(&reference)?;
+                let image = clients.engine()?.image(&reference)?;
                 fact.volumes = image.map(|image| image.volumes);
             }
         }

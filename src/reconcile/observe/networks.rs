@@ -1,5 +1,6 @@
-//! The networks that a container was made to be in, and those of them that it lost: somebody disconnected
-//! it, or the engine came back without them. It runs on, looks good, and cannot be reached. Changes nothing.
+//! Finds the networks that a container has lost. Changes nothing.
+//!
+//! After a disconnect or a restart of the engine, a container can look healthy and be unreachable.
 
 use std::collections::BTreeSet;
 
@@ -16,40 +17,43 @@ use crate::reconcile::model::{Model, referred};
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
 
-/// The engine's names of the networks that a definition (as [`Model::definition`] gives it) asks for.
+/// The engine's names of the networks that a [`Model::definition`] asks for.
 #[must_use]
 pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
     let service = &definition["service"];
     match service["network_mode"].as_str() {
         Some("none" | "host") => return BTreeSet::new(),
-        // The engine's own network, which has this name.
+        // The engine's default network.
         Some("bridge" | "default") => return ["bridge".to_owned()].into(),
         Some(mode) if mode.contains(':') => return BTreeSet::new(),
         Some(name) => return [plain(name)].into(),
         None => {}
     }
-    let real = |key: String| {
+    let mut names = BTreeSet::new();
+    for key in referred(&service["networks"]) {
         let named = Model::new(definition).top("networks", &key)["name"].as_str();
-        named.map_or_else(|| format!("{project}_{key}"), plain)
-    };
-    referred(&service["networks"]).into_iter().map(real).collect()
+        names.insert(named.map_or_else(|| format!("{project}_{key}"), plain));
+    }
+    names
 }
 
-/// Those of them that a container is not in. What somebody connected in addition does not matter.
+/// The networks of `asked_for` that a container is not in. Additional networks are ignored.
 fn missing(asked_for: &BTreeSet<String>, state: &State, is_in: &[Network]) -> Vec<String> {
-    // One that stands still has no interfaces, and is connected when it starts.
-    let holds = |one: &Network| one.is_connected || *state != State::Running;
-    let lacks = |name: &&String| !is_in.iter().any(|one| one.is_called(name) && holds(one));
-    asked_for.iter().filter(lacks).cloned().collect()
+    let mut missing = asked_for.clone();
+    // A stopped container has no interfaces; it is connected when it starts.
+    for network in is_in.iter().filter(|network| network.is_connected || *state != State::Running) {
+        missing.retain(|name| !network.is_called(name));
+    }
+    missing.into_iter().collect()
 }
 
-/// The networks that a container was made to be in by this definition and is not in, but for those that it
-/// was not in either when it was taken over.
+/// The networks of `definition` that a container is not in, except for those in `apart`, which it
+/// already lacked at the takeover.
 ///
 /// # Errors
-/// When the engine does not answer. It is only asked where the list of containers shows a loss.
+/// Fails if the engine does not answer. It is asked only if the container list shows a loss.
 fn lost(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     definition: &Value,
     apart: &BTreeSet<String>,
     container: &Container,
@@ -59,22 +63,23 @@ fn lost(
     if missing(&asked_for, &container.state, &container.networks).is_empty() {
         return Ok(Vec::new());
     }
-    // The list may be a moment older than a start.
-    let now = host.engine()?.inspect(&container.id)?;
+    // The container may have started since it was listed.
+    let now = clients.engine()?.inspect(&container.id)?;
     Ok(now.map(|now| missing(&asked_for, &now.state, &now.networks)).unwrap_or_default())
 }
 
-/// The networks that a container was made to be in and lost: by what is recorded of it, or by what is declared
-/// where it was made from that.
+/// The networks that a container has lost, according to its recorded definition, or to the
+/// declared one if it was created from that.
 ///
 /// # Errors
-/// When the engine does not answer.
-pub fn of_container(
+/// Fails if the engine does not answer.
+pub fn lost_by(
     cx: &Context<'_>,
     stacks: &Stacks,
     record: &Record,
     container: &Container,
-    (definition, joins): (Definition, &[Join]),
+    definition: Definition,
+    joins: &[Join],
 ) -> Result<Vec<String>, Problem> {
     let known = record.service(&container.key());
     if let (Definition::Known, Some(known)) = (definition, known) {
@@ -89,19 +94,20 @@ pub fn of_container(
         return Ok(Vec::new());
     };
     let lost = lost(cx.clients, &declared, &BTreeSet::new(), container)?;
-    // Of one that is seen for the first time nobody knows whether it was ever to be in there.
+    // An unrecorded container may come from a definition that never had these networks.
     let is_declared = lost.is_empty()
         || definition == Definition::Declared
         || made_from(cx, stacks, container, joins) == Definition::Declared;
     Ok(if is_declared { lost } else { Vec::new() })
 }
 
-/// The networks that containers are not in when they are taken over as they run.
+/// The networks of `definition` that containers lack at their takeover.
 #[must_use]
 pub fn apart(definition: &Value, containers: &[&Container]) -> BTreeSet<String> {
-    let of =
-        |one: &&Container| missing(&asked_for(definition, &one.project), &one.state, &one.networks);
-    containers.iter().flat_map(of).collect()
+    containers
+        .iter()
+        .flat_map(|c| missing(&asked_for(definition, &c.project), &c.state, &c.networks))
+        .collect()
 }
 
 #[cfg(test)]

@@ -1,44 +1,44 @@
-//! What containers share with others, as the engine has it. Only those are asked about whose compose
-//! file says that they share: a stack without sharing costs no request. Changes nothing.
+//! Observes the namespaces and volumes that containers share. Changes nothing.
+//! Inspects only containers that are declared to share, so other stacks cost no request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::plan::{Desired, DesiredService, Join, Joined, Parent, Shared};
-use crate::docker::engine::{Container, ContainerId, Inspected, State};
+use crate::docker::engine::{Container, ContainerId, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 
-/// Asks about each container once.
+/// Finds the joins of containers, and inspects each container at most once.
 pub struct Joins<'a> {
-    host: &'a Clients<'a>,
+    clients: &'a Clients<'a>,
     desired: &'a Desired,
-    /// Ids of containers that are there and will not be: an earlier service of the plan replaces them.
+    /// Ids of containers that an earlier service of the plan will replace.
     replaced: BTreeSet<String>,
     known: BTreeMap<String, Option<Inspected>>,
 }
 
 impl<'a> Joins<'a> {
-    /// Nothing was asked yet.
+    /// Starts with an empty cache.
     pub fn new(
-        host: &'a Clients<'a>,
+        clients: &'a Clients<'a>,
         desired: &'a Desired,
         replaced: BTreeSet<String>,
     ) -> Joins<'a> {
-        Joins { host, desired, replaced, known: BTreeMap::new() }
+        Joins { clients, desired, replaced, known: BTreeMap::new() }
     }
 
-    /// How a container stands to those that it shares something with.
+    /// The parents that a container has joined, with the state of each join.
     ///
     /// # Errors
-    /// When the engine does not answer.
+    /// Fails if the engine does not answer.
     pub fn for_container(&mut self, container: &Container) -> Result<Vec<Join>, Problem> {
         let stacks = self.desired.stacks.iter().filter(|stack| stack.project == container.project);
-        let declared = stacks.filter_map(|stack| stack.services.get(&container.compose_service));
-        let shares = |service: &&DesiredService| {
-            service.ties.iter().any(|tie| tie.shared != Shared::Restarts)
+        let mut declared =
+            stacks.filter_map(|stack| stack.services.get(&container.compose_service));
+        let Some(declared) = declared.find(|service| shares(service)) else {
+            return Ok(Vec::new());
         };
-        let Some(declared) = declared.into_iter().find(shares) else { return Ok(Vec::new()) };
-        let Some(own) = self.ask(&container.id.0)? else { return Ok(Vec::new()) };
+        let Some(own) = self.inspect(&container.id.0)? else { return Ok(Vec::new()) };
         let mut joins = Vec::new();
         for (shared, with) in shared(&own) {
             let state = self.state(declared, shared, &own, &with)?;
@@ -54,33 +54,32 @@ impl<'a> Joins<'a> {
         own: &Inspected,
         with: &str,
     ) -> Result<Joined, Problem> {
-        let Some(parent) = self.ask(with)? else { return self.successor(declared, shared) };
+        let Some(parent) = self.inspect(with)? else { return self.successor(declared, shared) };
         if self.replaced.contains(&parent.id.0) {
             return Ok(Joined::ParentGone);
         }
-        // A clock that went back makes everything look older than it is, and a repair would not end
-        // it: what was made or started in the future proves nothing.
-        let now = self.host.clock.now();
+        // Times in the future are ignored: after the clock was set back, the parent would look
+        // newer than its child even after a repair.
+        let now = self.clients.clock.now();
         let later = |of_parent: Option<_>, of_own| of_parent > of_own && of_parent <= Some(now);
-        let runs = |state: &State| matches!(state, State::Running | State::Paused);
         Ok(match shared {
-            // By its name a container is found again, although it is another one.
+            // The name still resolves, but to a newer container.
             Shared::Volumes if later(parent.created, own.created) => Joined::ParentGone,
             Shared::Volumes | Shared::Restarts => Joined::Holds,
-            _ if !runs(&parent.state) => Joined::ParentDown,
-            _ if runs(&own.state) && later(parent.started_at, own.started_at) => {
+            _ if !parent.has_process() => Joined::ParentDown,
+            _ if own.has_process() && later(parent.started_at, own.started_at) => {
                 Joined::ParentRestarted
             }
             _ => Joined::Holds,
         })
     }
 
-    /// Whether there is another container to join, where the parent is called by name. Of a compose
-    /// service the planner knows.
+    /// Checks whether a vanished parent that is declared by container name has a successor. The
+    /// planner knows the answer for a parent that is a compose service.
     fn successor(&mut self, declared: &DesiredService, shared: Shared) -> Result<Joined, Problem> {
         for tie in declared.ties.iter().filter(|tie| tie.shared == shared) {
             if let Parent::Container(name) = &tie.parent
-                && self.ask(name)?.is_none()
+                && self.inspect(name)?.is_none()
             {
                 return Ok(Joined::NobodyThere);
             }
@@ -88,17 +87,21 @@ impl<'a> Joins<'a> {
         Ok(Joined::ParentGone)
     }
 
-    fn ask(&mut self, id: &str) -> Result<Option<Inspected>, Problem> {
+    fn inspect(&mut self, id: &str) -> Result<Option<Inspected>, Problem> {
         if let Some(known) = self.known.get(id) {
             return Ok(known.clone());
         }
-        let found = self.host.engine()?.inspect(&ContainerId(id.to_owned()))?;
+        let found = self.clients.engine()?.inspect(&ContainerId(id.to_owned()))?;
         self.known.insert(id.to_owned(), found.clone());
         Ok(found)
     }
 }
 
-/// With whom a container shares what.
+fn shares(service: &DesiredService) -> bool {
+    service.ties.iter().any(|tie| tie.shared != Shared::Restarts)
+}
+
+/// The resources that a container shares, each with the id or name of the parent.
 fn shared(own: &Inspected) -> Vec<(Shared, String)> {
     let modes = [
         (Shared::Network, &own.network_mode),

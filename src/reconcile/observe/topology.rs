@@ -6,14 +6,13 @@ use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::state::Record;
 
-/// Takes out of the record what does not stand in the way of a change of its definition: what is not
-/// there any more, since compose will make it as it is declared, and volumes whose old definition a
-/// person accepted to keep.
+/// Removes redefined networks and volumes from the record if they no longer exist (compose will
+/// create them as declared), and volumes whose old definition an operator accepted.
 ///
 /// # Errors
-/// When the engine does not answer.
+/// Fails if the engine does not answer.
 pub fn forget(
-    host: &Clients<'_>,
+    clients: &Clients<'_>,
     desired: &Desired,
     containers: &[Container],
     record: &mut Record,
@@ -25,12 +24,12 @@ pub fn forget(
             let gone = match danger.kind {
                 DangerKind::Volume => {
                     record.accepted.contains(&danger.fingerprint)
-                        || !host.engine()?.has_volume(real)?
+                        || !clients.engine()?.has_volume(real)?
                 }
-                // Of one that got another name, the old one may still be in use.
+                // A renamed network may still be in use under its old name.
                 _ => {
-                    !anybody_runs_on(&danger.topology, stack, containers)
-                        && host.engine()?.network(real)?.is_none()
+                    !is_in_use(&danger.topology, stack, containers)
+                        && clients.engine()?.network(real)?.is_none()
                 }
             };
             if gone && let Some(project) = record.projects.get_mut(&stack.project) {
@@ -41,7 +40,7 @@ pub fn forget(
     Ok(())
 }
 
-fn anybody_runs_on(network: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
+fn is_in_use(network: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
     containers.iter().filter(|c| c.project == stack.project && c.state != State::Exited).any(|c| {
         let service = stack.services.get(&c.compose_service);
         service.is_some_and(|service| service.networks.contains(network))

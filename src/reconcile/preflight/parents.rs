@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::lookup::{Blocked, Candidate, Preflight};
 use super::providers;
 use crate::decide::plan::{Parent, Shared, Step, is_name_of};
-use crate::docker::engine::{ContainerId, State};
+use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::sharing;
 use crate::reconcile::model::variables::plain;
@@ -96,7 +96,7 @@ fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Prob
     let Some(found) = found.filter(|found| !preflight.is_leaving(&found.id)) else {
         return Ok(Some(Defect::Missing));
     };
-    let lives = matches!(found.state, State::Running | State::Paused);
+    let lives = found.has_process();
     let shares = need.field != "ipc" || !matches!(&*found.ipc_mode, "private" | "none");
     Ok(match (lives || !need.alive, shares) {
         (false, _) => Some(Defect::Stopped),

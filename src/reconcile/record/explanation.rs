@@ -1,14 +1,14 @@
-//! Why a run changed something, in words: the commit that asks for it, or what happened beside git. The
-//! commit that happens to be there is no cause. Pure.
+//! Explains a change as caused by a commit or by an event outside git. Does no I/O.
+//! A commit is not the cause merely because it is the newest.
 
 use crate::decide::plan::{Action, DetailKind, Reason};
 use crate::reconcile::report::Baseline;
 
-/// So many files are named; of more nobody knows which it was.
+/// The most files that an explanation lists as candidates.
 const FILES_MAX: usize = 3;
 
-/// Whether it is the commit that asks for what was done, and what else does. `moved` says that files which
-/// the service uses differ between the commit of the release before and this one.
+/// Returns whether the commit caused any of the actions, and the other causes. `moved` is true if
+/// files that the service uses changed since the previous release.
 #[must_use]
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
@@ -28,14 +28,14 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
     (by_commit, others)
 }
 
-/// What no commit asks for, whatever it changes.
+/// The cause of an action, if it lies outside git regardless of what the commit changed.
 fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     let name = &action.compose_service;
     let before = baseline.images.get(&action.key());
     let declared = action.image.declared.as_ref();
     let kind = DetailKind::from_text(&action.detail);
     if kind == DetailKind::WentBack {
-        return Some(format!("{name} was put back to what is in force"));
+        return Some(format!("{name} went back to the running version"));
     }
     match action.reason {
         Reason::Image if before.is_some() && before == declared => {
@@ -47,11 +47,11 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         }
         Reason::Env => Some("the env file was given other content".to_owned()),
         Reason::Config if kind == DetailKind::RecreatedOutside => {
-            Some(format!("somebody else made {name} anew, with another definition"))
+            Some(format!("somebody else recreated {name} with another definition"))
         }
-        // Nothing has vanished: more of them are wanted.
+        // The replica count grew; no container vanished.
         Reason::Missing if baseline.grown.contains(&action.key()) => None,
-        // Some of several are there.
+        // Some of the replicas exist.
         Reason::Missing if before.is_some() && action.image.running.is_some() => {
             Some(format!("healed: {name} had only {}", action.detail))
         }
@@ -84,7 +84,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     }
 }
 
-/// What compose reads and git does not have.
+/// Attributes a change to the untracked files that compose reads.
 fn outside(files: &[String]) -> String {
     match files {
         [] => "the configuration of renew, or how compose reads the same files".to_owned(),

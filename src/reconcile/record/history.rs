@@ -1,5 +1,4 @@
-//! Writes down what became of runs and passes, for people who ask later. It decides nothing, and
-//! where it cannot write, the run goes on as if it had.
+//! Writes the history of runs and passes. Decides nothing; a failed write does not fail the run.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +19,14 @@ use crate::state::history::{
 };
 use crate::state::{History, Record, ServiceLock, StateDir, pass_problems};
 
-/// Writes down how a run ended that `began` then, and what it did. What differs from the time before in
-/// nothing but its time is not written.
+/// Stores the result and the actions of a run. Writes nothing if only the time differs from the
+/// previous run.
 pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let Some(result) = report.result else { return };
     let interrupted =
         report.error.as_ref().map(|error| error.trouble) == Some(Trouble::Interrupted);
     if interrupted && report.tried.is_empty() {
-        // It says nothing about the service.
+        // An interruption says nothing about the service.
         return;
     }
     let before = match History::read(&cx.state, lock.service()) {
@@ -35,29 +34,29 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         Err(problem) => return log::debug!("{problem}"),
     };
     let (mut history, now) = (before.clone(), cx.clients.clock.now());
-    let judged = judged(result);
-    let standing = RunStatus {
+    let ending = ending(result);
+    let status = RunStatus {
         result: at_rest(result).name().to_owned(),
         error: report.error.as_ref().map(StoredProblem::from),
         gate: report.gate.name().to_owned(),
-        waits: report.actions.iter().filter_map(waits).collect(),
+        waits: report.actions.iter().filter_map(pending).collect(),
         since: now,
         until: None,
     };
     if !report.tried.is_empty() {
-        history.add(entry(cx, report, &standing, result, began), judged);
+        history.add(entry(cx, report, &status, result, began), ending);
     }
-    history.end(standing, judged);
-    if let Some(seen) = &report.remarks {
-        let unasked = seen.unasked.iter().map(|(image, unknown)| UncheckedImage {
+    history.end(status, ending);
+    if let Some(remarks) = &report.remarks {
+        let unasked = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
             image: image.clone(),
             why: unknown.why.clone(),
             resolution: unknown.resolution.to_owned(),
             since: now,
         });
         history.record_unchecked(unasked.collect());
-        history.inactive.clone_from(&seen.inactive);
-        history.exposures.clone_from(&seen.exposures);
+        history.inactive.clone_from(&remarks.inactive);
+        history.exposures.clone_from(&remarks.exposures);
     }
     if history == before {
         return;
@@ -67,20 +66,20 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     }
 }
 
-/// Writes down what is wrong with a pass as a whole.
-pub fn write_pass_problems(host: &Clients<'_>, config: &Config, problems: &[Problem]) {
+/// Stores the problems of a pass that belong to no single service.
+pub fn write_pass_problems(clients: &Clients<'_>, config: &Config, problems: &[Problem]) {
     let state = StateDir::at(&config.state_dir);
     if !state.root().exists() || state.check().is_err() {
         return;
     }
     let lasting = problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted);
-    if let Err(problem) = pass_problems::save(&state, lasting, host.clock.now()) {
+    if let Err(problem) = pass_problems::save(&state, lasting, clients.clock.now()) {
         log::debug!("{problem}");
     }
 }
 
-/// What is wanted and not done, of those that somebody has to know of.
-fn waits(action: &Action) -> Option<PendingService> {
+/// The history's entry for an action whose change is pending.
+fn pending(action: &Action) -> Option<PendingService> {
     let waits = action.reason.is_pending() && action.step == Step::Nothing;
     waits.then(|| PendingService {
         project: action.project.clone(),
@@ -90,32 +89,31 @@ fn waits(action: &Action) -> Option<PendingService> {
     })
 }
 
-/// What failed in a run that `began` then, and is remembered.
-fn failed(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantine> {
+/// The targets that were quarantined since the run `began`.
+fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantine> {
     let mut failed = Vec::new();
     for (project, services) in &record.quarantine {
         for (name, list) in services {
-            let of_run = list.iter().filter(|one| one.since >= began);
-            failed.extend(of_run.map(|one| PastQuarantine {
+            let of_run = list.iter().filter(|entry| entry.since >= began);
+            failed.extend(of_run.map(|entry| PastQuarantine {
                 project: project.clone(),
                 compose_service: name.clone(),
-                reason: one.reason.clone(),
-                message: one.message.clone(),
-                with: one.with.as_ref().map(|key| key.service.clone()),
-                until: one.until,
+                reason: entry.reason.clone(),
+                message: entry.message.clone(),
+                with: entry.with.as_ref().map(|key| key.service.clone()),
+                until: entry.until,
             }));
         }
     }
     failed
 }
 
-/// How the service stands after it: what was changed and is good needs no second note from the run
-/// that finds it settled.
+/// The lasting status after a run. `Changed` becomes `Ok`, so the next settled run writes nothing.
 fn at_rest(result: Outcome) -> Outcome {
     if result == Outcome::Changed { Outcome::Ok } else { result }
 }
 
-fn judged(result: Outcome) -> RunEnding {
+fn ending(result: Outcome) -> RunEnding {
     match result {
         Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined => RunEnding::Failure,
         Outcome::Ok
@@ -133,7 +131,7 @@ fn judged(result: Outcome) -> RunEnding {
 fn entry(
     cx: &Context<'_>,
     report: &ServiceReport,
-    standing: &RunStatus,
+    status: &RunStatus,
     result: Outcome,
     began: DateTime<Utc>,
 ) -> HistoryEntry {
@@ -144,10 +142,10 @@ fn entry(
         .inspect_err(|problem| log::debug!("{problem}"))
         .ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
-    let world = World::look(cx.clients, &report.tried, began, standing.since);
+    let effects = Effects::observe(cx.clients, &report.tried, began, status.since);
     let record = cx.state.record(&report.name).unwrap_or_default();
     let (by_commit, causes) = causes(&report.tried, baseline, moved(cx, baseline));
-    let done = |action: &Action| PastAction {
+    let actions = report.tried.iter().map(|action| PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
         action: action.step.name().to_owned(),
@@ -157,15 +155,15 @@ fn entry(
             before: baseline.images.get(&action.key()).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
-            now: world.images.get(&action.key()).cloned(),
-            tried: undone_image(&record, action, began),
+            now: effects.images.get(&action.key()).cloned(),
+            tried: quarantined_image(&record, action, began),
         },
-        down_ms: world.down_ms.get(&action.key()).copied(),
-    };
+        down_ms: effects.down_ms.get(&action.key()).copied(),
+    });
     HistoryEntry {
         id: record.release,
-        at: standing.since,
-        last_at: standing.since,
+        at: status.since,
+        last_at: status.since,
         times: 1,
         commit: baseline.commit.clone(),
         from: Some(baseline.from.clone()).filter(|from| !from.is_empty()),
@@ -173,85 +171,85 @@ fn entry(
         subject,
         trigger: cx.clients.trigger.to_owned(),
         result: result.name().to_owned(),
-        gate: standing.gate.clone(),
-        error: standing.error.clone(),
-        actions: report.tried.iter().map(done).collect(),
-        quarantined: failed(&record, began),
+        gate: status.gate.clone(),
+        error: status.error.clone(),
+        actions: actions.collect(),
+        quarantined: quarantined_since(&record, began),
         causes: causes.iter().map(|cause| hide(cause)).collect(),
         beside_git: !by_commit,
         evidence: report.evidence.clone(),
     }
 }
 
-/// Whether the files that the service uses are others than at the release before.
+/// Returns true if files that the service uses changed since the previous release.
 fn moved(cx: &Context<'_>, baseline: &Baseline) -> bool {
     let (from, to) = (baseline.from.as_str(), baseline.commit.as_str());
-    // Where git cannot tell, the commit is the best guess.
+    // If git fails, the commit is the most likely cause.
     from.is_empty() || from != to && cx.git.differ_in((from, to), &baseline.used).unwrap_or(true)
 }
 
-/// The image that was tried for a compose service in a run that `began` then, if it went bad.
-fn undone_image(record: &Record, action: &Action, began: DateTime<Utc>) -> Option<String> {
+/// The image that the action tried, if it was quarantined since the run `began`.
+fn quarantined_image(record: &Record, action: &Action, began: DateTime<Utc>) -> Option<String> {
     let failed = record.quarantine.get(&action.project)?.get(&action.compose_service)?;
-    let failed = failed.iter().rev().find(|one| one.since >= began)?;
+    let failed = failed.iter().rev().find(|entry| entry.since >= began)?;
     Some(failed.target.image_id.clone()).filter(|id| !id.is_empty())
 }
 
-/// What the engine tells after a change. What it does not tell stays unknown.
+/// The image and the downtime of each changed compose service, as far as the engine reports them.
 #[derive(Debug, Default)]
-struct World {
+struct Effects {
     images: BTreeMap<ServiceKey, String>,
     down_ms: BTreeMap<ServiceKey, u64>,
 }
 
-impl World {
-    fn look(
-        host: &Clients<'_>,
+impl Effects {
+    fn observe(
+        clients: &Clients<'_>,
         tried: &[Action],
         began: DateTime<Utc>,
         now: DateTime<Utc>,
-    ) -> World {
-        let mut world = World::default();
+    ) -> Effects {
+        let mut effects = Effects::default();
         let mut projects: Vec<&str> = tried.iter().map(|action| action.project.as_str()).collect();
         projects.sort_unstable();
         projects.dedup();
         for project in projects {
-            if let Err(problem) = world.learn(host, project, tried, began, now) {
+            if let Err(problem) = effects.add_project(clients, project, tried, began, now) {
                 log::debug!("{problem}");
             }
         }
-        world
+        effects
     }
 
-    fn learn(
+    fn add_project(
         &mut self,
-        host: &Clients<'_>,
+        clients: &Clients<'_>,
         project: &str,
         tried: &[Action],
         began: DateTime<Utc>,
         now: DateTime<Utc>,
     ) -> Result<(), Problem> {
-        let engine = host.engine()?;
+        let engine = clients.engine()?;
         let containers = engine.containers(project)?;
         let events = project_events(engine, project, began, now)?;
         for action in tried.iter().filter(|action| action.project == project) {
-            let mine = |name: &str| name == action.compose_service;
-            let own: Vec<_> = containers.iter().filter(|c| mine(&c.compose_service)).collect();
+            let name = &action.compose_service;
+            let own: Vec<_> = containers.iter().filter(|c| c.compose_service == *name).collect();
             let Some(first) = own.first() else { continue };
             self.images.insert(action.key(), first.image_id.0.clone());
             if own.len() > 1 {
                 continue;
             }
             let own: Vec<&ContainerEvent> =
-                events.iter().filter(|e| mine(&e.compose_service)).collect();
+                events.iter().filter(|event| event.compose_service == *name).collect();
             let started = own.iter().rev().find(|event| event.kind == EventKind::Started);
             let died = own.iter().find(|event| event.kind == EventKind::Died);
             let down = match (died, started) {
                 (Some(died), Some(started)) => Some(started.at - died.at),
-                // It stood still before, and its last end is still known.
+                // The container was down before the run, and still has its last exit time.
                 (None, Some(started)) if action.containers == [first.id.0.clone()] => {
-                    let seen = engine.inspect(&first.id)?.and_then(|seen| seen.finished_at);
-                    seen.map(|finished| started.at - finished)
+                    let finished = engine.inspect(&first.id)?.and_then(|c| c.finished_at);
+                    finished.map(|finished| started.at - finished)
                 }
                 _ => None,
             };

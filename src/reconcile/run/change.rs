@@ -19,7 +19,7 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::Verdicts;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
-/// judged. Returns no outage_watch if there is nothing to apply or verify.
+/// judged. Returns no watch if there is nothing to apply or verify.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or the engine does not answer.

@@ -12,8 +12,7 @@ use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::Model;
-use crate::reconcile::observe::condition::RESTARTS_MAX;
-use crate::reconcile::observe::incidents::was_stopped;
+use crate::reconcile::observe::condition::{RESTARTS_MAX, was_stopped};
 use crate::state::Record;
 
 /// The containers of a service that has a change on probation.
@@ -73,9 +72,7 @@ impl Neighbours<'_> {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn stopped_by_hand(&self, inspected: &Inspected) -> Result<bool, Problem> {
-        let known = self.record.stopped.get(&inspected.id.0);
-        let is_known = known.is_some() && known == inspected.finished_at.as_ref();
-        Ok(is_known || was_stopped(self.cx.clients, inspected)?)
+        was_stopped(self.cx.clients, inspected, &self.record.stopped)
     }
 
     fn relation(
@@ -124,7 +121,7 @@ impl Neighbours<'_> {
         let ended_since = inspected.finished_at.is_some_and(|at| at > self.changed);
         let is_new =
             container.is_young() && inspected.started_at.is_some_and(|at| at > self.changed);
-        let health = inspected.health.as_ref().map(|health| &health.status);
+        let health = inspected.health_status();
         Ok(match (&inspected.state, relation) {
             (_, Relation::Dependent) => false,
             (State::Paused, _) => true,

@@ -1,5 +1,5 @@
-//! What containers that renew has no record of may have been made from: a stack as a commit declares it, or as
-//! their own labels say. Compose's hash of a service tells. Changes nothing.
+//! Candidates for the stack that unrecorded containers were created from. Changes nothing.
+//! A candidate comes from a commit or from the containers' labels; compose's hash confirms it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,43 +21,39 @@ use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::{Stack, Stacks};
 
-/// Where compose notes which env files it was given.
+/// The label that lists the env files that compose was given.
 const ENV_FILES: &str = "com.docker.compose.project.environment_file";
-/// Where compose notes its version.
+/// The label with compose's version.
 const VERSION: &str = "com.docker.compose.version";
 
 /// A compose service that has containers and no record.
-pub struct Stranger {
+pub struct Unrecorded {
     /// Its name.
     pub name: String,
     /// All of its containers, the first replica first.
     pub containers: Vec<Container>,
-    /// All about the first.
+    /// The inspection of the first container.
     pub first: Inspected,
-    /// What that one shares with others.
+    /// The joins of the first container.
     pub joins: Vec<Join>,
 }
 
-impl Stranger {
-    /// Whether its containers were made in this folder, as far as they tell.
+impl Unrecorded {
+    /// Returns true unless a container's label names another working directory.
     #[must_use]
-    pub fn is_of(&self, folder: &std::path::Path) -> bool {
-        let mut made_in = self.containers.iter().filter_map(|one| one.working_dir.as_deref());
-        made_in.all(|one| std::path::Path::new(one) == folder)
+    pub fn was_created_in(&self, folder: &std::path::Path) -> bool {
+        let mut made_in = self.containers.iter().filter_map(|c| c.working_dir.as_deref());
+        made_in.all(|dir| std::path::Path::new(dir) == folder)
     }
 
-    /// Why its label cannot be compared with what compose says here, if so.
+    /// The reason, if any, why its hash label cannot be compared with a hash computed here.
     #[must_use]
-    pub fn beyond_compare(&self, stack: &Stack, top: &std::path::Path) -> Option<String> {
-        let plain = |version: &str| {
-            let end = version.find(['-', '+']).unwrap_or(version.len());
-            version[..end].trim_start_matches('v').to_owned()
-        };
-        let made_by = plain(self.first.labels.get(VERSION).map_or("", String::as_str));
-        let here = plain(&stack.resolved.compose_version);
+    pub fn incomparable_reason(&self, stack: &Stack, top: &std::path::Path) -> Option<String> {
+        let made_by = bare_version(self.first.labels.get(VERSION).map_or("", String::as_str));
+        let here = bare_version(&stack.resolved.compose_version);
         let folder = stack.folder(top).to_string_lossy().into_owned();
-        let from = self.containers.iter().find_map(|one| one.working_dir.as_ref());
-        if self.containers.iter().any(|one| one.config_hash.is_none()) {
+        let from = self.containers.iter().find_map(|c| c.working_dir.as_ref());
+        if self.containers.iter().any(|c| c.config_hash.is_none()) {
             return Some("it has no label that says what it was made from".to_owned());
         }
         if self.joins.iter().any(|join| join.shared == Shared::Volumes) {
@@ -70,36 +66,37 @@ impl Stranger {
     }
 }
 
-/// A stack as it was declared somewhere.
+/// A version of a stack from which containers may have been created.
 pub struct Origin {
-    /// By which commit; empty if by none.
+    /// The commit that declares it; empty if there is none.
     pub commit: String,
     /// The stack.
     pub stack: Stack,
-    /// The same for the planner.
+    /// The planner's view of the stack.
     pub declared: DesiredStack,
     hashes: [Hashes; 2],
 }
 
 impl Origin {
-    /// A stack with the hashes that its containers would have. An image alone makes no difference: each
-    /// service is taken to have the image that its containers were made from.
+    /// Computes the hashes of a stack. Each service is hashed with the image reference of its
+    /// containers, so that a changed image alone does not prevent a match.
     ///
     /// # Errors
-    /// When compose cannot be asked.
+    /// Fails if compose cannot be asked.
     pub fn new(
         cx: &Context<'_>,
-        (stack, declared): (Stack, DesiredStack),
+        stack: Stack,
+        declared: DesiredStack,
         commit: &str,
-        strangers: &[Stranger],
+        all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
         let (mut model, _) = variables::for_compose(&stack.resolved.model);
-        for one in strangers {
-            join(&mut model, &one.name, &one.joins);
-            let service = model["services"].get_mut(&one.name);
+        for unrecorded in all_unrecorded {
+            join(&mut model, &unrecorded.name, &unrecorded.joins);
+            let service = model["services"].get_mut(&unrecorded.name);
             let image = service.and_then(|service| service.get_mut("image"));
-            if let Some(image) = image.filter(|_| !one.first.image_ref.is_empty()) {
-                *image = one.first.image_ref.replace('$', "$$").into();
+            if let Some(image) = image.filter(|_| !unrecorded.first.image_ref.is_empty()) {
+                *image = unrecorded.first.image_ref.replace('$', "$$").into();
             }
         }
         let hashes = hashes_of(cx.clients, &stack, model, cx.resolver.temp())?;
@@ -109,13 +106,14 @@ impl Origin {
     /// The same stack as another commit declares it.
     ///
     /// # Errors
-    /// When that commit is not here, or compose cannot resolve it there.
+    /// Fails if the commit is missing, or compose cannot resolve the stack there.
     pub fn at(
         cx: &Context<'_>,
         service: &Service,
-        (stack, env): (&Stack, &Env),
+        stack: &Stack,
+        env: &Env,
         commit: &Commit,
-        strangers: &[Stranger],
+        all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
         let compose = cx.clients.compose()?;
         let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
@@ -130,26 +128,29 @@ impl Origin {
         let stacks = Stacks { list, env: env.clone(), fallen_back, renamed, contained };
         let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
         let declared = desired.stacks.into_iter().next().unwrap_or_default();
-        Origin::new(cx, (stack, declared), &commit.id, strangers)
+        Origin::new(cx, stack, declared, &commit.id, all_unrecorded)
     }
 
-    /// Whether all containers of a service were made from it.
+    /// Returns true if all containers of the compose service were created from this stack.
     #[must_use]
-    pub fn made(&self, stranger: &Stranger) -> bool {
+    pub fn matches(&self, unrecorded: &Unrecorded) -> bool {
         let meant: Vec<&String> =
-            self.hashes.iter().filter_map(|all| all.get(&stranger.name)).collect();
-        let mut labels = stranger.containers.iter().map(|one| one.config_hash.as_ref());
+            self.hashes.iter().filter_map(|all| all.get(&unrecorded.name)).collect();
+        let mut labels = unrecorded.containers.iter().map(|c| c.config_hash.as_ref());
         labels.all(|label| label.is_some_and(|label| meant.contains(&label)))
     }
 }
 
-/// The stack out of the files that the label of a container names, as they are now, if the container was made
-/// from that: its definition is known then, though no commit has it.
-pub fn by_label(cx: &Context<'_>, stack: &Stack, stranger: &Stranger) -> Option<Value> {
-    let container = stranger.containers.first().filter(|_| cx.trusts_tree())?;
-    let paths = |text: &str| text.split(',').map(PathBuf::from).collect::<Vec<PathBuf>>();
-    let files = paths(container.config_files.as_deref()?);
-    let env_files = container.labels.get(ENV_FILES).map_or_else(Vec::new, |text| paths(text));
+/// Resolves the compose files that a container's label names, and returns the definition if its
+/// hash matches. This finds definitions that no commit has.
+pub fn definition_from_labels(
+    cx: &Context<'_>,
+    stack: &Stack,
+    unrecorded: &Unrecorded,
+) -> Option<Value> {
+    let container = unrecorded.containers.first().filter(|_| cx.trusts_tree())?;
+    let files = split_paths(container.config_files.as_deref()?);
+    let env_files = container.labels.get(ENV_FILES).map_or_else(Vec::new, |text| split_paths(text));
     if !files.iter().chain(&env_files).all(|path| path.is_file()) {
         return None;
     }
@@ -169,12 +170,21 @@ pub fn by_label(cx: &Context<'_>, stack: &Stack, stranger: &Stranger) -> Option<
         variables::learn(&compose, &scope, &mut model, cx.resolver.temp(), DEADLINE)?;
         let mut stack = stack.clone();
         stack.resolved.model = model;
-        let of_it = std::slice::from_ref(stranger);
-        Origin::new(cx, (stack, DesiredStack::default()), "", of_it)
+        Origin::new(cx, stack, DesiredStack::default(), "", std::slice::from_ref(unrecorded))
     };
     let origin: Result<Origin, Problem> = resolve();
     let origin = origin.inspect_err(|problem| log::debug!("{problem}")).ok()?;
     let model = origin.stack.model();
-    let service = model.service(&stranger.name).filter(|_| origin.made(stranger))?;
+    let service = model.service(&unrecorded.name).filter(|_| origin.matches(unrecorded))?;
     Some(model.definition(service))
+}
+
+fn split_paths(label: &str) -> Vec<PathBuf> {
+    label.split(',').map(PathBuf::from).collect()
+}
+
+/// A version without its leading `v` and its pre-release or build suffix.
+fn bare_version(version: &str) -> &str {
+    let end = version.find(['-', '+']).unwrap_or(version.len());
+    version[..end].trim_start_matches('v')
 }
