@@ -231,9 +231,7 @@ fn values() {
         ),
         (
             s("\"contained\": {\"allow\": [\"privileged\", \"priviledged\"]}"),
-            &[
-                "2:39 services[0].contained.allow[1]: \"priviledged\" is nothing that a stack could ask for",
-            ],
+            &["2:39 services[0].contained.allow[1]: \"priviledged\" is not a known privilege"],
         ),
         (
             s("\"contained\": true"),
@@ -315,7 +313,7 @@ fn notify_entries() {
         (top("\"notify\": [{\"command\": []}]"), &["2:24 notify[0].command: is empty"]),
         (
             top("\"notify\": [{\"url\": \"http://h/\"}]"),
-            &["2:20 notify[0].url: plain http leaves this host"],
+            &["2:20 notify[0].url: plain http is allowed only to this host"],
         ),
         (
             top("\"notify\": [{\"url\": \"https://h/\", \"on\": [\"fail\"]}]"),

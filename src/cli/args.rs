@@ -134,7 +134,7 @@ fn unexpected(arg: &Arg<'_>, command: &str, options: &[Flag], commands: &[Comman
         return format!("`{command}` takes no {shown}{hint}");
     }
     if commands.iter().any(|command| find_option(command.options, arg).is_some()) {
-        return format!("{shown} goes behind the command: `renew COMMAND {shown}`");
+        return format!("{shown} goes after the command: `renew COMMAND {shown}`");
     }
     format!("there is no option {shown}{hint}")
 }

@@ -21,7 +21,7 @@ const OVERVIEW_END: &str = "  help       help on renew or one of these
 Options:
   -c, --config PATH  the configuration; else renew.json here or in a folder
                      above, else /etc/renew/renew.json
-  -h, --help         this text; `renew COMMAND --help` tells more
+  -h, --help         this text; `renew COMMAND --help` shows more
   -V, --version      the version
 
 Environment: RUST_LOG filters logs (error, warn, info, debug);

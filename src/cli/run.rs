@@ -74,7 +74,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     }
     sweep_shared();
     // A panic in a run is logged like any other error.
-    std::panic::set_hook(Box::new(|fault| log::error!("a fault in renew: {fault}")));
+    std::panic::set_hook(Box::new(|fault| log::error!("a bug in renew: {fault}")));
     let (clock, cache) = (SystemClock::default(), Arc::new(ProcessCache::default()));
     let inbox = Setup::inbox();
     let sender = inbox.0.clone();

@@ -111,7 +111,7 @@ fn wrong_lines_are_told_apart() {
         ("accept a b", "`accept` takes no b"),
         ("accept a --json", "`accept` takes no --json"),
         ("sync extra", "`sync` takes no extra"),
-        ("--json", "--json goes behind the command: `renew COMMAND --json`"),
+        ("--json", "--json goes after the command: `renew COMMAND --json`"),
         ("--confg a", "there is no option --confg; did you mean `--config`?"),
         ("--colour", "there is no option --colour"),
         ("sync --service", "missing argument for option '--service'"),

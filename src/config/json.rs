@@ -213,7 +213,7 @@ fn syntax_error(source: &str, start: usize, cause: &serde_json::Error) -> Syntax
         "EOF while parsing a value" => ("the file ends where a value should be", None),
         "EOF while parsing an object" => ("the file ends inside an object", None),
         "EOF while parsing a list" => ("the file ends inside a list", None),
-        "EOF while parsing a string" => ("the file ends inside a text", None),
+        "EOF while parsing a string" => ("the file ends inside a string", None),
         reason => (reason, None),
     };
     SyntaxError { offset, message: format!("not JSON: {message}"), hint }
@@ -248,7 +248,7 @@ mod tests {
             (" \r\n", 0, "is empty"),
             ("{", 0, "ends inside an object"),
             ("{\"a\": [1", 7, "ends inside a list"),
-            ("{\"a\": \"b", 7, "ends inside a text"),
+            ("{\"a\": \"b", 7, "ends inside a string"),
             ("// hi\n{}", 0, "a comment"),
             ("{# hi\n}", 1, "a comment"),
             ("{\"a\": 1} x", 9, "trailing"),

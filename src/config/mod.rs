@@ -250,8 +250,7 @@ fn read_services(
     }
     let repeated = defaults.map_or(0, count).saturating_mul(entries.len());
     if let Some(node) = defaults.filter(|_| repeated > REPEATED_MAX) {
-        let message =
-            format!("has too much in it for {} services, which all repeat it", entries.len());
+        let message = format!("is too large to be copied into {} services", entries.len());
         let hint = "write long lists into the services that need them";
         sink.error(node.offset, "defaults", ValueError::new(message, hint));
         return None;

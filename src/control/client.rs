@@ -30,7 +30,7 @@ pub fn live(path: &Path) -> Result<Option<Live>, Problem> {
         Request::new(Method::Get, "http://renew/status", TIMEOUT).body_bytes_max(ANSWER_BYTES_MAX);
     let silent = |why: String| {
         let message = format!("the daemon at {} does not answer: {why}", path.display());
-        Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if it stays so")
+        Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if this persists")
     };
     let Response { head, body } = match Client::unix(path, &Cancel::default()).send(&request) {
         Ok(answer) => answer,

@@ -68,7 +68,7 @@ pub fn read(stream: &mut UnixStream, clock: &dyn Clock) -> Result<RequestLine, R
             }
             None if bytes.is_empty() => return Err(RequestError::Gone),
             None if more == 0 => {
-                return Err(RequestError::Bad(400, "the request ends in its head"));
+                return Err(RequestError::Bad(400, "the request ends inside its headers"));
             }
             None if bytes.len() > HEAD_BYTES_MAX => return Err(LONG),
             None => {}

@@ -97,7 +97,7 @@ fn remove_stale(path: &Path) -> Result<(), Problem> {
         Err(cause) => return Err(unusable(format!("cannot look at {}: {cause}", path.display()))),
     }
     match try_connect(path) {
-        Ok(()) => Err(taken(path, "somebody listens there")),
+        Ok(()) => Err(taken(path, "the socket is in use")),
         Err(cause) if cause.kind() == io::ErrorKind::ConnectionRefused => {
             log::info!("{} is the socket of a daemon that is gone: replaced", path.display());
             Files::OWN

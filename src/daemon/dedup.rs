@@ -42,7 +42,7 @@ impl ProblemLog {
                 log::warn!("{service}: {problem} ({times} times in a row)");
             }
             (DueLine::Recovered(times), _) => {
-                log::info!("{service}: well again, after {times} bad runs")
+                log::info!("{service}: recovered after {times} failed runs")
             }
             (DueLine::Problem(_) | DueLine::Nothing, _) => {}
         }

@@ -266,7 +266,7 @@ impl Daemon<'_> {
                 (result.map_or("failed", |result| result.name()), error.cloned())
             }
             JobResult::Panicked(panic) => {
-                let message = format!("{service}: a fault in renew ended its run: {panic}");
+                let message = format!("{service}: a bug in renew ended its run: {panic}");
                 let resolution = "it is tried again at its next time; please report it";
                 let problem = Problem::engine(Cause::Panic, message, resolution);
                 self.log_problem(&service, Some(&problem));

@@ -99,7 +99,7 @@ impl<'a> Compose<'a> {
                 let line = version.lines().next().unwrap_or_default();
                 format!("{program} is docker compose {line}: version 2 or later is needed")
             }
-            None => format!("{program} is not docker compose: it cannot tell its version"),
+            None => format!("{program} is not docker compose: it does not report its version"),
         };
         Err(Problem::engine(Cause::ComposeTooOld, message, INSTALL))
     }

@@ -151,7 +151,7 @@ fn run_clone(
     let resolution = match (&problem.cause, &git.credentials.hint) {
         (Cause::GitFetch, _) => "check repo.url, the network and the git server".to_owned(),
         (Cause::GitAuth, None) => format!(
-            "let `git ls-remote {}` work without a question as the user that renew runs as, or \
+            "let `git ls-remote {}` work without a prompt as the user that renew runs as, or \
              set repo.ssh_key_file or repo.token_file",
             redact(source.url)
         ),

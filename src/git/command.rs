@@ -229,15 +229,15 @@ impl Git<'_> {
             return Some(Problem::setup(
                 Cause::GitTooOld,
                 format!("the installed git is too old: git {verb} says {first}"),
-                "install git 2.29 or newer (`git --version` tells which one is there)",
+                "install git 2.29 or newer (`git --version` shows the installed version)",
             ));
         }
         let (cause, resolution) = if GitMessage::DubiousOwnership.is_in(complaint) {
             let fix = "belong to one user, and run renew as that user or as root";
             (Cause::GitFailed, format!("let {top} and its .git {fix}"))
         } else if GitMessage::Locked.is_in(complaint) {
-            let fix =
-                "another git works here, or one was killed: if none runs, remove that lock file";
+            let fix = "another git process is running here, or one was killed: if none runs, \
+                       remove that lock file";
             (Cause::GitLocked, fix.to_owned())
         } else {
             return GitMessage::Corrupt.is_in(complaint).then(|| self.damaged(verb, complaint));

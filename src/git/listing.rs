@@ -243,8 +243,8 @@ pub(super) fn malformed(tree: &str, what: &str) -> Problem {
     Problem::setup(
         Cause::GitTreeMalformed,
         format!("the target is refused, for its tree {tree} is not one that git makes: {what}"),
-        "find out who pushed it, for an attack looks like this; a commit without that path is \
-         deployed again, and until then the last good target stays in use",
+        "find out who pushed it, for an attack looks like this; deployment resumes with a commit \
+         without that path, and until then the last good target stays in use",
     )
 }
 

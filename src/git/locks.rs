@@ -52,7 +52,7 @@ pub fn remove_leftovers(git: &Git<'_>, since: i64) {
     left.retain(|path| path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since));
     for path in left {
         if holder_of(git, &path).is_none() && git.files().remove(&path).is_ok() {
-            log::warn!("removed {}, which a killed git of ours left", path.display());
+            log::warn!("removed {}, left by a killed git process of renew", path.display());
         }
     }
 }

@@ -98,7 +98,10 @@ fn check_secret(
                 meta.uid(),
                 reader.uid
             ),
-            format!("run `chown {} {shown}`, or let the tree belong to the other", reader.uid),
+            format!(
+                "run `chown {} {shown}`, or give the tree to the owner of that file",
+                reader.uid
+            ),
         ));
     }
     Ok(())

@@ -143,7 +143,7 @@ impl AllowedSigners {
             ),
             SignatureFlaw::Bad => (
                 Cause::BadSignature,
-                "has a signature that does not fit it",
+                "has a signature that does not match it",
                 "sign it again; a commit that was tampered with looks like this".to_owned(),
             ),
         };

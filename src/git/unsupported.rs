@@ -24,7 +24,7 @@ impl Unsupported {
                 format!(
                     "{path} is a submodule, which renew does not fetch, and the service uses it"
                 ),
-                "set repo.submodules to true in renew.json, and it comes with the rest; the last \
+                "set repo.submodules to true in renew.json to fetch it; the last \
                  target without it stays in use",
             ),
             Unsupported::LargeFile(path) => Problem::setup(

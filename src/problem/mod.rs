@@ -118,7 +118,7 @@ impl Problem {
             Trouble::Interrupted,
             Cause::Interrupted,
             "stopped on request before the end",
-            "run it again: the next run takes up what is left",
+            "run it again: the next run continues the work",
         )
     }
 }

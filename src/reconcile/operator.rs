@@ -146,7 +146,7 @@ fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {
     let (message, resolution) = match (to, known.is_empty()) {
         (_, true) => (
             format!("no earlier release of {service} is kept"),
-            "one is kept from the first change on; `git revert` and a push go back as well"
+            "releases are kept from the first change on; `git revert` and a push go back as well"
                 .to_owned(),
         ),
         (Some(id), false) => (
@@ -195,7 +195,8 @@ fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem
     Problem::setup(
         Cause::BackAlready,
         format!(
-            "{service} went back to release {now} by itself, and what failed is not tried again"
+            "{service} went back to release {now} by itself, and the failed change is not tried \
+             again"
         ),
         format!(
             "`renew rollback {service} --to {now}` holds it there whatever is pushed; {others}"

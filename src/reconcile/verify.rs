@@ -194,7 +194,9 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
 /// The verdict on a container that never ran: its start failed or was never requested.
 fn not_started(name: &str, error: &str, resolution: String) -> Verdict {
     match (error, diagnose(error)) {
-        ("", _) => bad(Cause::NotStarted, format!("{name} was made and not started"), resolution),
+        ("", _) => {
+            bad(Cause::NotStarted, format!("{name} was created but not started"), resolution)
+        }
         // The container itself exists, so "vanished" refers to another one that it needs.
         (_, Some((cause, hint))) if cause != Cause::Vanished => {
             bad(cause, format!("{name} cannot be started: {error}"), hint)

@@ -129,7 +129,7 @@ impl Record {
             Record::default()
         };
         if !checksum::is_intact(text) {
-            return Ok(broken("it is not as it was written".to_owned()));
+            return Ok(broken("its checksum does not match".to_owned()));
         }
         file::check_format(text, FORMAT, path)?;
         let mut record: Record =

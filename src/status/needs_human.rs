@@ -90,7 +90,8 @@ pub fn of_removed(name: &str, record: &Record) -> Option<Attention> {
         "not in the configuration any more: nobody looks after {}, which may run on",
         left.join("; ")
     );
-    let resolution = format!("`docker compose -p {project} down` removes what runs, but no volume");
+    let resolution =
+        format!("`docker compose -p {project} down` removes the containers, but no volume");
     Some(Attention::new(Some(name), "service_removed", message, resolution))
 }
 
@@ -120,7 +121,8 @@ pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
     let unlike = status.record.unlike().map(|(compose_service, how)| {
         let message = format!("{compose_service} was made {how}: not as git declares");
         let resolution = format!(
-            "put into git what is to stay; `renew accept {name}` recreates it as git declares"
+            "commit the settings that you want to keep; `renew accept {name}` recreates it as git \
+             declares"
         );
         Attention::new(Some(name), "made_otherwise", message, resolution)
     });
@@ -161,7 +163,7 @@ fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
         let resolution = match last.result.as_str() {
             // The failure is over: the previous release runs again.
             "rolled_back" => format!(
-                "{}; push another target, or `renew retry {name}` tries it once more",
+                "{}; push a fix, or `renew retry {name}` tries it once more",
                 error.resolution
             ),
             _ => error.resolution.clone(),
@@ -172,7 +174,7 @@ fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
         ("refused", "refused") => part(
             "gate",
             "too few of health.peer_urls answer for a change",
-            "look after the other hosts; the next run asks again".to_owned(),
+            "check the other hosts; the next run asks again".to_owned(),
         ),
         ("refused", _) => part(
             "refused",

@@ -86,7 +86,7 @@ impl Beneath {
 
     /// Returns the handle of a path's parent folder, and the file name.
     fn above<'p>(&mut self, path: &'p Path) -> io::Result<(&OwnedFd, &'p OsStr)> {
-        let odd = || io::Error::other(format!("{} is no path below a folder", path.display()));
+        let odd = || io::Error::other(format!("{} is not a path below a folder", path.display()));
         let is_plain = path.components().all(|part| matches!(part, Component::Normal(_)));
         let (Some(name), Some(above), true) = (path.file_name(), path.parent(), is_plain) else {
             return Err(odd());

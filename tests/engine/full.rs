@@ -81,7 +81,7 @@ fn what_needs_no_pull_is_made_as_long_as_the_engine_can_write_at_all() {
     sandbox.fill_engine_disk(0);
     sandbox.plan_then_sync(2).did("web recreate config").trouble().says(
         "disk_full",
-        &["web could not be made", "no space left on device"],
+        &["web could not be created", "no space left on device"],
         "docker image prune",
     );
     sandbox.only_changed(&before, &[]);
@@ -94,7 +94,7 @@ fn what_needs_no_pull_is_made_as_long_as_the_engine_can_write_at_all() {
     let full = "no space left on device";
     let run = sandbox.plan_then_sync(2);
     run.did("web start missing");
-    run.trouble().says("disk_full", &["web could not be made", full], "docker image prune");
+    run.trouble().says("disk_full", &["web could not be created", full], "docker image prune");
     sandbox.free_engine_disk();
     sandbox.later();
     sandbox.plan_then_sync(0).did("web start missing");

@@ -81,7 +81,7 @@ fn a_port_that_a_process_has() {
     let stack = web_with(&format!("    ports: ['{other}:80/udp']\n"));
     sandbox.commit(&[("compose.yaml", &stack)], "Another port");
     let told = sandbox.complains(2, &[]);
-    told.says("port_taken", &[&format!("{}/udp", other.port()), &pid], "stop what has it");
+    told.says("port_taken", &[&format!("{}/udp", other.port()), &pid], "stop the current holder");
     assert_eq!(sandbox.ids()["web"], before["web"]);
     sandbox.runs(&["web"]);
     drop(udp);
@@ -101,7 +101,7 @@ fn a_port_that_another_container_has() {
     obstacle(
         &sandbox,
         &stack,
-        ("port_taken", &[&number, &name, &stranger[..12]], "stop what has it"),
+        ("port_taken", &[&number, &name, &stranger[..12]], "stop the current holder"),
         || drop(sandbox.docker(["rm", "-f", &stranger])),
     );
     // It goes to another compose service that is made after the one that gives it up.

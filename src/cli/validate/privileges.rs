@@ -50,8 +50,10 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
                 needed.push(found.into_values().flatten().collect());
             }
             Err(problem) => {
-                let message =
-                    format!("it is not known what the stacks ask for: {}", problem.message);
+                let message = format!(
+                    "cannot determine which privileges the stacks need: {}",
+                    problem.message
+                );
                 warn(ValueError::new(message, problem.resolution.clone()));
                 // The needs are unknown, so no entry is reported as needless.
                 needed.push(service.contained.iter().flatten().cloned().collect());
@@ -62,7 +64,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
             contained(service).then(|| needed[index].iter().map(Ask::to_string).collect());
         if contained(service) && lies_in_the_tree(config) {
             warn(ValueError::new(
-                "renew.json lies in the repository: whoever can push may change this as well",
+                "renew.json lies in the repository: anyone who can push may change this as well",
                 "keep it outside, such as in /etc/renew/renew.json",
             ));
         }
@@ -110,7 +112,7 @@ fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagn
     let mut warnings: Vec<Diagnostic> = Vec::new();
     for (place, _) in &entries {
         if !entries.iter().any(|(other, is_needed)| *is_needed && other.path == place.path) {
-            let hint = "take it out: what is not needed can only be abused";
+            let hint = "remove it: an unused privilege can only be abused";
             let problem = ValueError::new("no stack asks for this", hint);
             warnings.push(Diagnostic::of_place(file, place, problem));
         }

@@ -149,10 +149,10 @@ fn unknown(text: &str) -> ValueError {
     let known = format!("known: {}, {}", Whole::WORDS.join(", "), kinds.join(", "));
     let hint = match meant {
         Some(meant) if !meant.ends_with(':') => format!("did you mean {meant:?}? {known}"),
-        Some(kind) => format!("a name belongs behind {kind:?}; {known}"),
+        Some(kind) => format!("a name must follow {kind:?}; {known}"),
         None => known,
     };
-    ValueError::new(format!("{text:?} is nothing that a stack could ask for"), hint)
+    ValueError::new(format!("{text:?} is not a known privilege"), hint)
 }
 
 #[cfg(test)]
@@ -188,8 +188,8 @@ mod tests {
             ("/srv/media", "did you mean \"path:/srv/media\"?"),
             ("NET_ADMIN", "did you mean \"cap:NET_ADMIN\"?"),
             ("cap:NET_ADMN", "did you mean \"cap:NET_ADMIN\"?"),
-            ("path:", "a name belongs behind \"path:\""),
-            ("volume", "a name belongs behind \"volume:\""),
+            ("path:", "a name must follow \"path:\""),
+            ("volume", "a name must follow \"volume:\""),
             ("path:srv", "write it like \"path:/srv/media\""),
             ("device:dri", "write it like"),
             ("frobnicate", "known: privileged, "),

@@ -62,7 +62,7 @@ impl HttpUrl {
     pub fn parse_confidential(text: &str) -> Result<HttpUrl, ValueError> {
         let url = HttpUrl::parse(text)?;
         if url.text.starts_with("http://") && !url.is_loopback() {
-            return Err(ValueError::new("plain http leaves this host", "use https://"));
+            return Err(ValueError::new("plain http is allowed only to this host", "use https://"));
         }
         Ok(url)
     }

@@ -55,7 +55,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
                 "no longer in any compose file; kept, because remove_orphans is off".to_owned(),
             ),
             (None, Orphans::Doubt(why)) => {
-                (Step::Nothing, format!("kept, because somebody may declare it: {why}"))
+                (Step::Nothing, format!("kept, because another stack may declare it: {why}"))
             }
         };
         actions.push(Action {

@@ -161,7 +161,7 @@ fn image_drift(
 
 /// Leaves the compose service alone if an operator paused one of its containers.
 fn paused(containers: &[&ContainerFact]) -> Option<Decision> {
-    let detail = "paused by `docker pause`; `docker unpause` lets it go on";
+    let detail = "paused by `docker pause`; `docker unpause` resumes it";
     let paused = containers.iter().any(|c| c.state == ContainerState::Paused);
     paused.then(|| Decision::new(Step::Nothing, Reason::Held, detail))
 }

@@ -155,7 +155,7 @@ pub fn put_off(
 /// The description of a wait; for a quarantine also the way to lift it.
 fn with_resolution(wait: &Wait, service: &str) -> String {
     if let Wait::Quarantine(description) = wait {
-        return format!("{description}; another target or `renew retry {service}` lifts it");
+        return format!("{description}; pushing a fix or `renew retry {service}` lifts it");
     }
     wait.description().to_owned()
 }

@@ -160,7 +160,7 @@ fn unknown_name(text: &str, word: &str, at: usize) -> ScheduleError {
     let error = match NAMED.iter().any(|(name, _)| *name == word) {
         true => ScheduleError::new(
             at + word.len(),
-            format!("`{word}` stands alone, `{text}` has more behind it"),
+            format!("`{word}` takes no arguments, but `{text}` has some"),
         ),
         false => ScheduleError::new(at, format!("`{word}` is not a schedule")),
     };

@@ -96,7 +96,7 @@ const REFUSALS: &[(&str, usize, &str)] = &[
     ("@reboot", 0, "run_on_start"),
     ("@hurly", 0, "`@hourly`"),
     ("@Daily", 0, "`@daily`"),
-    ("@daily 5", 6, "stands alone"),
+    ("@daily 5", 6, "takes no arguments"),
     ("@sometimes", 0, "known are"),
     ("@", 0, "known are"),
     ("*/0 * * * *", 2, "begin at 1"),

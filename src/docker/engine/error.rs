@@ -83,7 +83,7 @@ impl EngineError {
             EngineError::Timeout(..) | EngineError::Broken(..) => {
                 "see `systemctl status docker` and `journalctl -u docker`"
             }
-            EngineError::Cancelled => "run it again: the next run takes up what is left",
+            EngineError::Cancelled => "run it again: the next run continues the work",
             EngineError::Refused { message, .. } => {
                 return diagnose(message).map_or_else(|| SEE_LOG.to_owned(), |(_, way)| way);
             }

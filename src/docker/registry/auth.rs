@@ -178,9 +178,9 @@ impl TokenServer {
                 return Err(RegistryError::denied(
                     name,
                     &format!(
-                        "its token server {server} may be a stranger's, so the credentials for {} \
-                         were not sent there; if it is yours, give {server} the same entry in \
-                         docker's config.json",
+                        "its token server {server} may belong to a third party, so the \
+                         credentials for {} were not sent there; if it is yours, give {server} \
+                         the same entry in docker's config.json",
                         self.endpoint.name,
                         server = self.site.authority
                     ),

@@ -93,7 +93,7 @@ impl RegistryError {
     /// endpoint was unreachable, the unreachable mirrors are named too.
     pub(super) fn combine(name: &Named, mut failed: Vec<RegistryError>) -> RegistryError {
         let Some(last) = failed.pop() else {
-            return RegistryError::unexpected(name, "there is no place to ask");
+            return RegistryError::unexpected(name, "there is no registry or mirror to ask");
         };
         let mirrors = failed.iter().filter_map(|error| match error {
             RegistryError::Unreachable { registry, why, .. } => Some(format!("{registry}: {why}")),
@@ -120,7 +120,9 @@ impl RegistryError {
             RegistryError::OtherPlatform { .. } => "push the image for this host's processor too",
             RegistryError::RateLimited { .. } => "wait, or log in for a higher limit",
             RegistryError::Unreachable { .. } => "check the network, the registry and its mirrors",
-            RegistryError::Unexpected { .. } => "check what answers in the place of the registry",
+            RegistryError::Unexpected { .. } => {
+                "check whether a proxy or another server answers instead of the registry"
+            }
             RegistryError::Credentials(_) => {
                 "check docker's config.json and the credential helper that it names"
             }

@@ -167,7 +167,7 @@ impl Routes {
         if let Some(route) = known {
             return route.send(site, request);
         }
-        let mut failure = HttpError::Tls("there is no permitted way to it".to_owned());
+        let mut failure = HttpError::Tls("no connection to it is permitted".to_owned());
         let clock = SystemClock::default();
         let began = clock.monotonic();
         let mut ways = self.ways(site, verification).into_iter().peekable();

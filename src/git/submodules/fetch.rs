@@ -146,12 +146,14 @@ fn overlaps_another(git: &Git<'_>, above: &Path, name: &str) -> bool {
 fn fetch_failed(git: &Git<'_>, path: &str, address: &str, done: &Done) -> Problem {
     let (shown, complaint) = (redact(address), redact(&done.complaint()));
     let by_hand =
-        format!("let `git ls-remote {shown}` work without a question as the owner of the tree");
+        format!("let `git ls-remote {shown}` work without a prompt as the owner of the tree");
     let resolution = match GitMessage::FileTransport.is_in(&complaint) {
-        true => "it lies on this machine, and whoever can push could name any repository here; if \
-                 all of them may be deployed, run `git config --global protocol.file.allow always` \
-                 as the owner of the tree"
-            .to_owned(),
+        true => {
+            "it lies on this machine, and anyone who can push could name any repository here; if \
+             all of them may be deployed, run `git config --global protocol.file.allow always` as \
+             the owner of the tree"
+                .to_owned()
+        }
         false => git.credentials.hint.clone().unwrap_or(by_hand),
     };
     let message = format!("the submodule {path} cannot be fetched from {shown}: {complaint}");

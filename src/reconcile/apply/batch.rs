@@ -140,7 +140,7 @@ pub(super) fn add_complaints(
         }
         problem.message = match problem.cause {
             Cause::NotReplaced | Cause::NotCreated => {
-                format!("{name} could not be made: {complaint}")
+                format!("{name} could not be created: {complaint}")
             }
             Cause::NotStarted => format!("{name} was not started: {complaint}"),
             _ => {

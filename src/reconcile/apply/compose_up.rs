@@ -112,7 +112,7 @@ pub(super) fn up(
         let is_transient = vanished || taken.is_some_and(is_temporary);
         match pause {
             Some(pause) if is_transient || in_the_way && *pause == RETRY_PAUSES[0] => {
-                log::info!("compose was disturbed, trying once more: {complaint}");
+                log::info!("compose hit a transient error, trying once more: {complaint}");
                 work.apply.clients.clock.sleep(*pause);
             }
             _ => return Ok(complaint),

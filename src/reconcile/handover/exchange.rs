@@ -172,7 +172,7 @@ impl Exchange {
 /// Builds the problem of a waiting giver. It names the taker, which is the one to fix.
 fn taker_is_blocked(handover: &HandOver<Claim>) -> Problem {
     let HandOver { thing, giver, taker: Side { service, key }, .. } = handover;
-    let until = format!("{} of {service} can be made, which takes it over", key.service);
+    let until = format!("{} of {service} can be created and take it over", key.service);
     let message = format!("{} keeps {thing} until {until}", giver.key.service);
     let resolution = format!(
         "`renew why {service}` shows what blocks it; if both wait for each other, have one of \

@@ -74,7 +74,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     let lock = cx.state.lock(name)?;
     let record = cx.state.record(name)?;
     if let Some(compose_service) = awaiting_takeover(cx, &record)? {
-        let message = format!("{compose_service} has not been seen by the service that has it now");
+        let message = format!("{compose_service} has not been adopted by its new service yet");
         return Err(Problem::setup(Cause::NotReached, message, ""));
     }
     warn_unmanaged(cx, name, &record)?;

@@ -81,6 +81,6 @@ fn taken(name: &str, network: &str, address: &str, holder: &str) -> Problem {
     Problem::engine(
         Cause::AddressTaken,
         format!("{name} needs the address {address} in the network {network}, which {holder} has"),
-        "stop what has it, or give one of them another address in the compose file",
+        "stop the current holder, or give one of them another address in the compose file",
     )
 }

@@ -41,8 +41,8 @@ pub(super) fn check(
             data[0]
         ),
         format!(
-            "set compose_project_name to {theirs}, which takes over what runs; or take that down \
-             first: `docker compose -p {theirs} down`"
+            "set compose_project_name to {theirs}, which adopts the running containers; or take \
+             them down first: `docker compose -p {theirs} down`"
         ),
     )))
 }

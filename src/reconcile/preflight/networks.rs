@@ -81,7 +81,7 @@ fn absent(
         let resolution = format!("`docker {kind} create {name}`{restore}");
         return Some(Problem::engine(cause, format!("{needs}, which does not exist"), resolution));
     };
-    let message = format!("{needs}, which {} makes and has not made yet", provider.name);
+    let message = format!("{needs}, which {} has yet to create", provider.name);
     (!provider.is_in_time).then(|| Problem::engine(cause, message, provider.resolution()))
 }
 

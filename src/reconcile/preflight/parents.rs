@@ -46,7 +46,7 @@ pub(super) fn check(
         let Some(defect) = defect(preflight, &need)? else { continue };
         let needs = format!("{} {relation} the container {parent}", candidate.name());
         let (why, fix) = match defect {
-            Defect::Missing => ("does not exist", format!("make and start {parent}")),
+            Defect::Missing => ("does not exist", format!("create and start {parent}")),
             Defect::Stopped => ("does not run", format!("`docker start {parent}`")),
             Defect::PrivateIpc => {
                 ("does not share it", format!("make {parent} with `ipc: shareable`"))

@@ -111,6 +111,6 @@ fn taken(name: &str, port: &Port, holder: &str) -> Problem {
     Problem::engine(
         Cause::PortTaken,
         format!("{name} needs port {number}{address}, which {holder} has"),
-        "stop what has it, or publish another port in the compose file",
+        "stop the current holder, or publish another port in the compose file",
     )
 }

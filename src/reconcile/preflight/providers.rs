@@ -16,7 +16,7 @@ pub(super) struct ResourceProvider {
 impl ResourceProvider {
     /// Returns the advice for a resource that the provider has not created.
     pub fn resolution(&self) -> String {
-        format!("see with `renew status` why {} has not made it", self.name)
+        format!("see with `renew status` why {} has not created it", self.name)
     }
 }
 

@@ -163,7 +163,7 @@ fn resolution(reason: Reason) -> &'static str {
         | Reason::Unknown
         | Reason::Completed
         | Reason::Observed => {
-            "`docker rm -f` the container that has it: the next run makes it as it is declared"
+            "`docker rm -f` the container that has it: the next run recreates it as declared"
         }
     }
 }
@@ -180,7 +180,7 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
             let resolution = stays.unwrap_or(FIX_THE_OTHER);
             match (is_stuck(taker), is_stuck(giver) || stays.is_some()) {
                 (true, false) => {
-                    let until = format!("{} can be made, which takes it over", taker.service);
+                    let until = format!("{} can be created and take it over", taker.service);
                     let message = format!("{} keeps {what} until {until}", giver.service);
                     Some((giver, message, resolution))
                 }

@@ -61,7 +61,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         Reason::Dependent => Some(match kind {
             DetailKind::Disconnected(network) => format!("healed: {name} was not in its {network}"),
             DetailKind::WentBack | DetailKind::RecreatedOutside | DetailKind::Other => {
-                format!("{name} shares something with what changed")
+                format!("{name} depends on a container that changed")
             }
         }),
         Reason::Image
@@ -172,7 +172,7 @@ mod tests {
             (
                 of(Reason::Dependent, "uses the network of db, which started later", Some("i")),
                 false,
-                Some("web shares something with what changed"),
+                Some("web depends on a container that changed"),
             ),
         ] {
             let key = action.key();

@@ -35,7 +35,7 @@ pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan<'_>) -> Result<
     let preflight =
         Preflight::new(cx.clients, stacks, &plan.observation, &plan.actions, scope.top());
     let Some(provider) = preflight.among(cx, name).comes_after()? else { return Ok(()) };
-    log::debug!("{name} comes after {provider}, which makes what it needs");
+    log::debug!("{name} comes after {provider}, which creates a resource that it needs");
     Err(postpone(scope))
 }
 
@@ -58,7 +58,7 @@ pub(super) fn negotiate(
     let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
     // A run that has done something must report it, so it cannot be postponed.
     if !first.is_empty() && tried.is_empty() && !queue.is_deadlocked(name) {
-        log::debug!("{name} comes after {first:?}: something changes hands between them");
+        log::debug!("{name} comes after {first:?}: a port, name or address moves between them");
         for other in &first {
             queue.run_partner_next(name, other);
         }

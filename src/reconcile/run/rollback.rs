@@ -111,7 +111,7 @@ pub(super) fn conclude(
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(
-            "push another target, or `renew retry {name}` tries this one again; \
+            "push a fix, or `renew retry {name}` tries this one again; \
              `renew why {name}` shows the last output of its container"
         );
     }

@@ -54,7 +54,7 @@ impl<'a> Todo<'a> {
             if (action.makes() || action.step == Step::Signal) && obstacles.waits_for_files(action)
             {
                 let name = &action.compose_service;
-                report.notes.push(format!("{name} waits for files that cannot move yet"));
+                report.notes.push(format!("{name} waits for files that cannot be updated yet"));
             }
         }
         report.error = moved.problem.clone().or(report.error.take());
@@ -129,7 +129,7 @@ fn obstacle_of(plan: &Plan<'_>, obstacles: &Obstacles<'_>, action: &Action) -> P
         return problem.clone();
     }
     let awaited = if obstacles.waits_for_files(action) {
-        "files that cannot move yet"
+        "files that cannot be updated yet"
     } else {
         "another change that is blocked"
     };

@@ -63,7 +63,7 @@ pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
     {
         let message =
             format!("the target of {} is not tried again: it {}", key.service, wait.description());
-        let resolution = format!("push another one; {retry}");
+        let resolution = format!("push a fix; {retry}");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
     let (key, wait) = waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Retry(_)))?;

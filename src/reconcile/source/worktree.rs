@@ -206,7 +206,7 @@ impl<'a> Worktree<'a> {
                     short(commit),
                     service = service.name.as_str()
                 ),
-                "what runs stays; push a good commit, or put the files back by hand",
+                "the containers stay as they are; push a good commit, or restore the files by hand",
             ));
         };
         self.recover_checkout()?;
