@@ -2,10 +2,12 @@
 //! never count as a verdict on containers.
 
 mod options;
+mod temp_file;
 mod unresolved;
 mod up;
 
 pub use options::{DependencyScales, Existing, Scope, Up};
+pub use temp_file::TempFile;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

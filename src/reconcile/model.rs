@@ -45,12 +45,6 @@ impl<'m> Model<'m> {
         Model(value)
     }
 
-    /// The underlying JSON value.
-    #[must_use]
-    pub fn whole(&self) -> &'m Value {
-        self.0
-    }
-
     /// The compose project that compose chose.
     #[must_use]
     pub fn project(&self) -> &'m str {
@@ -59,7 +53,12 @@ impl<'m> Model<'m> {
 
     /// The active compose services.
     pub fn services(&self) -> impl Iterator<Item = (&'m String, &'m Value)> {
-        self.0["services"].as_object().into_iter().flatten()
+        self.section("services")
+    }
+
+    /// The entries of a top-level section, by name.
+    pub fn section(self, name: &str) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
+        self.0[name].as_object().into_iter().flatten()
     }
 
     /// The engine's name of a top-level network (`networks`) or volume (`volumes`).
@@ -114,7 +113,7 @@ impl<'m> Model<'m> {
     pub fn topology(&self) -> BTreeMap<String, String> {
         let mut hashes = BTreeMap::new();
         for (section, word) in [("networks", "network"), ("volumes", "volume")] {
-            for (name, definition) in self.0[section].as_object().into_iter().flatten() {
+            for (name, definition) in self.section(section) {
                 if definition["external"] != json!(true) {
                     hashes.insert(format!("{word} {name}"), sha256(&definition.to_string()));
                 }
@@ -181,7 +180,7 @@ impl<'m> Model<'m> {
             image: self.image(name, service),
             build: service["build"].is_object() && !is_fetched(service),
             replicas: self.replicas(service),
-            definition: sha256(&self.definition(service).to_string()),
+            definition: self.definition_hash(service),
             files: mounted
                 .into_iter()
                 .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
@@ -234,6 +233,12 @@ impl<'m> Model<'m> {
             }
         }
         Value::Object(whole)
+    }
+
+    /// SHA-256 of [`Model::definition`].
+    #[must_use]
+    pub fn definition_hash(&self, service: &Value) -> String {
+        sha256(&self.definition(service).to_string())
     }
 
     /// Paths inside the repository that any service mounts, or takes a config or secret from.
@@ -352,7 +357,6 @@ pub fn inside(path: &str, top: &Path) -> Option<String> {
 
 /// Returns true if a service's image is pulled despite a `build:` section. That takes an image name
 /// and an explicit `pull_policy` that pulls.
-#[must_use]
 fn is_fetched(service: &Value) -> bool {
     let policy = service["pull_policy"].as_str().unwrap_or_default();
     service["image"].is_string() && !["", "never", "build"].contains(&policy)

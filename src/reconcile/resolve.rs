@@ -22,7 +22,7 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use crate::config::Service;
-use crate::docker::compose::{Compose, Scope};
+use crate::docker::compose::{Compose, Scope, TempFile};
 use crate::git::{Commit, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
@@ -32,7 +32,7 @@ use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir};
 use crate::sys::sha256::sha256;
-use env_file::{Env, PrivateCopy};
+use env_file::Env;
 use export::selection::Selection;
 use export::{Export, Opened};
 use profiles::may_hide_services;
@@ -59,13 +59,11 @@ pub struct Revision<'a> {
 pub struct Resolver<'a> {
     git: &'a Git<'a>,
     repository: Option<Repository<'a>>,
-    target: &'a Commit,
-    pub(super) compose: &'a Compose<'a>,
+    revision: Revision<'a>,
+    compose: &'a Compose<'a>,
     temp: PathBuf,
     state_dir: PathBuf,
     export: OnceCell<Export>,
-    listing: Option<Rc<Listing>>,
-    services: &'a [Service],
     version: OnceCell<String>,
 }
 
@@ -81,20 +79,8 @@ impl<'a> Resolver<'a> {
         temp: PathBuf,
         state_dir: PathBuf,
     ) -> Resolver<'a> {
-        let Revision { commit: target, listing, services } = revision;
         let (export, version) = (OnceCell::new(), OnceCell::new());
-        Resolver {
-            git,
-            repository,
-            target,
-            compose,
-            temp,
-            state_dir,
-            export,
-            listing,
-            services,
-            version,
-        }
+        Resolver { git, repository, revision, compose, temp, state_dir, export, version }
     }
 
     /// The repository.
@@ -121,7 +107,7 @@ impl<'a> Resolver<'a> {
     pub fn key(&self, spec: &StackSpec, env: &Env) -> String {
         let parts = [
             FORMAT.to_string(),
-            self.target.tree.key_text(),
+            self.revision.commit.tree.key_text(),
             spec.key_text(),
             self.compose.identity().key_text(),
             self.git.top().key_text(),
@@ -155,7 +141,7 @@ impl<'a> Resolver<'a> {
         let key = self.key(spec, env);
         let export = self.export()?;
         let copy = env.copy_below(&self.temp)?;
-        let scope = self.scope(export, spec, copy.as_ref().map(PrivateCopy::path))?;
+        let scope = self.scope(export, spec, copy.as_ref())?;
         self.refuse_special_files(export, spec, &scope)?;
         let watch = export.watch();
         let (compose_version, output) = self.version_and_config(&scope);
@@ -176,7 +162,8 @@ impl<'a> Resolver<'a> {
             return self.resolve(spec, env, now);
         }
         let (text, warnings) = output.map_err(|problem| {
-            let texts = self.env_texts(export, spec, env, &opened);
+            let named = self.named_files(export, spec, env, &opened);
+            let texts = self.env_texts(export, spec, env, &opened, &named);
             explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
         let mut model = parse::read(&text, |text| export.surroundings().to_host_in_model(text))?;
@@ -194,7 +181,7 @@ impl<'a> Resolver<'a> {
         let named = self.named_files(export, spec, env, &opened);
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let services = self.services(&scope, &model)?;
-        let texts = self.env_texts(export, spec, env, &opened);
+        let texts = self.env_texts(export, spec, env, &opened, &named);
         Ok(Resolved {
             key,
             spec: spec.key_text(),
@@ -203,7 +190,7 @@ impl<'a> Resolver<'a> {
             compose_version,
             compose: self.compose.executable(),
             tracked: export.object_ids(&opened.tracked),
-            untracked: self.stamps(export, spec, env, &opened, &model),
+            untracked: self.stamps(export, spec, &opened, &named, &model),
             submodules: export.submodules_of(opened.tracked.iter().chain(mounted.iter().copied())),
             large,
             sources: export.mount_ids(&mounted),
@@ -234,16 +221,10 @@ impl<'a> Resolver<'a> {
         if let Some(export) = self.export.get() {
             return Ok(export);
         }
+        let Revision { commit, listing, services } = &self.revision;
         let make = |git: &Git<'_>| {
-            let selection = Selection::for_services(self.services, &git.top().join(git.base()));
-            Export::make(
-                git,
-                self.target,
-                self.listing.clone(),
-                selection,
-                &self.temp,
-                &self.state_dir,
-            )
+            let selection = Selection::for_services(services, &git.top().join(git.base()));
+            Export::make(git, commit, listing.clone(), selection, &self.temp, &self.state_dir)
         };
         let export = match &self.repository {
             Some(repository) => repository.read_with_repair(make)?,
@@ -270,11 +251,11 @@ impl<'a> Resolver<'a> {
     }
 
     /// Checks that the files of a stack are usable, and returns the arguments for compose.
-    pub(super) fn scope(
+    fn scope(
         &self,
         export: &Export,
         spec: &StackSpec,
-        env_copy: Option<&Path>,
+        env_copy: Option<&TempFile>,
     ) -> Result<Scope, Problem> {
         let directory = export.root().join(spec.folder());
         let names: Vec<String> =
@@ -285,7 +266,11 @@ impl<'a> Resolver<'a> {
             if !export.root().join(file).is_file() {
                 return Err(Problem::setup(
                     Cause::ComposeFileMissing,
-                    format!("commit {} has no file {}", short(&self.target.id), file.display()),
+                    format!(
+                        "commit {} has no file {}",
+                        short(&self.revision.commit.id),
+                        file.display()
+                    ),
                     "correct compose_files, or push the file",
                 ));
             }
@@ -295,7 +280,7 @@ impl<'a> Resolver<'a> {
         let mut env_files = Vec::new();
         if let Some(copy) = env_copy {
             env_files.extend(Some(directory.join(".env")).filter(|dotenv| dotenv.is_file()));
-            env_files.push(copy.to_path_buf());
+            env_files.push(copy.path.clone());
         }
         Ok(Scope {
             project: spec.project.clone(),
@@ -314,7 +299,7 @@ fn explain_failure(
     problem: Problem,
     export: &Export,
     env: &Env,
-    copy: Option<&PrivateCopy>,
+    copy: Option<&TempFile>,
     opened: &Opened,
     texts: &[(PathBuf, String)],
 ) -> Problem {

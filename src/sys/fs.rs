@@ -58,6 +58,12 @@ pub fn read_bounded(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     read_handle(&handle_of(path)?, path, limit)
 }
 
+/// Like [`read_bounded`], as lossy UTF-8. Returns an empty text on any error.
+#[must_use]
+pub fn text_or_empty(path: &Path, limit: u64) -> String {
+    String::from_utf8_lossy(&read_bounded(path, limit).unwrap_or_default()).into_owned()
+}
+
 /// Checks that [`read_bounded`] would read a file, without opening it.
 ///
 /// # Errors

@@ -79,6 +79,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/run/evidence.rs",
             "reconcile/resolve/spec.rs",
             "sys/exec.rs",
+            "sys/fs.rs",
         ],
     ),
     ("reads what whoever runs it says", &["cli/args.rs", "config/value/privilege.rs"]),

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::Model;
+use super::sharing::volumes_from;
 use super::variables::plain;
-use crate::decide::plan::{MountSource, Mounts};
+use crate::decide::plan::{MountSource, Mounts, Parent};
 use crate::sys::fs::real;
 use crate::sys::path::normal;
 
@@ -34,15 +35,10 @@ impl Model<'_> {
             let target = entry.split(':').next().unwrap_or(entry);
             mounts.declared.insert(clean(&plain(target)), MountSource::Other("tmpfs".to_owned()));
         }
-        for from in
-            service["volumes_from"].as_array().into_iter().flatten().filter_map(Value::as_str)
-        {
-            match from.strip_prefix("container:") {
-                Some(_) => mounts.borrows_elsewhere = true,
-                None => {
-                    let name = from.split(':').next().unwrap_or(from);
-                    mounts.borrowed_from.insert(name.to_owned());
-                }
+        for parent in volumes_from(service) {
+            match parent {
+                Parent::Container(_) => mounts.borrows_elsewhere = true,
+                Parent::Service(name) => mounts.borrowed_from.extend([name]),
             }
         }
         mounts

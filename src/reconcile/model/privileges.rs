@@ -30,7 +30,7 @@ struct Asks(BTreeSet<Ask>);
 #[must_use]
 pub fn asks(model: Model<'_>, name: &str) -> BTreeSet<Ask> {
     let mut asks = Asks::default();
-    for (key, _) in members(model.whole()) {
+    for (key, _) in members(model.0) {
         if !SECTIONS.contains(&key) {
             asks.add(Thing::Key, key);
         }
@@ -39,6 +39,11 @@ pub fn asks(model: Model<'_>, name: &str) -> BTreeSet<Ask> {
         asks.service_key(key, value, model);
     }
     asks.0
+}
+
+/// Lists the host paths among the [`asks`] of a compose service.
+pub fn asked_paths(model: Model<'_>, name: &str) -> impl Iterator<Item = String> {
+    asks(model, name).into_iter().filter_map(into_path)
 }
 
 /// A container's access to a mount.
@@ -62,15 +67,13 @@ pub fn mounted_paths(model: Model<'_>, service: &Value) -> Vec<(String, Access)>
     for key in ["secrets", "configs"] {
         read.service_key(key, &service[key], model);
     }
-    let mut paths = Vec::new();
-    for (asks, access) in [(read, Access::Read), (written, Access::Write)] {
-        for ask in asks.0 {
-            if let Ask::One(Thing::Path, path) = ask {
-                paths.push((path, access));
-            }
-        }
-    }
-    paths
+    let read = read.0.into_iter().filter_map(into_path).map(|path| (path, Access::Read));
+    let written = written.0.into_iter().filter_map(into_path).map(|path| (path, Access::Write));
+    read.chain(written).collect()
+}
+
+fn into_path(ask: Ask) -> Option<String> {
+    if let Ask::One(Thing::Path, path) = ask { Some(path) } else { None }
 }
 
 impl Asks {
@@ -115,12 +118,14 @@ impl Asks {
             }
             "runtime" if text(value) == "runc" => {}
             "runtime" => self.add_each(Thing::Runtime, value),
-            "volumes" => self.mounts(value, model),
+            "volumes" => list(value).for_each(|mount| self.mount(mount, model)),
             "volumes_from" => self.containers(value, "container:"),
             "external_links" => self.containers(value, ""),
             "networks" => self.networks(value, model),
             "configs" | "secrets" => self.files(key, value, model),
-            "env_file" | "label_file" => self.add_each(Thing::Path, &paths(value)),
+            "env_file" | "label_file" => {
+                paths(value).iter().for_each(|path| self.add(Thing::Path, path))
+            }
             "build" => self.build(value, model),
             "logging" => self.logs(value),
             "post_start" | "pre_stop" => self.hooks(key, value),
@@ -286,15 +291,12 @@ fn names(value: &Value) -> Value {
     }
 }
 
-/// Flattens a path, a list of paths, or a list of objects with a `path`, into a list of paths.
+/// Returns the unescaped paths of a string, an object with a `path`, or a list of either.
 #[must_use]
-pub fn paths(value: &Value) -> Value {
-    let mut all = Vec::new();
-    for entry in list(value) {
-        let nested = if entry.is_object() { &paths(&entry["path"]) } else { entry };
-        all.extend(list(nested).cloned());
-    }
-    Value::Array(all)
+pub fn paths(value: &Value) -> Vec<String> {
+    list(value)
+        .flat_map(|entry| if entry.is_object() { paths(&entry["path"]) } else { texts(entry) })
+        .collect()
 }
 
 #[cfg(test)]

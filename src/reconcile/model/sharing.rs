@@ -17,9 +17,7 @@ pub fn ties(service: &Value) -> Vec<Tie> {
         };
         ties.push(Tie { shared, parent });
     }
-    for from in service["volumes_from"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        ties.push(Tie { shared: Shared::Volumes, parent: volumes_parent(from) });
-    }
+    ties.extend(volumes_from(service).map(|parent| Tie { shared: Shared::Volumes, parent }));
     for (name, how) in service["depends_on"].as_object().into_iter().flatten() {
         let parent = Parent::Service(name.clone());
         // Compose adds `restart: true` for every shared namespace.
@@ -31,12 +29,14 @@ pub fn ties(service: &Value) -> Vec<Tie> {
     ties
 }
 
-/// Parses `x`, `x:ro`, `container:x` or `container:x:ro`.
-fn volumes_parent(from: &str) -> Parent {
-    let (container, name) = match from.strip_prefix("container:") {
-        Some(rest) => (true, rest),
-        None => (false, from),
-    };
-    let name = name.split(':').next().unwrap_or(name).to_owned();
-    if container { Parent::Container(name) } else { Parent::Service(name) }
+/// Parses the entries of `volumes_from`: `x`, `x:ro`, `container:x` or `container:x:ro`.
+pub(super) fn volumes_from(service: &Value) -> impl Iterator<Item = Parent> {
+    let entries = service["volumes_from"].as_array().into_iter().flatten();
+    entries.filter_map(Value::as_str).map(|entry| {
+        let mut parts = entry.split(':');
+        match (parts.next().unwrap_or_default(), parts.next()) {
+            ("container", Some(name)) => Parent::Container(name.to_owned()),
+            (name, _) => Parent::Service(name.to_owned()),
+        }
+    })
 }

@@ -9,10 +9,8 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use crate::docker::compose::{Compose, Scope};
-use crate::problem::{Cause, Problem};
-use crate::sys::fs::replace;
-use crate::sys::temp::TempDir;
+use crate::docker::compose::{Compose, Scope, TempFile};
+use crate::problem::Problem;
 
 /// Key of a variable's value in the model. Compose ignores `x-` keys everywhere.
 const VALUE: &str = "x-value";
@@ -43,16 +41,8 @@ pub fn learn(
     if variables.is_empty() {
         return Ok(String::new());
     }
-    let query = TempDir::create_in(temp).and_then(|folder| {
-        let path = folder.path().join("values.json");
-        replace(&path, question(&variables).to_string().as_bytes())?;
-        Ok((folder, path))
-    });
-    let (_folder, path) = query.map_err(|cause| {
-        let message = format!("cannot write below {}: {cause}", temp.display());
-        Problem::setup(Cause::TempDir, message, "free space or make it writable")
-    })?;
-    let files = scope.files.iter().cloned().chain([path]).collect();
+    let query = TempFile::write(temp, "values.json", question(&variables).to_string().as_bytes())?;
+    let files = scope.files.iter().chain([&query.path]).cloned().collect();
     let (text, warnings) = compose.config(&Scope { files, ..scope.clone() }, deadline)?;
     let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
     enter(model, &answer[ANSWERS]);

@@ -7,14 +7,13 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::decide::plan::{Definition, Join, Shared};
-use crate::docker::compose::Scope;
+use crate::docker::compose::{Scope, TempFile};
 use crate::docker::engine::Container;
-use crate::problem::{Cause, Problem};
+use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::variables;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::sys::temp::TempDir;
 
 /// Compose computes a hash in tens of milliseconds.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
@@ -79,15 +78,12 @@ pub fn hashes_of(
     mut model: Value,
     temp: &Path,
 ) -> Result<[Hashes; 2], Problem> {
-    let space = TempDir::create_in(temp).map_err(|error| unwritable(temp, &error))?;
     let hashes = |model: &Value| {
-        let file = space.path().join("model.json");
-        crate::sys::fs::replace(&file, model.to_string().as_bytes())
-            .map_err(|error| unwritable(temp, &error))?;
+        let file = TempFile::write(temp, "model.json", model.to_string().as_bytes())?;
         let scope = Scope {
             project: Some(stack.project().to_owned()),
-            directory: space.path().to_path_buf(),
-            files: vec![file],
+            directory: file.folder.path().to_path_buf(),
+            files: vec![file.path.clone()],
             profiles: stack.model().profiles(),
             ..Scope::default()
         };
@@ -111,9 +107,4 @@ pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
             *mode = format!("container:{}", join.with).into();
         }
     }
-}
-
-fn unwritable(temp: &Path, error: &std::io::Error) -> Problem {
-    let message = format!("cannot write below {}: {error}", temp.display());
-    Problem::setup(Cause::TempDir, message, "free space or make it writable")
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 use std::{fs, io};
 
 use super::secrets::of_env_file;
+use crate::docker::compose::TempFile;
 use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::secrets;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
-use crate::sys::fs::{Stamp, read_bounded, replace};
+use crate::sys::fs::{Stamp, read_bounded};
 use crate::sys::sha256::sha256;
-use crate::sys::temp::TempDir;
 
 /// The size limit of an env file.
 pub const BYTES_MAX: u64 = 1 << 20;
@@ -46,33 +46,6 @@ pub struct EnvFile {
     path: PathBuf,
     content: Vec<u8>,
     sha256: String,
-}
-
-/// A temporary file for compose to read. It is removed on drop.
-pub struct PrivateCopy {
-    path: PathBuf,
-    _folder: TempDir,
-}
-
-impl PrivateCopy {
-    /// Writes `content` to a file called `name` in a new private folder below `temp`.
-    pub(super) fn write(temp: &Path, name: &str, content: &[u8]) -> Result<PrivateCopy, Problem> {
-        let written = TempDir::create_in(temp).and_then(|folder| {
-            let path = folder.path().join(name);
-            replace(&path, content)?;
-            Ok(PrivateCopy { path, _folder: folder })
-        });
-        written.map_err(|cause| {
-            let message = format!("cannot write below {}: {cause}", temp.display());
-            Problem::setup(Cause::TempDir, message, "free space or make it writable")
-        })
-    }
-
-    /// The path of the file.
-    #[must_use]
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
 }
 
 impl Env {
@@ -141,14 +114,14 @@ impl Env {
     ///
     /// # Errors
     /// The copy cannot be written below `temp`.
-    pub fn copy_below(&self, temp: &Path) -> Result<Option<PrivateCopy>, Problem> {
+    pub fn copy_below(&self, temp: &Path) -> Result<Option<TempFile>, Problem> {
         let Env::Read(file) = self else { return Ok(None) };
-        PrivateCopy::write(temp, "env", &file.content).map(Some)
+        TempFile::write(temp, "env", &file.content).map(Some)
     }
 
     /// Turns an error of compose that names the copy into a syntax error of the original file.
     #[must_use]
-    pub fn attribute_to_original(&self, copy: Option<&PrivateCopy>, problem: Problem) -> Problem {
+    pub fn attribute_to_original(&self, copy: Option<&TempFile>, problem: Problem) -> Problem {
         let (Env::Read(file), Some(copy)) = (self, copy) else { return problem };
         let (copy, real) = (copy.path.to_string_lossy(), file.path.to_string_lossy());
         if !problem.message.contains(copy.as_ref()) {

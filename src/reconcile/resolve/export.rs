@@ -18,7 +18,7 @@ use super::spec::StackSpec;
 use crate::git::{self, Commit, EntryKind, Git, Listing, Tracked, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::text_or_empty;
 use crate::sys::open_watch::OpenWatch;
 use crate::sys::temp::TempDir;
 use filtered::Filters;
@@ -117,18 +117,12 @@ impl Export {
         self.listing.entry(path)
     }
 
-    /// The object id of a file or folder of the commit.
-    #[must_use]
-    pub fn object(&self, path: &str) -> Option<&str> {
-        self.entry(path).map(|entry| entry.oid)
-    }
-
     /// The object id of each of `paths` that the commit has.
     #[must_use]
     pub fn object_ids(&self, paths: &BTreeSet<String>) -> BTreeMap<String, String> {
         paths
             .iter()
-            .filter_map(|path| Some((path.clone(), self.object(path)?.to_owned())))
+            .filter_map(|path| Some((path.clone(), self.entry(path)?.oid.to_owned())))
             .collect()
     }
 
@@ -239,12 +233,8 @@ impl Export {
     /// The text of the opened compose files. It is in the repository, so it is not secret.
     #[must_use]
     pub fn compose_text(&self, opened: &Opened) -> String {
-        let mut text = String::new();
-        for path in opened.tracked.iter().filter(|path| is_yaml(path)) {
-            let content = read_bounded(&self.root.join(path), BYTES_MAX).unwrap_or_default();
-            text.push_str(&String::from_utf8_lossy(&content));
-        }
-        text
+        let files = opened.tracked.iter().filter(|path| is_yaml(path));
+        files.map(|path| text_or_empty(&self.root.join(path), BYTES_MAX)).collect()
     }
 
     /// Classifies the paths that the watch reported.

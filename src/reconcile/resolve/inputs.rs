@@ -13,7 +13,7 @@ use super::export::{Export, Opened};
 use super::referenced_files;
 use super::spec::StackSpec;
 use crate::docker::dotenv::assignments;
-use crate::sys::fs::{Stamp, read_bounded};
+use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
 
 impl Resolver<'_> {
     /// The stamps of the untracked files that compose read, or would have read if they existed.
@@ -21,16 +21,16 @@ impl Resolver<'_> {
         &self,
         export: &Export,
         spec: &StackSpec,
-        env: &Env,
         opened: &Opened,
+        named: &BTreeSet<PathBuf>,
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
         let mounted = referenced_files::mounted(model);
         let mut paths = referenced_files::without_mounted(&opened.untracked, model);
         let dotenv = self.git.top().join(spec.folder()).join(".env");
-        for path in self.named_files(export, spec, env, opened).into_iter().chain([dotenv]) {
+        for path in named.iter().cloned().chain([dotenv]) {
             let relative = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
-            if relative.and_then(|path| export.object(path)).is_none()
+            if relative.and_then(|path| export.entry(path)).is_none()
 && !mounted.contains(&path)
 // The stamp of a device changes with every write to it.
 && fs::metadata(&path).map_or(true, |meta| meta.is_file())
@@ -50,15 +50,12 @@ impl Resolver<'_> {
         opened: &Opened,
     ) -> BTreeSet<PathBuf> {
         let project = self.git.top().join(spec.folder());
-        let dotenv = read_bounded(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
-        let dotenv = dotenv.unwrap_or_default();
-        let texts = [String::from_utf8_lossy(&dotenv), env.text()];
-        let set = texts.iter().flat_map(|text| assignments(text));
+        let dotenv = text_or_empty(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
+        let set = assignments(&dotenv).into_iter().chain(assignments(&env.text()));
         let variables = set.map(|assignment| (assignment.key, assignment.value)).collect();
         let mut paths = BTreeSet::new();
         for tracked in opened.tracked.iter().filter(|path| is_yaml(path)) {
-            let Ok(text) = read_bounded(&export.root().join(tracked), BYTES_MAX) else { continue };
-            let text = String::from_utf8_lossy(&text);
+            let text = text_or_empty(&export.root().join(tracked), BYTES_MAX);
             let real = self.git.top().join(tracked);
             let beside = real.parent().unwrap_or(&project);
             paths.extend(referenced_files::named_files(&text, &[&project, beside], &variables));
@@ -73,11 +70,10 @@ impl Resolver<'_> {
         spec: &StackSpec,
         env: &Env,
         opened: &Opened,
+        named: &BTreeSet<PathBuf>,
     ) -> Vec<(PathBuf, String)> {
-        let mut paths = self.named_files(export, spec, env, opened);
-        paths.extend(
-            opened.untracked.iter().filter(|path| !is_yaml(&path.to_string_lossy())).cloned(),
-        );
+        let untracked = opened.untracked.iter().filter(|path| !is_yaml(&path.to_string_lossy()));
+        let mut paths: BTreeSet<PathBuf> = named.iter().chain(untracked).cloned().collect();
         paths.insert(self.git.top().join(spec.folder()).join(".env"));
         let mut texts = Vec::new();
         texts.extend(env.path().map(|path| (path.to_path_buf(), env.text().into_owned())));

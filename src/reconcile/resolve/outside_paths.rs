@@ -4,20 +4,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Resolver;
-use super::env_file::{BYTES_MAX, Env, PrivateCopy};
+use super::env_file::{BYTES_MAX, Env};
 use super::export::Export;
 use super::secrets::of_env_file;
 use super::spec::StackSpec;
 use super::survey::{Authors, Survey};
-use crate::config::value::choice::Thing;
-use crate::config::value::privilege::Ask;
 use crate::docker::compose::Scope;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
-use crate::reconcile::model::privileges::asks;
+use crate::reconcile::model::privileges::asked_paths;
 use crate::secrets;
 use crate::state::Resolved;
-use crate::sys::fs::{read_bounded, real};
+use crate::sys::fs::{real, text_or_empty};
 
 impl Resolver<'_> {
     /// Adds to `resolved` the paths that the stack reaches outside the commit: through its files,
@@ -33,16 +31,13 @@ impl Resolver<'_> {
     ) -> Result<Resolved, Problem> {
         let export = self.export()?;
         let copy = env.copy_below(self.temp())?;
-        let mut scope = self.scope(export, spec, copy.as_ref().map(PrivateCopy::path))?;
-        scope.project = Some(Model::new(&resolved.model).project().to_owned());
-        let mut reached = self.with_survey(export, scope, |survey| survey.reached())?;
+        let mut scope = self.scope(export, spec, copy.as_ref())?;
         let model = Model::new(&resolved.model);
+        scope.project = Some(model.project().to_owned());
+        let mut reached = self.with_survey(export, scope, |survey| survey.reached())?;
         for (name, _) in model.services() {
-            for ask in asks(model, name) {
-                let Ask::One(Thing::Path, path) = ask else { continue };
-                if let Some(end) = resolved.linked.get(&path) {
-                    reached.entry(name.clone()).or_default().insert(end.clone());
-                }
+            for end in asked_paths(model, name).filter_map(|path| resolved.linked.get(&path)) {
+                reached.entry(name.clone()).or_default().insert(end.clone());
             }
         }
         Ok(Resolved { reached: Some(reached), ..resolved })
@@ -55,19 +50,15 @@ impl Resolver<'_> {
         spec: &StackSpec,
         scope: &Scope,
     ) -> Result<(), Problem> {
-        let contained = self.services.iter().filter(|service| service.contained.is_some());
+        let contained = self.revision.services.iter().filter(|service| service.contained.is_some());
         let mut their_files = contained.flat_map(|service| service.stacks.iter().flatten());
-        let authors = match their_files.any(|file| spec.files.contains(&self.git.base().join(file)))
-        {
-            true => Authors::Contained,
-            false => Authors::Trusted,
-        };
+        let is_theirs = their_files.any(|file| spec.files.contains(&self.git.base().join(file)));
+        let authors = if is_theirs { Authors::Contained } else { Authors::Trusted };
         self.with_survey(export, scope.clone(), |survey| survey.refuse_special_files(authors))
             .inspect_err(|_| {
                 // The path in the message may be the value of a secret variable.
-                let env =
-                    read_bounded(&scope.directory.join(".env"), BYTES_MAX).unwrap_or_default();
-                secrets::know(of_env_file(&String::from_utf8_lossy(&env)));
+                let dotenv = text_or_empty(&scope.directory.join(".env"), BYTES_MAX);
+                secrets::know(of_env_file(&dotenv));
             })
     }
 
@@ -94,15 +85,11 @@ impl Resolver<'_> {
         model: Model<'_>,
     ) -> BTreeMap<String, String> {
         let mut linked = BTreeMap::new();
-        for ask in model.services().flat_map(|(name, _)| asks(model, name)) {
-            let Ask::One(Thing::Path, path) = ask else { continue };
+        for path in model.services().flat_map(|(name, _)| asked_paths(model, name)) {
             let Some(inside) = self.git().inside(Path::new(&path)) else { continue };
             // Even a path that stays in the tree may end at an untracked file.
-            let end = match export.links().inside(inside) {
-                Ok(end) => Some(self.git().top().join(end)),
-                Err(_) => export.links().outside(inside),
-            };
-            if let Some(end) = end.filter(|end| end != Path::new(&path)) {
+            let end = export.links().on_host(inside);
+            if end != Path::new(&path) {
                 linked.insert(path, end.to_string_lossy().into_owned());
             }
         }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::export::selection::is_yaml_or_env;
+use crate::reconcile::model::Model;
 use crate::sys::fs::PATH_BYTES_MAX;
 use crate::sys::path::normal;
 
@@ -160,7 +161,8 @@ fn closing(text: &str) -> BTreeMap<usize, usize> {
 pub fn mounted(model: &Value) -> BTreeSet<PathBuf> {
     let mut paths = ends_of_mounts(model, "source");
     paths.extend(ends_of_mounts(model, "target"));
-    for source in section(model, "configs").chain(section(model, "secrets")) {
+    let model = Model::new(model);
+    for (_, source) in model.section("configs").chain(model.section("secrets")) {
         paths.extend(source["file"].as_str().map(PathBuf::from));
     }
     paths
@@ -182,17 +184,12 @@ pub fn without_mounted(opened: &BTreeSet<PathBuf>, model: &Value) -> BTreeSet<Pa
 /// One end of all mounts: `source` or `target`.
 fn ends_of_mounts(model: &Value, end: &str) -> BTreeSet<PathBuf> {
     let mut paths = BTreeSet::new();
-    for service in section(model, "services") {
+    for (_, service) in Model::new(model).services() {
         for volume in service["volumes"].as_array().into_iter().flatten() {
             paths.extend(volume[end].as_str().map(PathBuf::from));
         }
     }
     paths
-}
-
-/// The entries of a top-level section of a model.
-fn section<'m>(model: &'m Value, name: &str) -> impl Iterator<Item = &'m Value> {
-    model[name].as_object().into_iter().flat_map(|all| all.values())
 }
 
 #[cfg(test)]

@@ -11,15 +11,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::env_file::PrivateCopy;
 use super::referenced_files::{Variables, interpolated};
 use super::spec::DEADLINE;
-use crate::docker::compose::{Compose, Scope, home};
+use crate::docker::compose::{Compose, Scope, TempFile, home};
 use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
-use crate::sys::fs::{read_bounded, real};
+use crate::sys::fs::{read_bounded, real, text_or_empty};
 use crate::sys::path::normal;
 use texts::{decode, documents, escape_dollars};
 
@@ -87,8 +86,7 @@ impl Part {
             ("HOME".to_owned(), home().display().to_string()),
         ]);
         for file in &self.env_files {
-            let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
-            for assignment in assignments(&String::from_utf8_lossy(&text)) {
+            for assignment in assignments(&text_or_empty(file, BYTES_MAX)) {
                 let value = interpolated(&assignment.value, &variables).unwrap_or_default();
                 variables.insert(assignment.key, value);
             }
@@ -152,7 +150,7 @@ impl Survey<'_> {
                     Some(_) => continue,
                 };
                 for key in ["env_file", "label_file"] {
-                    for file in file_names(&service[key]) {
+                    for file in paths(&service[key]) {
                         self.reach(part, &file, user, found);
                     }
                 }
@@ -186,7 +184,7 @@ impl Survey<'_> {
 
     /// The part for one include. Its files count as needed by all services.
     fn included(&self, part: &Part, include: &Value, found: &mut Found) -> Part {
-        let names = file_names(include).into_iter();
+        let names = paths(include).into_iter();
         let files: Vec<PathBuf> =
             names.flat_map(|file| self.reach(part, &file, "", found)).collect();
         let beside = files.first().and_then(|file| file.parent()).unwrap_or(&part.folder);
@@ -197,7 +195,7 @@ impl Survey<'_> {
             }
             None => beside.to_path_buf(),
         };
-        let env_files = file_names(&include["env_file"]);
+        let env_files = paths(&include["env_file"]);
         let mut inner =
             Part { files, folder, has_own_variables: true, env_files: Vec::new(), template: None };
         inner.env_files = match env_files.is_empty() {
@@ -248,11 +246,8 @@ impl Survey<'_> {
             outside = vec![PathBuf::from("/")];
         }
         for path in outside {
-            found
-                .outside
-                .entry(user.to_owned())
-                .or_default()
-                .insert(path.to_string_lossy().into_owned());
+            let path = path.to_string_lossy().into_owned();
+            found.outside.entry(user.to_owned()).or_default().insert(path);
         }
         existing
     }
@@ -309,8 +304,8 @@ impl Survey<'_> {
 
     /// Runs `docker compose config` on `yaml`. Returns null if compose rejects it.
     fn run_config(&self, yaml: &str) -> Result<Value, Problem> {
-        let file = PrivateCopy::write(self.temp, "texts.yaml", yaml.as_bytes())?;
-        let files = vec![file.path().to_path_buf()];
+        let file = TempFile::write(self.temp, "texts.yaml", yaml.as_bytes())?;
+        let files = vec![file.path.clone()];
         let scope = Scope { files, profiles: Vec::new(), ..self.scope.clone() };
         match self.compose.config(&scope, DEADLINE) {
             Ok((output, _)) => Ok(serde_json::from_slice(&output).unwrap_or_default()),
@@ -319,13 +314,6 @@ impl Survey<'_> {
             Err(_) => Ok(Value::Null),
         }
     }
-}
-
-/// The names of files in a value of a compose file, or in one object with a `path`.
-fn file_names(value: &Value) -> Vec<String> {
-    let all = paths(value);
-    let texts = all.as_array().into_iter().flatten().filter_map(Value::as_str);
-    texts.map(plain).collect()
 }
 
 fn inconclusive(scope: &Scope, why: &str) -> Problem {

@@ -11,7 +11,6 @@ use crate::decide::plan::{Registry, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
-use crate::reconcile::stack::policy;
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 
@@ -25,7 +24,7 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
     for (project, names) in target.stacks.unset_variables() {
         report.notes.push(format!("{project}: nothing sets {}", names.join(", ")));
     }
-    for name in policy::unknown_names(scope.service, |name| target.stacks.declares(name)) {
+    for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
     }
     if !scope.is_preview() {

@@ -200,10 +200,7 @@ impl Contained {
         }
         let is_own = place.starts_with(&self.top)
             && !has_parent_dir(&place)
-            && !self
-                .closed
-                .iter()
-                .any(|closed| closed.starts_with(&place) || place.starts_with(closed))
+            && !self.closed.iter().any(|dir| dir.starts_with(&place) || place.starts_with(dir))
             && !self.may_become_a_link(&place);
         if is_own || self.sockets.contains(&place) {
             return;
@@ -292,7 +289,7 @@ fn is_ordinary_name(name: &str) -> bool {
 fn external(model: Model<'_>) -> Vec<String> {
     let mut resources = Vec::new();
     for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
-        for (key, entry) in model.whole()[section].as_object().into_iter().flatten() {
+        for (key, entry) in model.section(section) {
             if entry["external"] == true {
                 resources.push(format!("{kind} {}", model.real_name(section, key)));
             }

@@ -18,7 +18,7 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
     let mut desired = Desired {
         service: service.name.as_str().to_owned(),
         orphans: if service.remove_orphans { Orphans::Remove } else { Orphans::Keep },
-        changes: policy::for_orphans(service, changes),
+        changes: policy::in_mode(service.policy.mode, changes),
         renamed: stacks.renamed.clone(),
         ..Desired::default()
     };

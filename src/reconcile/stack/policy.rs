@@ -21,18 +21,15 @@ pub fn for_compose_service(service: &Service, compose_service: &str, changes: &C
         on_unhealthy: effective.recreate_on.contains(Reason::Unhealthy),
         files: effective.files_action,
         heal: effective.heal,
-        changes: match effective.mode {
-            choice::Mode::Apply => changes.clone(),
-            choice::Mode::Observe => Changes::Observed,
-        },
+        changes: in_mode(effective.mode, changes),
         ..Policy::default()
     }
 }
 
-/// Returns the permission to change containers that no compose service declares.
+/// Returns the permission to change containers under `mode`.
 #[must_use]
-pub fn for_orphans(service: &Service, changes: &Changes) -> Changes {
-    match service.policy.mode {
+pub fn in_mode(mode: choice::Mode, changes: &Changes) -> Changes {
+    match mode {
         choice::Mode::Apply => changes.clone(),
         choice::Mode::Observe => Changes::Observed,
     }
@@ -115,12 +112,6 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
         paths.remove(path);
     }
     Moving::AllBut(paths)
-}
-
-/// Compose services that `per_service` names and no compose file has.
-#[must_use]
-pub fn unknown_names(service: &Service, known: impl Fn(&str) -> bool) -> Vec<String> {
-    service.per_service.keys().filter(|name| !known(name)).cloned().collect()
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::NOT_DEFINITION;
 use crate::state::{Record, ServiceRecord};
-use crate::sys::sha256::sha256;
 
 /// The parts of a recorded definition beside the service itself.
 const SECTIONS: &[&str] = &["networks", "volumes", "configs", "secrets"];
@@ -99,7 +98,7 @@ fn differs(stack: &Stack, name: &str, past: &ServiceRecord, hash: &str, image: &
     let Some(value) = model.service(name) else { return false };
     model.image(name, value) != image
         || model.replicas(value) != past.replicas
-        || sha256(&model.definition(value).to_string()) != hash
+        || model.definition_hash(value) != hash
 }
 
 /// Writes a recorded compose service into a model, with the top-level entries that it refers to.

@@ -8,7 +8,7 @@ use crate::config::Service;
 use crate::reconcile::model::variables;
 use crate::reconcile::resolve::secrets::of_env_file;
 use crate::secrets::Secrets;
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::text_or_empty;
 
 /// Size limit for an env file or a secret, far above any realistic size.
 const BYTES_MAX: u64 = 1 << 20;
@@ -39,7 +39,7 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     variables::hidden(model).for_each(|value| secrets.add(&value));
     secrets.join(of_env_file(&read(&stack.folder(place).join(".env"))));
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
-        for entry in model[section].as_object().into_iter().flat_map(|all| all.values()) {
+        for (_, entry) in stack.model().section(section) {
             let file = entry["file"].as_str().map(variables::plain).map(PathBuf::from);
             let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
                 Some((_, Ok(inside))) if is_secret => read(&place.join(inside)),
@@ -63,9 +63,7 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
 /// These are the names of top-level entries, the project, its folder and the images.
 fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
     for section in NAMING {
-        let named =
-            stack.resolved.model[*section].as_object().into_iter().flat_map(|all| all.keys());
-        named.for_each(|name| secrets.spare(name));
+        stack.model().section(section).for_each(|(name, _)| secrets.spare(name));
     }
     // The project name may come from a variable, but docker shows it to everybody.
     secrets.spare(stack.project());
@@ -103,8 +101,7 @@ fn without_variables(text: &str) -> String {
 }
 
 fn read(path: &Path) -> String {
-    let content = read_bounded(path, BYTES_MAX).unwrap_or_default();
-    String::from_utf8_lossy(&content).into_owned()
+    text_or_empty(path, BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -132,7 +132,8 @@ impl Stacks {
                 let Some(old) = recorded.services.get(name) else { continue };
                 let Some(remembered) = past.services.get_mut(name) else { continue };
                 let definition = model.definition(value);
-                if old.runs_as_declared(&sha256(&definition.to_string())) {
+                let hash = sha256(&definition.to_string());
+                if old.runs_as_declared(&hash) {
                     // Git now declares the definition that the container already had.
                     remembered.definition.clone_from(&old.definition_sha256);
                     remembered.unlike.clear();
@@ -140,7 +141,7 @@ impl Stacks {
                 let env = &stack.resolved.env_sha256;
                 let waits = self.env.is_lost() && remembered.env != *env;
                 if stack.only_compose_changed(old) || waits {
-                    remembered.definition = sha256(&definition.to_string());
+                    remembered.definition = hash;
                     if waits {
                         remembered.env.clone_from(env);
                     }
@@ -162,7 +163,7 @@ impl Stacks {
                 && stack.only_compose_changed(recorded)
                 && let Some(declared) = stack.model().service(&key.service)
             {
-                return sha256(&stack.model().definition(declared).to_string());
+                return stack.model().definition_hash(declared);
             }
         }
         recorded.definition_sha256.clone()
@@ -171,7 +172,7 @@ impl Stacks {
     /// Returns true if any stack declares the compose service, even in an inactive profile.
     #[must_use]
     pub fn declares(&self, name: &str) -> bool {
-        self.list.iter().any(|stack| stack.resolved.services.iter().any(|known| known == name))
+        self.list.iter().any(|stack| stack.resolved.services.contains(name))
     }
 
     /// Like [`Stacks::declares`], but within one project.

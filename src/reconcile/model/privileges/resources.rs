@@ -19,12 +19,6 @@ const HARMLESS_OPTIONS: &[&str] = &[
 ];
 
 impl Asks {
-    pub(super) fn mounts(&mut self, value: &Value, model: Model<'_>) {
-        for mount in list(value) {
-            self.mount(mount, model);
-        }
-    }
-
     pub(super) fn mount(&mut self, mount: &Value, model: Model<'_>) {
         let (kind, source) = match mount.is_object() {
             true => (text(&mount["type"]), text(&mount["source"])),

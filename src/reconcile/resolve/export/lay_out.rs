@@ -11,7 +11,7 @@ use super::{Export, WriteError};
 use crate::git::{EntryKind, Git, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::text_or_empty;
 
 /// The length limit of a link's target (`PATH_MAX` of limits.h).
 const LINK_BYTES_MAX: u64 = 4096;
@@ -81,8 +81,7 @@ impl Export {
             self.write_entries(git, &mut beneath, &now)?;
             // These files may name further ones. Compose follows no names in merely mounted files.
             for entry in now.iter().filter(|entry| is_first || is_yaml_or_env(entry.path)) {
-                let text = read_bounded(&self.root.join(entry.path), FILE_BYTES_MAX);
-                selection.add_names(&String::from_utf8_lossy(&text.unwrap_or_default()));
+                selection.add_names(&text_or_empty(&self.root.join(entry.path), FILE_BYTES_MAX));
             }
             is_first = false;
         }

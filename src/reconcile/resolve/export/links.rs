@@ -135,12 +135,12 @@ impl Links {
         }
     }
 
-    /// The end of a path of the commit, if that is outside the working tree.
+    /// Follows a path of the commit to its end on the host, inside the working tree or not.
     #[must_use]
-    pub fn outside(&self, path: &Path) -> Option<PathBuf> {
+    pub fn on_host(&self, path: &Path) -> PathBuf {
         match self.destination(path) {
-            Destination::Inside(_) => None,
-            Destination::Outside { to, .. } => Some(to),
+            Destination::Inside(real) => self.top.join(real),
+            Destination::Outside { to, .. } => to,
         }
     }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::config::Service;
 use crate::git::{EntryKind, TreeEntry};
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::text_or_empty;
 
 /// The characters between names in a compose file, an env file or a script.
 const SEPARATORS: &[char] = &[
@@ -49,8 +49,7 @@ impl Selection {
         }
         // Values of variables may be names of files.
         for path in env_files {
-            let text = read_bounded(&path, FILE_BYTES_MAX).unwrap_or_default();
-            selection.add_names(&String::from_utf8_lossy(&text));
+            selection.add_names(&text_or_empty(&path, FILE_BYTES_MAX));
         }
         selection
     }
