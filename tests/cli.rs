@@ -488,7 +488,7 @@ fn a_story_is_told_although_docker_does_not_answer() {
     for line in [
         "shop: quarantined since 2026-11-21 03:03",
         "  the target of web is not tried again: it failed: web exited with code 3",
-        "  -> push a fix; `renew retry shop` tries it again now",
+        "  -> push another one; `renew retry shop` tries it again now",
         "Last change: 2026-11-21 03:00, by sync: rolled_back",
         "  web exited with code 3",
         "  -> look at `docker logs shop-web-1`",

@@ -157,7 +157,10 @@ fn a_network_that_another_service_makes_is_there_in_time() {
     // Alone it cannot be made. Who made the network by hand would be in the way of its maker.
     let alone = sandbox.renew(["sync", "--service", "who"]).expect(2);
     let said = alone.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("service proxy makes") && !said.contains("network create"), "{alone}");
+    assert!(
+        said.contains("service proxy has yet to create") && !said.contains("network create"),
+        "{alone}"
+    );
     let planned = sandbox.renew(["plan", "--json"]).expect(0);
     assert!(!planned.stdout.contains("network_missing"), "{planned}");
     let run = sandbox.plan_then_sync(0);
