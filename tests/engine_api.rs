@@ -203,7 +203,7 @@ fn local(engine: &Engine, name: &Named) -> Option<Image> {
 fn a_plain_registry_from_push_to_pull() {
     let Some(engine) = engine() else { return };
     let info = engine.info().unwrap();
-    assert!(!info.server_version.is_empty() && Path::new(&info.root_dir).is_absolute());
+    assert!(Path::new(&info.root_dir).is_absolute());
     let docker = Docker::new();
     let mut registry = Registry::start("", &[]);
     let name = registry.named("renew/app:1");
@@ -215,7 +215,7 @@ fn a_plain_registry_from_push_to_pull() {
     let digest = asked.digest(&name).unwrap();
     let image = local(&engine, &name).unwrap();
     assert!(image.has_digest(&name.familiar_name(), &digest), "{image:?} {digest}");
-    let size = asked.pull_size(&name, &info.platform).unwrap();
+    let size = asked.pull_size(&name, &info.platform, &[]).unwrap();
     assert!(size > 100_000 && size < image.size, "{size} {}", image.size);
 
     // One request for the names, with the digests: the answer is that of single inspections.
@@ -373,7 +373,7 @@ fn containers_of_a_project() {
     assert_eq!(it.state, State::Running);
     assert!(it.started_at.is_some());
     assert!(matches!(
-        it.health.unwrap().status,
+        it.health.unwrap(),
         HealthStatus::Starting | HealthStatus::Healthy | HealthStatus::Unhealthy
     ));
     assert!(engine.remove(&web.id).is_err(), "it runs");
@@ -390,7 +390,7 @@ fn containers_of_a_project() {
     assert_eq!((it.name, it.state), (renamed, State::Exited));
     engine.remove(&web.id).unwrap();
     assert!(engine.inspect(&web.id).unwrap().is_none());
-    assert!(engine.start(&web.id).unwrap_err().is_not_found());
+    assert!(matches!(engine.start(&web.id), Err(EngineError::Refused { status: 404, .. })));
 
     docker.run(&["rm", "-f", &format!("{project}-job-1"), &format!("{project}-stranger")]);
     engine.remove_image(&image).unwrap();

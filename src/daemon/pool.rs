@@ -3,12 +3,13 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 use crate::config::Config;
 use crate::decide::scheduler::Trigger;
 use crate::reconcile::{Report, Restart};
+use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 
 /// A run of one service.
@@ -112,7 +113,7 @@ fn serve<T: From<Ended>>(
     results: &SyncSender<T>,
 ) {
     loop {
-        let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+        let next = locked(queue).recv();
         let Ok(job) = next else { return };
         let outcome = catch_unwind(AssertUnwindSafe(|| work(&job)))
             .unwrap_or_else(|panic| JobResult::Panicked(panic_message(panic.as_ref())));

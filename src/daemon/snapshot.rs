@@ -3,7 +3,7 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
@@ -15,6 +15,7 @@ use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
 use crate::status::{Live, LiveComponent};
 use crate::sys::clock::Clock;
+use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 
 /// The main thread wakes at least every two seconds. After this long a silence it counts as stuck.
@@ -97,20 +98,20 @@ impl SharedStatus {
     /// Records a heartbeat of the main thread.
     pub fn beat(&self) {
         if self.silence() > SILENT {
-            *lock(&self.healthy_since) = self.clock.now();
+            *locked(&self.healthy_since) = self.clock.now();
         }
         self.beat_ms.store(self.age_ms(), Ordering::SeqCst);
     }
 
     /// Replaces the snapshot.
     pub fn publish(&self, snapshot: Snapshot) {
-        *lock(&self.latest) = snapshot;
+        *locked(&self.latest) = snapshot;
     }
 
     /// A copy of the latest snapshot.
     #[must_use]
     pub fn read(&self) -> Snapshot {
-        lock(&self.latest).clone()
+        locked(&self.latest).clone()
     }
 
     /// The live status, including the components.
@@ -136,7 +137,7 @@ impl SharedStatus {
             (true, names) => {
                 (self.stuck_since(&jobs), Some(format!("all workers are stuck: {names}")))
             }
-            (false, names) if names.is_empty() => (*lock(&self.healthy_since), None),
+            (false, names) if names.is_empty() => (*locked(&self.healthy_since), None),
             (false, names) => (self.stuck_since(&jobs), Some(format!("no sign of life: {names}"))),
         }
     }
@@ -144,7 +145,7 @@ impl SharedStatus {
     /// Returns true if every worker is stuck.
     #[must_use]
     pub fn all_stuck(&self) -> bool {
-        let latest = lock(&self.latest);
+        let latest = locked(&self.latest);
         let stuck = latest.jobs.iter().filter(|job| job.is_stuck()).count();
         stuck > 0 && stuck >= latest.live.workers.size
     }
@@ -187,10 +188,6 @@ impl SharedStatus {
 fn stuck(jobs: &[ActiveRun]) -> String {
     let names = jobs.iter().filter(|job| job.is_stuck()).map(|job| job.service.as_str());
     names.collect::<Vec<_>>().join(", ")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
 
@@ -15,6 +15,7 @@ use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
 use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
+use crate::sys::mutex::locked;
 use crate::sys::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
 
 /// Time that a component gets to become ready before the daemon continues without it.
@@ -73,7 +74,7 @@ impl Supervisor {
         };
         let supervision = Supervision::begin(self.pauses, self.clock.monotonic());
         let index = {
-            let mut known = lock(&self.known);
+            let mut known = locked(&self.known);
             known.push(Supervised { name, supervision, since: self.clock.now(), error: None });
             known.len() - 1
         };
@@ -106,7 +107,7 @@ impl Components {
     #[must_use]
     pub fn live(&self) -> Vec<LiveComponent> {
         let now = self.clock.monotonic();
-        lock(&self.known)
+        locked(&self.known)
             .iter()
             .map(|known| LiveComponent {
                 name: known.name.to_owned(),
@@ -124,17 +125,13 @@ impl Components {
         problem: Option<&Problem>,
         transition: impl FnOnce(&mut Supervision) -> T,
     ) -> Option<T> {
-        let mut known = lock(&self.known);
+        let mut known = locked(&self.known);
         let component = known.get_mut(index)?;
         component.since = self.clock.now();
         let error = problem.map(|problem| ProblemSince::new(problem, component.since));
         component.error = error.or(component.error.take());
         Some(transition(&mut component.supervision))
     }
-}
-
-fn lock(known: &Mutex<Vec<Supervised>>) -> MutexGuard<'_, Vec<Supervised>> {
-    known.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs and restarts a component until it is stopped. The result of the first attempt goes to
@@ -146,7 +143,7 @@ fn supervise(
     ending: &StoppableWait,
     first_try: &Sender<Option<Problem>>,
 ) {
-    let name = lock(&components.known).get(index).map_or("", |known| known.name);
+    let name = locked(&components.known).get(index).map_or("", |known| known.name);
     loop {
         let problem = match catch_unwind(AssertUnwindSafe(|| {
             serve(ending, &|| drop(first_try.send(None)))

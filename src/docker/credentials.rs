@@ -318,10 +318,7 @@ fn host_of(key: &str) -> &str {
 /// the home directory.
 #[must_use]
 pub fn default_config_dir(docker_config: Option<&Path>, home: &Path) -> PathBuf {
-    match docker_config {
-        Some(dir) => dir.to_owned(),
-        None => home.join(".docker"),
-    }
+    docker_config.map_or_else(|| home.join(".docker"), Path::to_owned)
 }
 
 #[cfg(test)]

@@ -17,11 +17,7 @@ pub struct Assignment {
 pub fn assignments(text: &str) -> Vec<Assignment> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let mut reader = Reader { rest: &text, line: 1 };
-    let mut found = Vec::new();
-    while let Some(assignment) = reader.next() {
-        found.push(assignment);
-    }
-    found
+    std::iter::from_fn(|| reader.next()).collect()
 }
 
 /// The unread rest of a file, and its line number.

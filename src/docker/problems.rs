@@ -7,10 +7,8 @@ use crate::problem::{Cause, Problem};
 
 impl From<EngineError> for Problem {
     fn from(error: EngineError) -> Problem {
-        if let EngineError::Cancelled = error {
-            return Problem::interrupted();
-        }
         let cause = match &error {
+            EngineError::Cancelled => return Problem::interrupted(),
             EngineError::BadHost(_) => Cause::DockerHost,
             EngineError::NotRunning(_) => Cause::EngineNotRunning,
             EngineError::Denied(_) => Cause::EngineDenied,

@@ -52,12 +52,7 @@ impl Reference {
     /// # Errors
     /// Fails for references that docker refuses, and for digests other than sha256.
     pub fn parse(text: &str) -> Result<Reference, ReferenceError> {
-        if let Some(id) = Digest::parse(text) {
-            return Ok(Reference::Id(id));
-        }
-        if is_hex64(text)
-            && let Some(id) = Digest::parse(&format!("sha256:{text}"))
-        {
+        if let Some(id) = image_id(text) {
             return Ok(Reference::Id(id));
         }
         match parse_named(text) {
@@ -69,16 +64,7 @@ impl Reference {
     /// Returns true for a name without a digest, which can come to mean another image.
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        match self {
-            Reference::Id(_) => false,
-            Reference::Named(named) => named.digest.is_none(),
-        }
-    }
-
-    /// Returns true for an image id.
-    #[must_use]
-    pub fn is_image_id(&self) -> bool {
-        matches!(self, Reference::Id(_))
+        self.named().is_some_and(|named| named.digest.is_none())
     }
 
     /// The name, unless it is an image id.
@@ -111,12 +97,6 @@ impl Named {
     #[must_use]
     pub fn repository(&self) -> &str {
         &self.repository
-    }
-
-    /// The tag, if one is written.
-    #[must_use]
-    pub fn tag(&self) -> Option<&str> {
-        self.tag.as_deref()
     }
 
     /// The digest, if one is written. It wins over the tag.
@@ -174,6 +154,11 @@ impl fmt::Display for Named {
     }
 }
 
+/// Parses an image id, with or without its `sha256:` prefix.
+fn image_id(text: &str) -> Option<Digest> {
+    if is_hex64(text) { Digest::parse(&format!("sha256:{text}")) } else { Digest::parse(text) }
+}
+
 fn parse_named(text: &str) -> Result<Named, &'static str> {
     let (rest, digest) = match text.split_once('@') {
         None => (text, None),
@@ -218,7 +203,7 @@ fn parse_named(text: &str) -> Result<Named, &'static str> {
 /// registry. The engine gets the short form, and would send that registry the docker.io
 /// credentials.
 fn means_another(short: &str) -> bool {
-    Digest::parse(short).is_some() || is_hex64(short) || split_registry(short).1 != short
+    image_id(short).is_some() || split_registry(short).1 != short
 }
 
 /// The first component is a registry if it looks like a host: a dot, a port, `localhost`, or an
@@ -265,14 +250,11 @@ fn is_host_component(text: &str) -> bool {
 
 /// Runs of lower-case letters and digits, joined by one `.`, one or two `_`, or any number of `-`.
 fn is_path_component(text: &str) -> bool {
-    let bytes = text.as_bytes();
-    if !bytes.first().is_some_and(|b| is_lower_alphanumeric(*b))
-        || !bytes.last().is_some_and(|b| is_lower_alphanumeric(*b))
-    {
-        return false;
-    }
-    text.split(|c: char| c.is_ascii_lowercase() || c.is_ascii_digit())
-        .all(|joint| matches!(joint, "" | "." | "_" | "__") || joint.bytes().all(|b| b == b'-'))
+    text.starts_with(is_lower_alphanumeric)
+        && text.ends_with(is_lower_alphanumeric)
+        && text
+            .split(is_lower_alphanumeric)
+            .all(|joint| matches!(joint, "" | "." | "_" | "__") || joint.bytes().all(|b| b == b'-'))
 }
 
 fn is_tag(text: &str) -> bool {
@@ -282,8 +264,8 @@ fn is_tag(text: &str) -> bool {
         && text.bytes().all(|b| is_word(b) || b == b'.' || b == b'-')
 }
 
-fn is_lower_alphanumeric(b: u8) -> bool {
-    b.is_ascii_lowercase() || b.is_ascii_digit()
+fn is_lower_alphanumeric(c: char) -> bool {
+    c.is_ascii_lowercase() || c.is_ascii_digit()
 }
 
 #[cfg(test)]

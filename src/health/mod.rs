@@ -91,8 +91,7 @@ impl Prober<'_> {
     /// The work was cancelled.
     pub fn ask(&self, query: &GateQuery) -> Result<GateReport, Problem> {
         if query.required == 0 {
-            let judgement = decide_gate(query, LocalCondition::Up, &[]);
-            return Ok(GateReport { judgement, local: None, peers: None });
+            return Ok(decide_gate(query, LocalCondition::Up, None, None));
         }
         let mut local = None;
         let mut condition = local_condition(query.stopping, &LocalUrl::NotSet);
@@ -102,19 +101,10 @@ impl Prober<'_> {
             local = Some(observed);
         }
         if matches!(condition, LocalCondition::Down { .. }) {
-            return Ok(GateReport {
-                judgement: decide_gate(query, condition, &[]),
-                local,
-                peers: None,
-            });
+            return Ok(decide_gate(query, condition, local, None));
         }
         let peers = self.peers(query.peers, query.timeout)?;
-        let observed: Vec<Peer> = peers.probes.iter().map(Peer::from).collect();
-        Ok(GateReport {
-            judgement: decide_gate(query, condition, &observed),
-            local,
-            peers: Some(peers),
-        })
+        Ok(decide_gate(query, condition, local, Some(peers)))
     }
 
     /// Probes the local URL. If it has answered before, only three failures in a row count.
@@ -133,14 +123,12 @@ impl Prober<'_> {
                 self.clock.sleep(LOCAL_PAUSE);
             }
             self.check_cancelled()?;
-            match (self.probe(target, timeout).verdict, history) {
-                (ProbeResult::Healthy(_), _) => return Ok(LocalUrl::Answers),
-                (ProbeResult::Unhealthy(_), UrlHistory::NeverAnswered) => {
-                    return Ok(LocalUrl::NeverAnswered);
-                }
-                (ProbeResult::Unhealthy(why), UrlHistory::Answered) => {
-                    failures.push(why.to_string())
-                }
+            let ProbeResult::Unhealthy(why) = self.probe(target, timeout).verdict else {
+                return Ok(LocalUrl::Answers);
+            };
+            match history {
+                UrlHistory::NeverAnswered => return Ok(LocalUrl::NeverAnswered),
+                UrlHistory::Answered => failures.push(why.to_string()),
             }
         }
         self.check_cancelled()?;
@@ -165,11 +153,8 @@ impl Prober<'_> {
     fn send(&self, target: &HealthUrl, timeout: Duration, start: Duration) -> Probe {
         let left = timeout.saturating_sub(self.clock.monotonic().saturating_sub(start));
         if left.is_zero() {
-            return self.finish_probe(
-                target,
-                ProbeResult::Unhealthy(ProbeFailure::Timeout(timeout)),
-                start,
-            );
+            let verdict = ProbeResult::Unhealthy(ProbeFailure::Timeout(timeout));
+            return self.finish_probe(target, verdict, start);
         }
         // A connection kept from the last probe would say nothing about a new one.
         let mut request =
@@ -191,6 +176,13 @@ impl Prober<'_> {
     }
 }
 
-fn decide_gate(query: &GateQuery, local: LocalCondition, peers: &[Peer]) -> Judgement {
-    decide(&GateFacts { required: query.required, peers: peers.to_vec(), local })
+fn decide_gate(
+    query: &GateQuery,
+    condition: LocalCondition,
+    local: Option<LocalUrl>,
+    peers: Option<Peers>,
+) -> GateReport {
+    let answers = peers.iter().flat_map(|peers| &peers.probes).map(Peer::from).collect();
+    let facts = GateFacts { required: query.required, peers: answers, local: condition };
+    GateReport { judgement: decide(&facts), local, peers }
 }

@@ -44,16 +44,6 @@ impl fmt::Display for Own {
     }
 }
 
-/// The identity of a peer, judged by its addresses.
-pub(super) enum PeerIdentity {
-    /// This host.
-    Own(Own),
-    /// Another host.
-    Other,
-    /// The addresses of this host could not be read, for this reason.
-    Unknown(String),
-}
-
 impl HostIdentity {
     /// Reads the current names and addresses, which can change at any time.
     #[must_use]
@@ -69,17 +59,14 @@ impl HostIdentity {
         own.then(|| Own { url: target.to_string(), by: OwnBy::Name })
     }
 
-    /// Identifies a peer by its addresses. One address of this host is enough for a match.
-    pub(super) fn by_address(&self, target: &HealthUrl, found: &[IpAddr]) -> PeerIdentity {
-        let known = match &self.addresses {
-            Ok(known) => known,
-            Err(why) => return PeerIdentity::Unknown(why.clone()),
-        };
-        match found.iter().find(|address| known.contains(**address)) {
-            Some(address) => {
-                PeerIdentity::Own(Own { url: target.to_string(), by: OwnBy::Address(*address) })
-            }
-            None => PeerIdentity::Other,
-        }
+    /// Recognises this host by any of a peer's addresses. Fails if our own could not be read.
+    pub(super) fn by_address(
+        &self,
+        url: &HealthUrl,
+        found: &[IpAddr],
+    ) -> Result<Option<Own>, String> {
+        let known = self.addresses.as_ref()?;
+        let own = found.iter().find(|address| known.contains(**address));
+        Ok(own.map(|address| Own { url: url.to_string(), by: OwnBy::Address(*address) }))
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::problem::Problem;
 
 use super::Prober;
-use super::own::{Own, PeerIdentity};
+use super::own::Own;
 use super::probe::{Peers, Probe, ProbeFailure, ProbeResult};
 use super::target::HealthUrl;
 
@@ -90,9 +90,9 @@ impl Prober<'_> {
             Err(cause) => return unhealthy(ProbeFailure::Name(cause)),
         };
         match self.identity.by_address(target, &found) {
-            PeerIdentity::Own(own) => PeerResult::Own(own),
-            PeerIdentity::Unknown(why) => unhealthy(ProbeFailure::PerhapsOwn(why)),
-            PeerIdentity::Other => PeerResult::Asked(self.send(target, timeout, start)),
+            Ok(Some(own)) => PeerResult::Own(own),
+            Ok(None) => PeerResult::Asked(self.send(target, timeout, start)),
+            Err(why) => unhealthy(ProbeFailure::PerhapsOwn(why)),
         }
     }
 }

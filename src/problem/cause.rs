@@ -74,7 +74,7 @@ macro_rules! causes {
             fn consequences(&self) -> (Owner, Blame, Retry) {
                 match self {
                     $($(Cause::$name)|+ => $consequences,)+
-                    Cause::Unknown(_) => UNKNOWN,
+                    Cause::Unknown(_) => (Owner::Renew, Blame::None, Retry::Later),
                 }
             }
         }
@@ -174,9 +174,6 @@ causes! {
         Stopping = "stopping", Interrupted = "interrupted",
     }
 }
-
-/// The consequences of [`Cause::Unknown`].
-const UNKNOWN: (Owner, Blame, Retry) = (Owner::Renew, Blame::None, Retry::Later);
 
 impl Cause {
     /// Reads a stored key.

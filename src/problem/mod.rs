@@ -45,25 +45,15 @@ pub enum Trouble {
 }
 
 impl Problem {
-    /// A problem of the given kind.
+    /// Builds a problem, and removes volatile text from its message.
     pub fn new(
         trouble: Trouble,
         cause: Cause,
         message: impl Into<String>,
         resolution: impl Into<String>,
     ) -> Problem {
-        Problem::from_parts(Parts {
-            cause,
-            message: message.into(),
-            resolution: resolution.into(),
-            trouble,
-        })
-    }
-
-    /// Builds a problem, for example from stored parts, and removes volatile text from its message.
-    #[must_use]
-    pub fn from_parts(parts: Parts) -> Problem {
-        Problem(Box::new(Parts { message: steady(parts.message), ..parts }))
+        let message = steady(message.into());
+        Problem(Box::new(Parts { cause, message, resolution: resolution.into(), trouble }))
     }
 
     /// Replaces the message.

@@ -167,7 +167,7 @@ impl Watch<'_> {
             let message = format!("{name} exited with code {}{why}", inspected.exit_code);
             return bad(Cause::Exited, message, resolution);
         }
-        match inspected.health_status() {
+        match inspected.health.as_ref() {
             Some(HealthStatus::Healthy) => Verdict::Good,
             Some(HealthStatus::Starting | HealthStatus::Unknown(_)) => Verdict::Starting,
             Some(HealthStatus::Unhealthy) => {

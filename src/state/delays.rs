@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history::StoredProblem;
 use crate::decide::backoff::HEAL;
-use crate::problem::{Cause, Parts, Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 
 /// The back-off of one compose service or image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,12 +91,7 @@ impl Delay {
         }
         let StoredProblem { reason, message, resolution } = self.failure.clone();
         let trouble = if self.setup { Trouble::Setup } else { Trouble::Engine };
-        Some(Problem::from_parts(Parts {
-            cause: Cause::from_key(&reason),
-            message,
-            resolution,
-            trouble,
-        }))
+        Some(Problem::new(trouble, Cause::from_key(&reason), message, resolution))
     }
 
     /// Describes the time of the next try, and the command that tries now.

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::live::Live;
 use super::service::ServiceStatus;
-use crate::problem::{Parts, Problem};
+use crate::problem::{Cause, Parts, Problem};
 use crate::state::Record;
 use crate::state::history::{ProblemSince, RunStatus, UncheckedImage};
 
@@ -92,7 +92,7 @@ pub fn of_removed(name: &str, record: &Record) -> Option<Attention> {
     );
     let resolution =
         format!("`docker compose -p {project} down` removes the containers, but no volume");
-    Some(Attention::new(Some(name), "service_removed", message, resolution))
+    Some(Attention::new(Some(name), Cause::ServiceRemoved.key(), message, resolution))
 }
 
 /// Lists the conditions of one service.
@@ -148,7 +148,7 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
     for (first, images) in causes {
         let message = format!("cannot ask for {}: {}", images.join(", "), first.why);
         let resolution = format!("{}; renew asks again by itself", first.resolution);
-        let part = Attention::new(Some(name), "image_unknown", message, resolution);
+        let part = Attention::new(Some(name), Cause::ImageUnknown.key(), message, resolution);
         parts.push(Attention { since: Some(first.since), ..part });
     }
     parts

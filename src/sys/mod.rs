@@ -14,6 +14,7 @@ pub mod http;
 pub mod identity;
 pub mod interfaces;
 pub mod lock;
+pub mod mutex;
 pub mod notify;
 pub mod open_watch;
 pub mod path;

@@ -43,8 +43,8 @@ pub struct Engine {
     http: Client,
     pub(super) socket: PathBuf,
     pub(super) limits: EngineTimeouts,
-    /// As in a path: `v1.41`.
-    version: String,
+    /// The negotiated API version, such as `1.41`.
+    pub(super) version: String,
 }
 
 impl Engine {
@@ -78,13 +78,7 @@ impl Engine {
             return Err(EngineError::TooOld { offered: offered.to_owned() });
         }
         let (major, minor) = version.min(API_NEWEST);
-        Ok(Engine { http, socket, limits, version: format!("v{major}.{minor}") })
-    }
-
-    /// The API version agreed on, as in `1.41`.
-    #[must_use]
-    pub fn api_version(&self) -> &str {
-        self.version.trim_start_matches('v')
+        Ok(Engine { http, socket, limits, version: format!("{major}.{minor}") })
     }
 
     /// Reads the description of the engine and its host.
@@ -103,23 +97,20 @@ impl Engine {
     /// See [`EngineError`].
     pub fn watch_liveness(&self) -> Result<OpenConnection, EngineError> {
         let filters = escape(r#"{"type":["daemon"]}"#);
-        let path = format!("/{}/events?filters={filters}", self.version);
+        let path = format!("/v{}/events?filters={filters}", self.version);
         OpenConnection::open(&self.socket, &path, self.limits.read)
             .map_err(|cause| EngineError::from_http(&self.socket, HttpError::Io(cause)))
     }
 
     /// Builds a request for a path of the negotiated API version.
     pub(super) fn request(&self, method: Method, path: &str, timeout: Duration) -> Request {
-        Request::new(method, format!("http://engine/{}{path}", self.version), timeout)
+        Request::new(method, format!("http://engine/v{}{path}", self.version), timeout)
             .body_bytes_max(ANSWER_BYTES_MAX)
     }
 
     /// Reads a resource that must be there.
     pub(super) fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, EngineError> {
-        match self.read_optional(path)? {
-            Some(found) => Ok(found),
-            None => Err(EngineError::unexpected(path, "404")),
-        }
+        self.read_optional(path)?.ok_or_else(|| EngineError::unexpected(path, "404"))
     }
 
     /// Reads a resource; `None` if the engine does not have it.

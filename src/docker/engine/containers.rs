@@ -70,14 +70,7 @@ impl Engine {
         let listed: Vec<wire::Listed> = self.read(&path)?;
         let mut containers: Vec<Container> =
             listed.into_iter().filter(is_of_a_service).map(Container::from).collect();
-        containers.sort_by(|a, b| {
-            (&a.project, &a.compose_service, a.number, &a.name).cmp(&(
-                &b.project,
-                &b.compose_service,
-                b.number,
-                &b.name,
-            ))
-        });
+        containers.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         self.with_ports(containers)
     }
 
@@ -157,6 +150,10 @@ impl Engine {
         let path = format!("/containers/{}?{query}", escape(id.as_str()));
         self.change(Method::Delete, &path, Duration::ZERO)
     }
+}
+
+fn sort_key(container: &Container) -> impl Ord {
+    (&container.project, &container.compose_service, container.number, &container.name)
 }
 
 fn is_of_a_service(listed: &wire::Listed) -> bool {

@@ -21,7 +21,6 @@ impl From<Info> for types::Info {
         let named = raw.registry_config.index_configs.into_iter();
         types::Info {
             mirrors: raw.registry_config.mirrors,
-            server_version: raw.server_version,
             root_dir: raw.docker_root_dir,
             insecure_registries: types::InsecureRegistries {
                 named: named.map(|(name, config)| (name, config.secure)).collect(),
@@ -35,9 +34,6 @@ impl From<Info> for types::Info {
             cdi_devices: raw
                 .discovered_devices
                 .map(|all| all.into_iter().map(|device| device.id).collect()),
-            containerd_store: raw.driver_status.iter().any(|(key, value)| {
-                key == "driver-type" && value == "io.containerd.snapshotter.v1"
-            }),
         }
     }
 }
@@ -146,23 +142,21 @@ impl From<&str> for types::State {
 }
 
 impl Health {
-    fn known(self) -> Option<types::ContainerHealth> {
-        let status = match self.status.as_str() {
+    fn known(self) -> Option<types::HealthStatus> {
+        Some(match self.status.as_str() {
             "" | "none" => return None,
             "starting" => types::HealthStatus::Starting,
             "healthy" => types::HealthStatus::Healthy,
             "unhealthy" => types::HealthStatus::Unhealthy,
             other => types::HealthStatus::Unknown(other.to_owned()),
-        };
-        Some(types::ContainerHealth { status, failing_streak: self.failing_streak })
+        })
     }
 }
 
 impl Healthcheck {
     fn known(self) -> Option<types::Healthcheck> {
-        match self.test.first().map(String::as_str) {
-            None | Some("NONE") => return None,
-            Some(_) => {}
+        if self.test.first()? == "NONE" {
+            return None;
         }
         Some(types::Healthcheck {
             interval: duration_or_secs(self.interval, 30),
@@ -238,18 +232,12 @@ impl From<Network> for types::NetworkInspected {
 
 impl From<Image> for types::Image {
     fn from(raw: Image) -> types::Image {
-        let created = match &raw.created {
-            serde_json::Value::String(text) => time(text),
-            other => other.as_i64().and_then(seconds),
-        };
         types::Image {
             id: ImageId(raw.id),
             repo_tags: without_placeholders(raw.repo_tags),
             repo_digests: without_placeholders(raw.repo_digests),
-            created,
             size: raw.size,
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
-            os: Some(raw.os).filter(|text| !text.is_empty()),
             volumes: raw.config.volumes.into_keys().collect(),
             labels: raw.config.labels,
         }

@@ -94,12 +94,6 @@ impl EngineError {
         };
         way.to_owned()
     }
-
-    /// Returns true if the engine answered 404.
-    #[must_use]
-    pub fn is_not_found(&self) -> bool {
-        matches!(self, EngineError::Refused { status: 404, .. })
-    }
 }
 
 impl fmt::Display for EngineError {

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::client::parse_version;
 use super::events::{event, parse_events};
 use super::logs::unframed;
-use super::pull::{PullAbort, PullBounds, classify, follow};
+use super::pull::{PullAbort, classify, follow};
 use super::types::{Container, Image, Info, Inspected, NetworkInspected};
 use super::wire;
 use crate::docker::reference::Reference;
@@ -84,9 +84,9 @@ fn stream(input: &[u8]) -> Option<u64> {
     let events: Vec<_> = parse_events(input).filter_map(event).collect();
     let body = Box::new(Cursor::new(input.to_vec()));
     let lines = LineStream::new(Head::default(), body, Duration::ZERO);
-    let patience = PullBounds { stall: Duration::MAX, cancel: &Cancel::default() };
+    let cancel = Cancel::default();
     let mut steps = Vec::new();
-    let end = follow(lines, patience, &mut |progress| steps.push(progress.clone()));
+    let end = follow(lines, Duration::MAX, &cancel, &mut |progress| steps.push(progress.clone()));
     let image = Reference::parse("registry.example/web:1").unwrap();
     let end = match end {
         Ok(()) => "the end".to_owned(),

@@ -3,11 +3,10 @@
 
 use std::fmt;
 
-use serde::Deserialize;
-
 use super::client::{Engine, refusal};
 use super::error::EngineError;
 use super::types::{ContainerId, Environment};
+use super::wire::LogSource;
 use crate::sys::http::escape;
 
 /// The head of a frame: the stream, three zeros, the length in four bytes (Engine API, "Attach to a
@@ -33,53 +32,6 @@ impl fmt::Debug for LogTail {
     }
 }
 
-/// The fields of a container or image inspection that are needed to read the log.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct Inspection {
-    image: String,
-    config: Option<Config>,
-    host_config: Option<HostConfig>,
-    state: Option<State>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct Config {
-    tty: bool,
-    env: Option<Vec<String>>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct HostConfig {
-    log_config: Option<LogConfig>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct LogConfig {
-    r#type: String,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct State {
-    health: Option<Health>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct Health {
-    log: Option<Vec<Check>>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct Check {
-    output: String,
-}
-
 /// Reads the last `lines` of a container's log, and the last output of its health check. Returns
 /// `None` if the container is gone.
 ///
@@ -91,27 +43,22 @@ pub fn log_tail(
     lines: usize,
 ) -> Result<Option<LogTail>, EngineError> {
     let path = format!("/containers/{}", escape(id.as_str()));
-    let Some(inspection) = engine.read_optional::<Inspection>(&format!("{path}/json"))? else {
+    let Some(mut source) = engine.read_optional::<LogSource>(&format!("{path}/json"))? else {
         return Ok(None);
     };
-    let checks = inspection.state.and_then(|state| state.health?.log);
-    let check = checks.unwrap_or_default().pop().unwrap_or_default().output;
-    let config = inspection.config.unwrap_or_default();
-    let given = without_image_env(engine, config.env.unwrap_or_default(), &inspection.image)?;
+    let check = source.state.health.log.pop().unwrap_or_default().output;
+    let given = without_image_env(engine, source.config.env, &source.image)?;
     let mut tail = LogTail { check, given, ..LogTail::default() };
     let path = format!("{path}/logs?stdout=1&stderr=1&tail={lines}");
     let answer = engine.get(&path)?;
     match answer.head.status {
-        200 if config.tty => {
+        200 if source.config.tty => {
             tail.output = String::from_utf8_lossy(&answer.body).into_owned();
         }
         200 => tail.output = String::from_utf8_lossy(&unframed(&answer.body)).into_owned(),
         404 => return Ok(None),
         // "configured logging driver does not support reading" (moby `daemon/logs.go`).
-        500 | 501 => {
-            let driver = inspection.host_config.and_then(|host| host.log_config);
-            tail.unreadable_driver = Some(driver.unwrap_or_default().r#type);
-        }
+        500 | 501 => tail.unreadable_driver = Some(source.host_config.log_config.r#type),
         _ => return Err(refusal(&path, &answer)),
     }
     Ok(Some(tail))
@@ -125,10 +72,8 @@ fn without_image_env(
     image: &str,
 ) -> Result<Environment, EngineError> {
     if !env.is_empty() && !image.is_empty() {
-        let inspection =
-            engine.read_optional::<Inspection>(&format!("/images/{}/json", escape(image)))?;
-        let config = inspection.and_then(|inspection| inspection.config).unwrap_or_default();
-        let of_image = config.env.unwrap_or_default();
+        let path = format!("/images/{}/json", escape(image));
+        let of_image = engine.read_optional::<LogSource>(&path)?.unwrap_or_default().config.env;
         env.retain(|variable| !of_image.contains(variable));
     }
     Ok(Environment(env))

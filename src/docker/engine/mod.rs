@@ -20,9 +20,9 @@ pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, pr
 pub use logs::{LogTail, log_tail};
 pub use pull::{PullError, PullFailure, PullProgress, pull_image};
 pub use types::{
-    AddressPool, Container, ContainerHealth, ContainerId, ContainerMount, Environment,
-    HealthStatus, Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network,
-    NetworkInspected, Platform, RestartPolicy, State,
+    AddressPool, Container, ContainerId, ContainerMount, Environment, HealthStatus, Healthcheck,
+    Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected, Platform,
+    RestartPolicy, State,
 };
 
 #[cfg(test)]

@@ -89,15 +89,6 @@ impl fmt::Display for PullError {
 
 impl std::error::Error for PullError {}
 
-/// The conditions under which a pull is abandoned.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct PullBounds<'a> {
-    /// The longest time without progress.
-    pub(super) stall: Duration,
-    /// Ends the pull when set.
-    pub(super) cancel: &'a Cancel,
-}
-
 /// Pulls an image and calls `progress` at every step. If the pull is abandoned, the engine
 /// continues for a moment and keeps the layers it has.
 ///
@@ -111,8 +102,7 @@ pub fn pull_image(
     cancel: &Cancel,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullError> {
-    let bounds = PullBounds { stall, cancel };
-    pull_stream(engine, reference, auth, bounds, progress)
+    pull_stream(engine, reference, auth, stall, cancel, progress)
         .map_err(|failure| PullError { reference: reference.to_string(), failure })
 }
 
@@ -120,7 +110,8 @@ fn pull_stream(
     engine: &Engine,
     reference: &Named,
     auth: Option<&RegistryAuth>,
-    bounds: PullBounds<'_>,
+    stall: Duration,
+    cancel: &Cancel,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullFailure> {
     // Without a tag the engine would pull all tags there are.
@@ -129,20 +120,20 @@ fn pull_stream(
         escape(&reference.familiar_name()),
         escape(reference.target())
     );
-    let mut request = engine.request(Method::Post, &path, bounds.stall);
+    let mut request = engine.request(Method::Post, &path, stall);
     if let Some(auth) = auth {
         let value = auth.engine_header(reference.registry());
         request = request.header("X-Registry-Auth", value);
     }
     // A separate client, so that cancelling ends only this request.
-    let fail = |cause| http_failure(engine, cause, bounds.stall);
-    let lines = Client::unix(&engine.socket, bounds.cancel).open(&request).map_err(fail)?;
+    let fail = |cause| http_failure(engine, cause, stall);
+    let lines = Client::unix(&engine.socket, cancel).open(&request).map_err(fail)?;
     if !lines.head.ok() {
         let status = lines.head.status;
         let detail = wire::message_in(&lines.rest().map_err(fail)?);
         return Err(classify(&format!("{detail} (status {status})"), reference));
     }
-    follow(lines, bounds, progress).map_err(|end| match end {
+    follow(lines, stall, cancel, progress).map_err(|end| match end {
         PullAbort::Http(cause) => fail(cause),
         PullAbort::Reported(message) => classify(&message, reference),
         PullAbort::Failure(failure) => failure,
@@ -167,37 +158,35 @@ pub(super) enum PullAbort {
 
 pub(super) fn follow(
     mut lines: LineStream,
-    bounds: PullBounds<'_>,
+    stall: Duration,
+    cancel: &Cancel,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullAbort> {
     let clock = SystemClock::default();
     let mut layers = Layers::default();
     let mut moved_at = clock.monotonic();
     while let Some(text) = lines.next_line().map_err(PullAbort::Http)? {
-        if bounds.cancel.is_set() {
+        if cancel.is_set() {
             return Err(PullAbort::Failure(PullFailure::Cancelled));
         }
         let line: wire::PullLine = serde_json::from_slice(&text).map_err(|cause| {
             let error = EngineError::unexpected("/images/create", &cause.to_string());
             PullAbort::Failure(PullFailure::Engine(error))
         })?;
-        let detail = line.error_detail.as_ref().map(|detail| detail.message.as_str());
-        if let Some(message) = detail.filter(|m| !m.is_empty()).or(non_empty(&line.error)) {
+        let detail = line.error_detail.as_ref().map_or("", |detail| &detail.message);
+        let message = if detail.is_empty() { &line.error } else { detail };
+        if !message.is_empty() {
             return Err(PullAbort::Reported(message.to_owned()));
         }
         // The engine's countdown to its next attempt is not progress.
         if layers.note(&line) {
             moved_at = clock.monotonic();
             progress(&layers.sum());
-        } else if clock.monotonic().saturating_sub(moved_at) > bounds.stall {
-            return Err(PullAbort::Failure(PullFailure::Stalled(bounds.stall)));
+        } else if clock.monotonic().saturating_sub(moved_at) > stall {
+            return Err(PullAbort::Failure(PullFailure::Stalled(stall)));
         }
     }
     Ok(())
-}
-
-fn non_empty(text: &str) -> Option<&str> {
-    Some(text).filter(|text| !text.is_empty())
 }
 
 /// The state of each layer, by id.

@@ -193,16 +193,6 @@ impl Engine {
         Ok(self.read_optional::<Made>("/networks/bridge")?.map(|bridge| bridge.created))
     }
 
-    /// Returns true if a network has this name or id.
-    ///
-    /// # Errors
-    /// See [`EngineError`].
-    pub fn has_network(&self, name: &str) -> Result<bool, EngineError> {
-        let found: Option<wire::Network> =
-            self.read_optional(&format!("/networks/{}", escape(name)))?;
-        Ok(found.is_some_and(|network| network.name == name || network.id == name))
-    }
-
     /// Returns true if a volume has this name.
     ///
     /// # Errors
@@ -220,13 +210,8 @@ impl Engine {
         &self,
         name: &str,
     ) -> Result<Option<BTreeMap<String, String>>, EngineError> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Volume {
-            labels: Option<BTreeMap<String, String>>,
-        }
-        let found = self.read_optional::<Volume>(&format!("/volumes/{}", escape(name)))?;
-        Ok(found.map(|volume| volume.labels.unwrap_or_default()))
+        let found = self.read_optional::<wire::Volume>(&format!("/volumes/{}", escape(name)))?;
+        Ok(found.map(|volume| volume.labels))
     }
 
     /// Removes a network, by id. One with a running container in it stays.

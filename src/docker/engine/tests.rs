@@ -48,7 +48,7 @@ fn versions() {
         )
     {
         let (_dir, _, engine) = engine(offered, |_, _| {});
-        assert_eq!(engine.ok().as_ref().map(Engine::api_version), agreed, "{offered}");
+        assert_eq!(engine.ok().map(|engine| engine.version).as_deref(), agreed, "{offered}");
     }
     let (_dir, _, engine) = engine("1.40", |_, _| {});
     let old = engine.unwrap_err();
@@ -126,11 +126,7 @@ fn info() {
         "docker.io":{"Secure":true},"reg.lan:5000":{"Secure":false},"10.9.9.9:1":{"Secure":true}}}}"#,
     );
     let info = engine.info().unwrap();
-    assert_eq!(
-        (info.server_version.as_str(), info.root_dir.as_str()),
-        ("28.5.2", "/var/lib/docker")
-    );
-    assert!(info.containerd_store);
+    assert_eq!(info.root_dir, "/var/lib/docker");
     assert_eq!(info.platform, Platform::from_machine("linux", "aarch64"));
     for (registry, insecure) in [
         ("docker.io", false),
@@ -150,7 +146,7 @@ fn info() {
         assert_eq!(info.insecure_registries.contains(registry), insecure, "{registry}");
     }
     let (_dir, _, engine) = answering(r#"{"DriverStatus":null,"RegistryConfig":null}"#);
-    assert!(!engine.info().unwrap().containerd_store);
+    assert!(engine.info().unwrap().mirrors.is_empty());
 }
 
 #[test]
@@ -236,8 +232,7 @@ fn inspection() {
     assert_eq!(it.restart_count, 3);
     assert_eq!(it.started_at.unwrap().timestamp(), 1_795_168_800);
     assert_eq!(it.finished_at, None);
-    let health = it.health.unwrap();
-    assert_eq!((health.status, health.failing_streak), (HealthStatus::Unhealthy, 4));
+    assert_eq!(it.health, Some(HealthStatus::Unhealthy));
     let check = it.healthcheck.unwrap();
     assert_eq!((check.interval.as_secs(), check.timeout.as_secs(), check.retries), (5, 30, 3));
     assert_eq!(it.restart_policy, RestartPolicy::OnFailure(5));
@@ -287,5 +282,5 @@ fn changes() {
     );
     let gone = ContainerId("gone".to_owned());
     assert_eq!(engine.inspect(&gone).unwrap().map(|it| it.name), None);
-    assert!(engine.start(&gone).unwrap_err().is_not_found());
+    assert!(matches!(engine.start(&gone), Err(super::EngineError::Refused { status: 404, .. })));
 }

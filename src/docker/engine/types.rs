@@ -16,15 +16,13 @@ mod health;
 mod id;
 mod network;
 
-pub use health::{ContainerHealth, HealthStatus, Healthcheck};
+pub use health::{HealthStatus, Healthcheck};
 pub use id::{ContainerId, ImageId};
 pub use network::{AddressPool, Network, NetworkInspected};
 
 /// The engine and its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
-    /// As in `28.5.2`.
-    pub server_version: String,
     /// The folder that holds images and volumes.
     pub root_dir: String,
     /// The registries that need no trusted certificate.
@@ -43,9 +41,6 @@ pub struct Info {
     pub has_cdi: bool,
     /// The names of the CDI devices, if the engine reports them (API 1.50).
     pub cdi_devices: Option<BTreeSet<String>>,
-    /// True if images are stored in containerd. An image id is then the digest of a manifest or
-    /// index.
-    pub containerd_store: bool,
 }
 
 /// The registries that the engine is configured to trust without a certificate.
@@ -257,7 +252,7 @@ pub struct Inspected {
     /// Starts by the restart policy since the container was made or started by hand.
     pub restart_count: u64,
     /// The state of its health check, if it has one.
-    pub health: Option<ContainerHealth>,
+    pub health: Option<HealthStatus>,
     /// The settings of its health check, if it has one.
     pub healthcheck: Option<Healthcheck>,
     /// The restart policy.
@@ -296,16 +291,10 @@ impl Inspected {
         self.state == State::Exited && self.exit_code == 0
     }
 
-    /// The status of the health check, if the container has one.
-    #[must_use]
-    pub fn health_status(&self) -> Option<&HealthStatus> {
-        self.health.as_ref().map(|health| &health.status)
-    }
-
     /// Returns true if the container has a health check that fails.
     #[must_use]
     pub fn is_unhealthy(&self) -> bool {
-        self.health_status() == Some(&HealthStatus::Unhealthy)
+        self.health == Some(HealthStatus::Unhealthy)
     }
 }
 
@@ -344,14 +333,10 @@ pub struct Image {
     /// Its names with registry digests, as in `nginx@sha256:…`. Empty for an image that was built
     /// here, except with the containerd store.
     pub repo_digests: Vec<String>,
-    /// The time of the build.
-    pub created: Option<DateTime<Utc>>,
     /// Bytes on disk.
     pub size: u64,
     /// The processor. Set by an inspection, not by a listing.
     pub architecture: Option<String>,
-    /// The operating system. Set by an inspection, not by a listing.
-    pub os: Option<String>,
     /// Paths that get an anonymous volume unless something is mounted there. Set by an inspection,
     /// not by a listing.
     pub volumes: BTreeSet<String>,

@@ -22,14 +22,12 @@ macro_rules! wire {
 }
 
 wire!(Info {
-    server_version: String,
     docker_root_dir: String,
     registry_config: RegistryConfig,
     #[serde(rename = "OSType")]
     os_type: String,
     architecture: String,
     name: String,
-    driver_status: Vec<(String, String)>,
     swarm: Swarm,
     runtimes: BTreeMap<String, serde::de::IgnoredAny>,
     #[serde(rename = "CDISpecDirs")]
@@ -148,7 +146,7 @@ wire!(State {
     health: Option<Health>,
 });
 
-wire!(Health { status: String, failing_streak: u64 });
+wire!(Health { status: String });
 
 wire!(Config {
     image: String,
@@ -187,23 +185,29 @@ wire!(
 
 wire!(RestartPolicy { name: String, maximum_retry_count: u64 });
 
+wire!(
+    /// The fields of a container or image inspection that are needed to read a log.
+    LogSource { image: String, config: Process, host_config: Logging, state: CheckState }
+);
+wire!(Process { tty: bool, env: Vec<String> });
+wire!(Logging { log_config: LogConfig });
+wire!(LogConfig { r#type: String });
+wire!(CheckState { health: CheckLog });
+wire!(CheckLog { log: Vec<Check> });
+wire!(Check { output: String });
+
 wire!(Manifests { manifests: Vec<Manifest>, });
 
 wire!(Manifest { descriptor: Descriptor, available: bool });
 
-wire!(
-    /// `Created` is seconds since 1970 in a list and RFC 3339 in an inspection.
-    Image {
-        id: String,
-        repo_tags: Vec<String>,
-        repo_digests: Vec<String>,
-        created: serde_json::Value,
-        size: u64,
-        architecture: String,
-        os: String,
-        config: ImageConfig,
-    }
-);
+wire!(Image {
+    id: String,
+    repo_tags: Vec<String>,
+    repo_digests: Vec<String>,
+    size: u64,
+    architecture: String,
+    config: ImageConfig,
+});
 
 wire!(ImageConfig {
     volumes: BTreeMap<String, serde::de::IgnoredAny>,
@@ -232,6 +236,8 @@ wire!(Pool {
 });
 
 wire!(Attached { name: String });
+
+wire!(Volume { labels: BTreeMap<String, String> });
 
 /// One line of a pull's stream.
 #[derive(Debug, Default, Deserialize)]

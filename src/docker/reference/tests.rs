@@ -36,14 +36,14 @@ fn names_are_read_as_docker_reads_them() {
             (registry, repository, target, listed),
             "{text}"
         );
-        assert!(reference.is_moving() && !reference.is_image_id(), "{text}");
+        assert!(reference.is_moving() && reference.named().is_some(), "{text}");
 
         let pinned = Reference::parse(&format!("{text}{at}")).unwrap();
         let named = pinned.named().unwrap();
         assert_eq!(named.repository(), repository, "{text}");
         assert_eq!(named.target(), &at[1..], "{text}");
         assert_eq!(named.listed(), format!("{}{at}", named.familiar_name()));
-        assert!(!pinned.is_moving() && !pinned.is_image_id(), "{text}");
+        assert!(!pinned.is_moving() && pinned.named().is_some(), "{text}");
         let again = Reference::parse(&pinned.to_string()).unwrap();
         assert_eq!(again, pinned, "what is shown reads back");
     }
@@ -53,7 +53,7 @@ fn names_are_read_as_docker_reads_them() {
 fn ids_name_no_registry() {
     for text in [HEX.to_owned(), format!("sha256:{HEX}")] {
         let reference = Reference::parse(&text).unwrap();
-        assert!(reference.is_image_id() && !reference.is_moving());
+        assert!(reference.named().is_none() && !reference.is_moving());
         assert_eq!(reference.named(), None);
         assert_eq!(reference.to_string(), format!("sha256:{HEX}"));
     }

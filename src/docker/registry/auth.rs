@@ -22,15 +22,9 @@ const TOKEN_SERVERS: &[(&str, &str)] =
 /// The value of an `Authorization` header. Never shown.
 #[derive(Clone)]
 pub(super) struct Authorization {
-    header: String,
+    pub(super) header: String,
     /// True if the token was issued anonymously although credentials exist. The engine sends them.
     pub(super) anonymous: bool,
-}
-
-impl Authorization {
-    pub(super) fn header(&self) -> &str {
-        &self.header
-    }
 }
 
 impl fmt::Debug for Authorization {
@@ -61,11 +55,8 @@ pub(super) fn authorize(
         Some(Challenge::Basic)
             if site.scheme == Some(Scheme::Http) && !routes.is_insecure(site) =>
         {
-            Err(RegistryError::denied(
-                name,
-                &format!("{registry} wants a password, which is not sent without encryption"),
-            )
-            .uncertain())
+            let why = format!("{registry} wants a password, which is not sent without encryption");
+            Err(RegistryError::denied(name, &why).uncertain())
         }
         Some(Challenge::Basic) => match credentials.as_ref().and_then(RegistryAuth::basic) {
             Some(header) => Ok(Authorization { header, anonymous: false }),
@@ -175,23 +166,18 @@ impl TokenServer {
         let answer = self.endpoint.send(routes, &self.site, request)?;
         match answer.head.status {
             400 | 401 | 403 | 404 if have_credentials && !self.own => {
-                return Err(RegistryError::denied(
-                    name,
-                    &format!(
-                        "its token server {server} may belong to a third party, so the \
-                         credentials for {} were not sent there; if it is yours, give {server} \
-                         the same entry in docker's config.json",
-                        self.endpoint.name,
-                        server = self.site.authority
-                    ),
-                )
-                .uncertain());
+                let why = format!(
+                    "its token server {server} may belong to a third party, so the credentials \
+                     for {} were not sent there; if it is yours, give {server} the same entry in \
+                     docker's config.json",
+                    self.endpoint.name,
+                    server = self.site.authority
+                );
+                return Err(RegistryError::denied(name, &why).uncertain());
             }
             400 | 401 | 403 | 404 => {
-                return Err(RegistryError::denied(
-                    name,
-                    "the registry's token server refuses us; `docker login` again",
-                ));
+                let why = "the registry's token server refuses us; `docker login` again";
+                return Err(RegistryError::denied(name, why));
             }
             _ => check(name, &self.endpoint.name, &answer.head)?,
         }

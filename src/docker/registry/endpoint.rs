@@ -50,7 +50,6 @@ fn mirror(url: &str) -> Option<Endpoint> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::net::TcpListener;
     use std::path::PathBuf;
     use std::sync::Arc;
@@ -61,7 +60,6 @@ mod tests {
     use super::endpoints;
     use crate::docker::digest::Digest;
     use crate::docker::engine::InsecureRegistries;
-    use crate::sys::http::Cidr;
     use crate::sys::http::fake::{self, answer};
 
     #[test]
@@ -88,7 +86,7 @@ mod tests {
     /// A client of an engine with these mirrors.
     fn client_with_mirrors(mirrors: &[String], timeout: Duration) -> RegistryClient {
         let config = RegistryConfig {
-            insecure: InsecureRegistries::new(BTreeMap::new(), Vec::<Cidr>::new()),
+            insecure: InsecureRegistries::default(),
             certs_dir: PathBuf::from("/nonexistent"),
             system_roots: PathBuf::from("/nonexistent"),
             timeout,

@@ -68,13 +68,11 @@ impl RegistryError {
     }
 
     /// Marks a denial as one that may not apply to the engine.
-    pub(super) fn uncertain(self) -> RegistryError {
-        match self {
-            RegistryError::Denied { image, why, .. } => {
-                RegistryError::Denied { image, why, certain: false }
-            }
-            other => other,
+    pub(super) fn uncertain(mut self) -> RegistryError {
+        if let RegistryError::Denied { certain, .. } = &mut self {
+            *certain = false;
         }
+        self
     }
 
     pub(super) fn unreachable(registry: &str, cause: &HttpError) -> RegistryError {

@@ -2,14 +2,15 @@
 //! layers, and uses a HEAD request where that is enough.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::docker::credentials::Credentials;
 use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
 use crate::docker::reference::Named;
-use crate::sys::http::{Method, Response};
+use crate::sys::http::{Method, Request, Response};
+use crate::sys::mutex::locked;
 
 mod auth;
 mod challenge;
@@ -26,7 +27,7 @@ pub use route::RegistryConfig;
 use auth::Authorization;
 use endpoint::{Endpoint, endpoints};
 use manifest::{ACCEPTED, ImageManifest, Manifest};
-use route::{Routes, Site};
+use route::Routes;
 
 /// The folder in which docker keeps the certificates of private registries.
 pub const CERTS_DIR: &str = "/etc/docker/certs.d";
@@ -119,21 +120,13 @@ impl RegistryClient {
         }
     }
 
-    /// Bytes a pull of everything would download: the compressed layers and the image's
-    /// configuration. Counts as a pull on docker.io.
+    /// Returns the bytes that a pull would download: the configuration and the compressed layers,
+    /// without those of the local images `here`. A local image that the registry no longer knows is
+    /// ignored. Counts as a pull on docker.io.
     ///
     /// # Errors
     /// See [`RegistryError`]; also an image that is not made for this platform.
-    pub fn pull_size(&self, name: &Named, platform: &Platform) -> Result<u64, RegistryError> {
-        Ok(self.image(name, platform)?.bytes_beside(&[]))
-    }
-
-    /// Like [`RegistryClient::pull_size`], without the layers of the local images `here`. A local
-    /// image that the registry no longer knows is ignored.
-    ///
-    /// # Errors
-    /// As [`RegistryClient::pull_size`].
-    pub fn pull_size_beside(
+    pub fn pull_size(
         &self,
         name: &Named,
         platform: &Platform,
@@ -230,17 +223,16 @@ impl RegistryClient {
         name: &Named,
         endpoint: &Endpoint,
     ) -> Result<Response, RegistryError> {
-        let site = &endpoint.site;
         let path =
             format!("{}/v2/{}/manifests/{}", endpoint.prefix, name.repository(), name.target());
         let key = (endpoint.name.clone(), name.repository().to_owned());
         let known = locked(&self.tokens).get(&key).cloned();
-        let first = self.ask(method, endpoint, site, &path, known.as_ref())?;
+        let first = self.ask(method, endpoint, &path, known.as_ref())?;
         let (answer, authorization) = match first.head.status {
             401 => {
                 let authorization =
                     auth::authorize(&self.routes, &*self.credentials, name, endpoint, &first.head)?;
-                let second = self.ask(method, endpoint, site, &path, Some(&authorization))?;
+                let second = self.ask(method, endpoint, &path, Some(&authorization))?;
                 if second.head.ok() {
                     locked(&self.tokens).insert(key, authorization.clone());
                 }
@@ -260,7 +252,6 @@ impl RegistryClient {
         &self,
         method: Method,
         endpoint: &Endpoint,
-        site: &Site,
         path: &str,
         authorization: Option<&Authorization>,
     ) -> Result<Response, RegistryError> {
@@ -270,25 +261,20 @@ impl RegistryClient {
         }
         let bare = request.clone();
         if let Some(authorization) = authorization {
-            request = request.header("Authorization", authorization.header());
+            request = request.header("Authorization", &authorization.header);
         }
-        let mut answer = endpoint.send(&self.routes, site, &request)?;
+        let mut answer = endpoint.send(&self.routes, &endpoint.site, &request)?;
         for _ in 0..REDIRECTS_MAX {
             let Some(target) = route::redirect_target(&answer.head) else { break };
             // A redirect never carries credentials, and never leads to plain http.
-            let mut onward = bare.clone();
-            onward.url = target;
+            let onward = Request { url: target, ..bare.clone() };
             answer = self
                 .routes
-                .send_verified(site, &onward)
+                .send_verified(&endpoint.site, &onward)
                 .map_err(|cause| RegistryError::unreachable(&endpoint.name, &cause))?;
         }
         Ok(answer)
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
     use std::path::PathBuf;
@@ -84,7 +83,7 @@ mod tests {
         let (other, reached) = registry(None);
         let (first, _) = registry(Some(&other));
         let config = RegistryConfig {
-            insecure: InsecureRegistries::new(BTreeMap::new(), Vec::new()),
+            insecure: InsecureRegistries::default(),
             certs_dir: PathBuf::from("/nonexistent"),
             system_roots: PathBuf::from(AUTHORITY),
             timeout: Duration::from_secs(30),

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::docker::engine::InsecureRegistries;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::read_bounded;
 use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, TlsTrust, Via};
+use crate::sys::mutex::locked;
 use crate::sys::trust::{self, Owners};
 
 /// No bundle of certificate authorities comes near this.
@@ -45,15 +46,6 @@ pub(super) struct Site {
 pub(super) enum Scheme {
     Http,
     Https,
-}
-
-impl Scheme {
-    fn prefix(self) -> &'static str {
-        match self {
-            Scheme::Http => "http://",
-            Scheme::Https => "https://",
-        }
-    }
 }
 
 impl Site {
@@ -97,10 +89,7 @@ pub(super) fn redirect_target(head: &Head) -> Option<String> {
         _ => return None,
     }
     let (site, path) = split_url(head.header("location")?)?;
-    match site.scheme {
-        Some(Scheme::Https) => Some(format!("https://{}{path}", site.authority)),
-        _ => None,
-    }
+    (site.scheme == Some(Scheme::Https)).then(|| format!("https://{}{path}", site.authority))
 }
 
 /// The requirement on a site's certificate.
@@ -163,41 +152,32 @@ impl Routes {
         let insecure = verification == Verification::Waived;
         // An unverified route must not be reused where verification is required.
         let key = format!("{verification:?} {:?} {}", site.scheme, site.authority);
-        let known = self.known().get(&key).cloned();
+        let known = locked(&self.known).get(&key).cloned();
         if let Some(route) = known {
             return route.send(site, request);
         }
         let mut failure = HttpError::Tls("no connection to it is permitted".to_owned());
         let clock = SystemClock::default();
         let began = clock.monotonic();
-        let mut ways = self.ways(site, verification).into_iter().peekable();
-        while let Some(way) = ways.next() {
-            let (scheme, trust) = match way {
-                Ok(way) => way,
-                Err(cause) => {
-                    failure = cause;
-                    continue;
-                }
-            };
+        let mut ways = self.ways(site, verification)?.into_iter().peekable();
+        while let Some((scheme, trust)) = ways.next() {
             let route = Route { scheme, client: Client::tcp(&trust, Via::Environment)? };
             // All routes share the request's time. One that may hang leaves a third for the next.
             let left = request.timeout.saturating_sub(clock.monotonic().saturating_sub(began));
             let others = insecure && ways.peek().is_some();
             let timeout = if others { left * 2 / 3 } else { left };
-            let sent = route.send(site, &Request { timeout, ..request.clone() });
-            match sent.map_err(|cause| whole(cause, request.timeout)) {
+            match route.send(site, &Request { timeout, ..request.clone() }) {
                 Ok(answer) => {
-                    self.known().insert(key, route);
+                    locked(&self.known).insert(key, route);
                     return Ok(answer);
                 }
-                Err(cause) => {
-                    let untrusted = matches!(cause, HttpError::Tls(_));
-                    failure = cause;
-                    // A dead host is as dead the second time, unless the other way is another port.
-                    if !untrusted && !insecure {
-                        break;
-                    }
-                }
+                // The error names the limit of the whole request, not this route's share.
+                Err(HttpError::Timeout(_)) => failure = HttpError::Timeout(request.timeout),
+                Err(cause) => failure = cause,
+            }
+            // A dead host is as dead the second time, unless the other way is another port.
+            if !matches!(failure, HttpError::Tls(_)) && !insecure {
+                break;
             }
         }
         Err(failure)
@@ -214,8 +194,7 @@ impl Routes {
         let Some((site, path)) = split_url(&request.url) else {
             return Err(HttpError::Protocol("not a URL".to_owned()));
         };
-        let mut below = request.clone();
-        below.url = path;
+        let below = Request { url: path, ..request.clone() };
         if site.authority.eq_ignore_ascii_case(&from.authority) {
             return self.send(&site, &below);
         }
@@ -233,35 +212,28 @@ impl Routes {
         &self,
         site: &Site,
         verification: Verification,
-    ) -> Vec<Result<(Scheme, TlsTrust), HttpError>> {
+    ) -> Result<Vec<(Scheme, TlsTrust)>, HttpError> {
         let mut ways = Vec::new();
         if site.scheme == Some(Scheme::Http) && self.mirrors.contains(site) {
             // The engine is configured to use plain http for this mirror.
-            ways.push(Ok((Scheme::Http, TlsTrust::Public)));
+            ways.push((Scheme::Http, TlsTrust::Public));
         } else if verification == Verification::Waived {
-            ways.push(Ok((Scheme::Https, TlsTrust::Anyone)));
-            ways.push(Ok((Scheme::Http, TlsTrust::Public)));
+            ways.push((Scheme::Https, TlsTrust::Anyone));
+            ways.push((Scheme::Http, TlsTrust::Public));
         } else {
-            let own = self.own_certificates(&site.authority);
+            let mut files = self.own_certificates(&site.authority)?;
             let system = read_bounded(&self.config.system_roots, CERTIFICATES_BYTES_MAX).ok();
-            match own {
-                Ok(files) if files.is_empty() => {
-                    ways.push(Ok((Scheme::Https, TlsTrust::Public)));
-                    ways.extend(system.map(|file| Ok((Scheme::Https, TlsTrust::Only(vec![file])))));
-                }
-                Ok(mut files) => {
-                    files.extend(system);
-                    ways.push(Ok((Scheme::Https, TlsTrust::Only(files))));
-                    ways.push(Ok((Scheme::Https, TlsTrust::Public)));
-                }
-                Err(cause) => ways.push(Err(cause)),
+            if files.is_empty() {
+                ways.push((Scheme::Https, TlsTrust::Public));
+                ways.extend(system.map(|file| (Scheme::Https, TlsTrust::Only(vec![file]))));
+            } else {
+                files.extend(system);
+                ways.push((Scheme::Https, TlsTrust::Only(files)));
+                ways.push((Scheme::Https, TlsTrust::Public));
             }
         }
-        ways.retain(|way| match (way, site.scheme) {
-            (Ok((offered, _)), Some(wanted)) => *offered == wanted,
-            (Ok(_), None) | (Err(_), _) => true,
-        });
-        ways
+        ways.retain(|(offered, _)| site.scheme.is_none_or(|wanted| *offered == wanted));
+        Ok(ways)
     }
 
     /// The certificate authorities that docker keeps for this registry.
@@ -279,15 +251,6 @@ impl Routes {
         }
         Ok(files)
     }
-
-    fn known(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Route>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Makes a timeout name the limit of the whole request instead of one route's share.
-fn whole(cause: HttpError, timeout: Duration) -> HttpError {
-    if let HttpError::Timeout(_) = cause { HttpError::Timeout(timeout) } else { cause }
 }
 
 fn unreadable(path: &Path, cause: &std::io::Error) -> HttpError {
@@ -296,9 +259,11 @@ fn unreadable(path: &Path, cause: &std::io::Error) -> HttpError {
 
 impl Route {
     fn send(&self, site: &Site, request: &Request) -> Result<Response, HttpError> {
-        let mut whole = request.clone();
-        whole.url = format!("{}{}{}", self.scheme.prefix(), site.authority, request.url);
-        self.client.send(&whole)
+        let url = match self.scheme {
+            Scheme::Http => format!("http://{}{}", site.authority, request.url),
+            Scheme::Https => format!("https://{}{}", site.authority, request.url),
+        };
+        self.client.send(&Request { url, ..request.clone() })
     }
 }
 
@@ -315,8 +280,8 @@ mod tests {
             ["localhost.example", "127.0.0.1.example:5000", "a.localhost", "127.1", "0.0.0.0"]
         {
             let site = Site::new(name);
-            let ways = routes.ways(&site, routes.verification_for(&site));
-            assert!(matches!(ways.as_slice(), [Ok((Scheme::Https, TlsTrust::Public))]), "{name}");
+            let ways = routes.ways(&site, routes.verification_for(&site)).unwrap();
+            assert!(matches!(ways.as_slice(), [(Scheme::Https, TlsTrust::Public)]), "{name}");
         }
     }
 }

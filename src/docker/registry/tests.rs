@@ -1,6 +1,5 @@
 //! Registries as scripted servers on loopback: digests, tokens, refusals, and who is shown what.
 
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -14,7 +13,6 @@ use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::digest::Digest;
 use crate::docker::engine::{InsecureRegistries, Platform};
 use crate::docker::reference::{Named, Reference};
-use crate::sys::http::Cidr;
 use crate::sys::http::fake::{self, Asked, Log, answer};
 
 pub(super) const PASSWORD: &str = "hunter2";
@@ -44,7 +42,7 @@ pub(super) fn client(wallet: Wallet) -> RegistryClient {
 
 pub(super) fn client_with(credentials: impl Credentials + 'static) -> RegistryClient {
     let config = RegistryConfig {
-        insecure: InsecureRegistries::new(BTreeMap::new(), Vec::<Cidr>::new()),
+        insecure: InsecureRegistries::default(),
         certs_dir: PathBuf::from("/nonexistent"),
         system_roots: PathBuf::from("/nonexistent"),
         timeout: Duration::from_secs(5),
@@ -305,7 +303,7 @@ fn sizes_through_an_index() {
     });
     let client = client(Wallet(None));
     let name = name(&format!("127.0.0.1:{port}/a:t"));
-    let size = |machine| client.pull_size(&name, &Platform::from_machine("linux", machine));
+    let size = |machine| client.pull_size(&name, &Platform::from_machine("linux", machine), &[]);
     assert_eq!(size("x86_64").unwrap(), 107);
     assert_eq!(log.lines().len(), 2);
     assert!(size("s390x").unwrap_err().to_string().contains("does not match the digest"));
@@ -324,7 +322,7 @@ fn answers_beyond_all_measure_are_errors() {
         let (port, _) = fake::tcp(move |_, out| answer(out, 200, &[], &body));
         let image = name(&format!("127.0.0.1:{port}/a:t"));
         let found =
-            client(Wallet(None)).pull_size(&image, &Platform::from_machine("linux", "x86_64"));
+            client(Wallet(None)).pull_size(&image, &Platform::from_machine("linux", "x86_64"), &[]);
         assert!(matches!(found, Err(RegistryError::Unexpected { .. })), "{start}: {found:?}");
     }
 }

@@ -2,7 +2,7 @@
 //! plan. Anybody who can push chooses the URLs, so git accepts none that points to a local path.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use super::connected::{self, StoreLink};
 use super::gitmodules::place_of;
@@ -14,6 +14,7 @@ use crate::git::remote_url::check_url;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
+use crate::sys::mutex::locked;
 
 /// The repository that names a submodule.
 #[derive(Debug)]
@@ -101,7 +102,7 @@ fn fetch_into(
 ) -> Result<Result<(), Done>, Problem> {
     // Several services may miss the same commit at once.
     static FETCHING: Mutex<()> = Mutex::new(());
-    let _turn = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = locked(&FETCHING);
     let module = connected::open_store(git, store);
     if module.commit(id)?.is_some() {
         return Ok(Ok(()));

@@ -3,13 +3,14 @@
 //! only once.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::config::Config;
 use crate::docker::digest::Digest;
 use crate::problem::Problem;
 use crate::state::Silences;
+use crate::sys::mutex::locked;
 
 /// The age at which a digest is dropped, because no stack seems to use its tag any more.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -22,13 +23,12 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 pub struct ProcessCache {
     last: Mutex<Option<LastFetch>>,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
-    answers: Mutex<Vec<CachedDigest>>,
+    answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,
 }
 
 #[derive(Debug)]
 struct CachedDigest {
-    image: String,
     digest: Digest,
     /// The id of the image that had the tag on this host then.
     here: Option<String>,
@@ -74,8 +74,7 @@ impl ProcessCache {
         every: Duration,
     ) -> Option<Digest> {
         let answers = locked(&self.answers);
-        let mut of_image = answers.iter().filter(|answer| answer.image == image);
-        let answer = of_image.find(|answer| answer.here.as_deref() == here)?;
+        let answer = answers.get(image).filter(|answer| answer.here.as_deref() == here)?;
         (now.saturating_sub(answer.asked) < every).then(|| answer.digest.clone())
     }
 
@@ -83,18 +82,16 @@ impl ProcessCache {
     pub fn store_digest(&self, image: String, here: Option<&str>, now: Duration, digest: Digest) {
         let mut answers = locked(&self.answers);
         // A slow answer must not replace a newer one from another run.
-        if answers.iter().any(|known| known.image == image && known.asked > now) {
+        if answers.get(&image).is_some_and(|known| known.asked > now) {
             return;
         }
-        answers.retain(|known| {
-            known.image != image && now.saturating_sub(known.asked) < ANSWER_AGE_MAX
-        });
-        answers.push(CachedDigest { image, digest, here: here.map(str::to_owned), asked: now });
+        answers.retain(|_, known| now.saturating_sub(known.asked) < ANSWER_AGE_MAX);
+        answers.insert(image, CachedDigest { digest, here: here.map(str::to_owned), asked: now });
     }
 
     /// Drops the digest of a tag that was pulled, since it may belong to an older image.
     pub fn forget_digest(&self, image: &str) {
-        locked(&self.answers).retain(|known| known.image != image);
+        locked(&self.answers).remove(image);
     }
 
     /// Gives access to the list of registries that timed out.
@@ -115,10 +112,6 @@ impl ProcessCache {
         let lasting = rate_limits.iter().filter(|(_, rest)| now < rest.until);
         lasting.map(|(registry, rest)| (registry.clone(), rest.wanted)).collect()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Identifies a fetch by working tree, remote and branch.

@@ -56,8 +56,9 @@ impl Clients<'_> {
 
     /// Forgets the digest of a tag that was pulled. One from the process cache may be much older.
     pub fn note_pull(&self, image: &str) {
-        let named = Reference::parse(image).ok().and_then(|image| image.named().cloned());
-        if let (Some(named), Some((shared, _))) = (named, &self.shared) {
+        if let (Ok(Reference::Named(named)), Some((shared, _))) =
+            (Reference::parse(image), &self.shared)
+        {
             shared.forget_digest(&named.to_string());
             self.digests.borrow_mut().remove(&named);
         }
@@ -156,7 +157,7 @@ impl Clients<'_> {
         }
         let reference = Reference::parse(image).ok()?;
         let platform = &self.info()?.platform;
-        let size = self.registry().pull_size(reference.named()?, platform);
+        let size = self.registry().pull_size(reference.named()?, platform, &[]);
         let bytes = size.as_ref().ok().copied();
         self.sizes.borrow_mut().insert(image.to_owned(), size);
         bytes
@@ -169,7 +170,7 @@ impl Clients<'_> {
         let platform = &self.info()?.platform;
         let mut here = self.engine().ok()?.digests_of(reference.named()?).ok()?;
         here.truncate(NEIGHBOURS_MAX);
-        self.registry().pull_size_beside(reference.named()?, platform, &here).ok()
+        self.registry().pull_size(reference.named()?, platform, &here).ok()
     }
 
     fn registry(&self) -> &RegistryClient {

@@ -224,10 +224,8 @@ mod tests {
                 id: ImageId("me".to_owned()),
                 repo_tags: set(tags).into_iter().collect(),
                 repo_digests: Vec::new(),
-                created: None,
                 size: 0,
                 architecture: None,
-                os: None,
                 volumes: BTreeSet::new(),
                 labels: BTreeMap::new(),
             };

@@ -127,7 +127,7 @@ impl<'a> QuorumGate<'a> {
                 State::Running => engine.inspect(&container.id)?.and_then(|seen| seen.health),
                 _ => None,
             };
-            let works = match (&container.state, health.map(|health| health.status)) {
+            let works = match (&container.state, health) {
                 (State::Running, _) if is_cut_off(container, observation) => {
                     Works::No("cut off from its network".to_owned())
                 }

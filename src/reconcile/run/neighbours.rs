@@ -121,7 +121,7 @@ impl Neighbours<'_> {
         let ended_since = inspected.finished_at.is_some_and(|at| at > self.changed);
         let is_new =
             container.is_young() && inspected.started_at.is_some_and(|at| at > self.changed);
-        let health = inspected.health_status();
+        let health = inspected.health.as_ref();
         Ok(match (&inspected.state, relation) {
             (_, Relation::Dependent) => false,
             (State::Paused, _) => true,

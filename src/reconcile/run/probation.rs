@@ -107,7 +107,7 @@ fn symptom(
     ran_before: bool,
     now: DateTime<Utc>,
 ) -> Option<(Cause, String)> {
-    let health = inspected.health_status();
+    let health = inspected.health.as_ref();
     let is_stable = inspected.state == State::Running
         && inspected.started_at.is_some_and(|started| started <= now - SETTLING);
     match (&inspected.state, health) {

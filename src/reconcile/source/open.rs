@@ -1,6 +1,6 @@
 //! Opens the repository with its credentials, and clones it if it is missing. Chooses no commit.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use super::validate::clone_check;
@@ -8,6 +8,7 @@ use crate::config::Config;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
+use crate::sys::mutex::locked;
 
 /// Opens the working tree with the configured credentials. If these are missing or accessible to
 /// other users, only requests to the remote fail.
@@ -48,7 +49,7 @@ pub fn open_or_clone<'a>(
     // If several runs start on a fresh host, one clones and the others wait for it.
     static CLONING: Mutex<()> = Mutex::new(());
     let repo = &config.repo;
-    let _guard = repo.url.as_ref().map(|_| CLONING.lock().unwrap_or_else(PoisonError::into_inner));
+    let _guard = repo.url.as_ref().map(|_| locked(&CLONING));
     match (open(clients, config, deadline), &repo.url) {
         (Err(problem), Some(url)) if is_missing(&problem) => {
             log::info!("cloning {} into {}", redact(url), repo.dir.display());

@@ -2,16 +2,7 @@
 
 use std::time::Duration;
 
-/// The state of a health check. Its output is left out, because it may hold secrets.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ContainerHealth {
-    /// The verdict.
-    pub status: HealthStatus,
-    /// Failures in a row.
-    pub failing_streak: u64,
-}
-
-/// The verdict of a health check.
+/// The verdict of a health check. Its output is left out, because it may hold secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealthStatus {
     /// Not yet known.
