@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, Reason, last_good};
+use renew::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, last_good};
 
 const FILE: &str = "/srv/app/renew.json";
 
@@ -67,14 +67,8 @@ fn the_smallest_file_has_every_default() {
     assert!(web.runs_on(&[]) && web.runs_on(&["any".to_owned()]));
     let policy = web.for_compose_service("x");
     assert_eq!(policy.mode, Mode::Apply);
-    for (reason, expected) in [
-        (Reason::Image, true),
-        (Reason::Config, true),
-        (Reason::Files, true),
-        (Reason::Unhealthy, false),
-    ] {
-        assert_eq!(policy.recreate_on.contains(reason), expected, "{reason:?}");
-    }
+    let on = policy.planner.recreate_on;
+    assert_eq!((on.image, on.config, on.files, on.unhealthy), (true, true, true, false));
     assert_eq!(web.verify.timeout, Duration::from_secs(120));
     assert_eq!(web.timeouts.pull, Duration::from_secs(900));
     assert_eq!((web.keep_releases, web.prune_images, web.remove_orphans), (2, true, false));
@@ -445,8 +439,8 @@ fn defaults_lie_under_every_service() {
     assert!(a.runs_on(&["web7".to_owned()]) && !a.runs_on(&["db1".to_owned()]));
     assert!(b.runs_on(&["x".to_owned(), "db1".to_owned()]) && !b.runs_on(&["web7".to_owned()]));
     let db = a.for_compose_service("db");
-    assert_eq!((db.mode, db.files_action), (Mode::Observe, FilesAction::Signal("HUP".to_owned())));
-    assert_eq!(a.for_compose_service("web").files_action, FilesAction::Recreate);
+    assert_eq!((db.mode, db.planner.files), (Mode::Observe, FilesAction::Signal("HUP".to_owned())));
+    assert_eq!(a.for_compose_service("web").planner.files, FilesAction::Recreate);
 
     let broken = text.replace("\"5m\"", "\"5x\"");
     let found = parse(&broken).map(|_| ()).expect_err("a bad default");

@@ -74,8 +74,7 @@ impl Diagnostic {
             text.push_str(&format!(":{}:{}", self.line, self.column));
         }
         // Some messages begin with the path, so that they are complete in JSON output.
-        let has_path =
-            !self.path.is_empty() && self.message.starts_with(&format!("\"{}\"", self.path));
+        let has_path = self.message.starts_with(&format!("\"{}\"", self.path));
         if !self.path.is_empty() && !has_path {
             text.push_str(&format!(": {}", self.path));
         }
@@ -156,15 +155,8 @@ fn place(mut findings: Vec<Finding>, file: &Path, source: &str) -> Vec<Diagnosti
     let mut lines = Lines::new(source);
     let placed = findings.into_iter().map(|finding| {
         let (line, column) = lines.at(finding.offset);
-        Diagnostic {
-            file: file.to_path_buf(),
-            line,
-            column,
-            path: finding.path,
-            message: finding.problem.message,
-            hint: finding.problem.hint,
-            extent: Extent::Place,
-        }
+        let diagnostic = Diagnostic::of_file(file, finding.problem);
+        Diagnostic { line, column, path: finding.path, extent: Extent::Place, ..diagnostic }
     });
     placed.collect()
 }

@@ -68,6 +68,12 @@ struct Findings<'a> {
     warnings: Vec<Diagnostic>,
 }
 
+impl Findings<'_> {
+    fn warn(&mut self, place: &Place, problem: ValueError) {
+        self.warnings.push(Diagnostic::of_place(self.file, place, problem));
+    }
+}
+
 /// Reports listed files that are missing, and unlisted override files beside them.
 fn check_files(loaded: &Loaded, found: &mut Findings) {
     let dir = &loaded.config.repo.dir;
@@ -115,8 +121,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
             let message = format!("{} says COMPOSE_FILE={files}, which is not used", env.display());
             let hint = "list these files here to use them: compose reads that variable only when it \
                         is given no files";
-            let problem = ValueError::new(message, hint);
-            found.warnings.push(Diagnostic::of_place(found.file, place, problem));
+            found.warn(place, ValueError::new(message, hint));
         }
         for name in OVERRIDES {
             let beside = file.with_file_name(name);
@@ -124,11 +129,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
                 let message = format!("{} lies beside it and is not listed", beside.display());
                 let hint = "list it after this file to use it: compose merges it by itself only \
                             when it is given no files";
-                found.warnings.push(Diagnostic::of_place(
-                    found.file,
-                    place,
-                    ValueError::new(message, hint),
-                ));
+                found.warn(place, ValueError::new(message, hint));
             }
         }
     }
@@ -159,11 +160,7 @@ fn check_mounts(loaded: &Loaded, found: &mut Findings) {
             let hint = format!(
                 "{MOUNT_LESS}: read-only it shows secrets, writable it is refused until `renew accept`"
             );
-            found.warnings.push(Diagnostic::of_place(
-                found.file,
-                place,
-                ValueError::new(message, hint),
-            ));
+            found.warn(place, ValueError::new(message, hint));
         }
     }
 }
@@ -186,11 +183,7 @@ fn check_shared_projects(loaded: &Loaded, projects: &[Vec<String>], found: &mut 
                 let message = format!("shares the compose project {project:?} with \"{name}\"");
                 let hint = "stacks of one project must have no compose service in common; set \
                             compose_project_name to keep them apart";
-                found.warnings.push(Diagnostic::of_place(
-                    found.file,
-                    place,
-                    ValueError::new(message, hint),
-                ));
+                found.warn(place, ValueError::new(message, hint));
             }
         }
     }

@@ -82,19 +82,19 @@ impl FieldType {
     /// A duration of at least `min_s` seconds.
     #[must_use]
     pub const fn duration(min_s: u64) -> FieldType {
-        FieldType::Duration(Duration::from_secs(min_s))
+        Self::Duration(Duration::from_secs(min_s))
     }
 
     /// Names the expected JSON value, for messages.
     #[must_use]
     pub fn noun(&self) -> &'static str {
         match self {
-            FieldType::Bool => "true or false",
-            FieldType::Count(..) => "a whole number",
-            FieldType::Duration(_) => "a duration like \"90s\"",
-            FieldType::Size => "a size like \"1GiB\"",
-            FieldType::List(_) | FieldType::ComposeFiles => "a list",
-            FieldType::Objects => "a list of objects",
+            Self::Bool => "true or false",
+            Self::Count(..) => "a whole number",
+            Self::Duration(_) => "a duration like \"90s\"",
+            Self::Size => "a size like \"1GiB\"",
+            Self::List(_) | Self::ComposeFiles => "a list",
+            Self::Objects => "a list of objects",
             _ => "text",
         }
     }
@@ -103,24 +103,18 @@ impl FieldType {
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
-            FieldType::Text
-            | FieldType::Name
-            | FieldType::Project
-            | FieldType::Remote
-            | FieldType::Branch => "text",
-            FieldType::Bool => "true or false",
-            FieldType::Count(..) => "number",
-            FieldType::Duration(_) => "duration",
-            FieldType::Size => "size",
-            FieldType::HostPath | FieldType::RepoPath => "path",
-            FieldType::GitUrl | FieldType::Url | FieldType::Address | FieldType::EngineHost => {
-                "address"
-            }
-            FieldType::Versions => "version range",
-            FieldType::Schedule => "schedule",
-            FieldType::Choice(_) | FieldType::FilesAction => "choice",
-            FieldType::Profile | FieldType::HostGlob | FieldType::Window | FieldType::Ask => "text",
-            FieldType::List(_) | FieldType::ComposeFiles | FieldType::Objects => "list",
+            Self::Text | Self::Name | Self::Project | Self::Remote | Self::Branch => "text",
+            Self::Bool => "true or false",
+            Self::Count(..) => "number",
+            Self::Duration(_) => "duration",
+            Self::Size => "size",
+            Self::HostPath | Self::RepoPath => "path",
+            Self::GitUrl | Self::Url | Self::Address | Self::EngineHost => "address",
+            Self::Versions => "version range",
+            Self::Schedule => "schedule",
+            Self::Choice(_) | Self::FilesAction => "choice",
+            Self::Profile | Self::HostGlob | Self::Window | Self::Ask => "text",
+            Self::List(_) | Self::ComposeFiles | Self::Objects => "list",
         }
     }
 
@@ -129,36 +123,34 @@ impl FieldType {
     pub fn schema(&self) -> Json {
         let text = |pattern: &str| json!({"type": "string", "pattern": pattern});
         match self {
-            FieldType::Bool => json!({"type": "boolean"}),
-            FieldType::Count(min, max) => {
+            Self::Bool => json!({"type": "boolean"}),
+            Self::Count(min, max) => {
                 json!({"type": "integer", "minimum": min, "maximum": max})
             }
-            FieldType::Duration(_) => text(r"^(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d))+)$"),
-            FieldType::Size => {
+            Self::Duration(_) => text(r"^(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d))+)$"),
+            Self::Size => {
                 let pattern = r"^(\d+\.?\d*|\.\d+) *(|B|kB|KB|MB|GB|TB|KiB|MiB|GiB|TiB)$";
                 json!({"type": ["string", "integer"], "pattern": pattern, "minimum": 0})
             }
-            FieldType::Name => text(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"),
-            FieldType::Project => text(r"^[a-z0-9][a-z0-9_-]*$"),
-            FieldType::RepoPath => text(r"^[^/]"),
-            FieldType::EngineHost => text(r"^unix:///"),
-            FieldType::Url => text(r"^https?://[^\s]+$"),
-            FieldType::HostGlob => text(r"^[A-Za-z0-9._*?-]+$"),
-            FieldType::FilesAction => {
-                text(&format!("^(recreate|none|signal:({}))$", SIGNALS.join("|")))
-            }
-            FieldType::Ask => {
+            Self::Name => text(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"),
+            Self::Project => text(r"^[a-z0-9][a-z0-9_-]*$"),
+            Self::RepoPath => text(r"^[^/]"),
+            Self::EngineHost => text(r"^unix:///"),
+            Self::Url => text(r"^https?://[^\s]+$"),
+            Self::HostGlob => text(r"^[A-Za-z0-9._*?-]+$"),
+            Self::FilesAction => text(&format!("^(recreate|none|signal:({}))$", SIGNALS.join("|"))),
+            Self::Ask => {
                 let (whole, things) = (Whole::WORDS.join("|"), Thing::WORDS.join("|"));
                 text(&format!("^({whole}|({things}):.+)$"))
             }
-            FieldType::Choice(words) => json!({"enum": words}),
-            FieldType::List(item) => json!({"type": "array", "items": item.schema()}),
-            FieldType::ComposeFiles => {
-                let file = FieldType::RepoPath.schema();
+            Self::Choice(words) => json!({"enum": words}),
+            Self::List(item) => json!({"type": "array", "items": item.schema()}),
+            Self::ComposeFiles => {
+                let file = Self::RepoPath.schema();
                 let inner = json!({"type": "array", "items": file, "minItems": 1});
                 json!({"type": "array", "minItems": 1, "items": {"anyOf": [file, inner]}})
             }
-            FieldType::Objects => json!({"type": "array"}),
+            Self::Objects => json!({"type": "array"}),
             _ => json!({"type": "string", "minLength": 1}),
         }
     }
@@ -167,11 +159,9 @@ impl FieldType {
     #[must_use]
     pub fn preset_json(&self, text: &str) -> Json {
         match self {
-            FieldType::Bool
-            | FieldType::Count(..)
-            | FieldType::List(_)
-            | FieldType::ComposeFiles
-            | FieldType::Objects => serde_json::from_str(text).unwrap_or(Json::Null),
+            Self::Bool | Self::Count(..) | Self::List(_) | Self::ComposeFiles | Self::Objects => {
+                serde_json::from_str(text).unwrap_or(Json::Null)
+            }
             _ => Json::String(text.to_owned()),
         }
     }
@@ -180,16 +170,14 @@ impl FieldType {
     #[must_use]
     pub fn is_preset(&self, node: &Node, text: &str) -> bool {
         match (self, &node.value) {
-            (FieldType::Bool, Value::Bool(written)) => written.to_string() == text,
-            (FieldType::Count(..), Value::Number(written)) => *written == text,
-            (FieldType::Duration(_), Value::Text(written)) => {
+            (Self::Bool, Value::Bool(written)) => written.to_string() == text,
+            (Self::Count(..), Value::Number(written)) => *written == text,
+            (Self::Duration(_), Value::Text(written)) => {
                 duration::parse(written) == duration::parse(text)
             }
-            (FieldType::Size, Value::Text(written)) => size::parse(written) == size::parse(text),
-            (FieldType::Size, Value::Number(written)) => size::parse(written) == size::parse(text),
-            (FieldType::List(_) | FieldType::Objects, Value::List(items)) => {
-                items.is_empty() && text == "[]"
-            }
+            (Self::Size, Value::Text(written)) => size::parse(written) == size::parse(text),
+            (Self::Size, Value::Number(written)) => size::parse(written) == size::parse(text),
+            (Self::List(_) | Self::Objects, Value::List(items)) => items.is_empty() && text == "[]",
             (_, Value::Text(written)) => *written == text,
             _ => false,
         }

@@ -22,9 +22,7 @@ pub use peers::unreachable_peers;
 pub use place::{Place, PlaceKind};
 pub use policy::EffectivePolicy;
 pub use service::{Health, Lease, Service, Timeouts, Verify};
-pub use value::choice::{
-    FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure, Reason, RecreateOn,
-};
+pub use value::choice::{FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure};
 pub use value::glob::HostGlob;
 pub use value::name::ServiceName;
 pub use value::url::HttpUrl;

@@ -1,51 +1,40 @@
 //! The settings that `per_service` may override for one compose service. Each needs an
-//! `overridable` row in the field table, and here a field and a line in [`read`].
+//! `overridable` row in the field table, a field here or in [`Policy`], and a line in [`read`].
 
 use std::collections::BTreeMap;
 
 use super::unknown_keys;
 use crate::config::read::{Found, Reader};
-use crate::config::value::choice::{
-    FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, RecreateOn,
-};
-use crate::config::value::{ValueError, name};
+use crate::config::value::choice::{FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason};
+use crate::config::value::name;
+use crate::decide::plan::{Policy, RecreateOn};
 
 /// The settings that apply to one compose service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EffectivePolicy {
     /// The choice between applying and only reporting changes.
     pub mode: Mode,
-    /// The kinds of drift that lead to a recreate.
-    pub recreate_on: RecreateOn,
-    /// The reaction to a changed mounted file.
-    pub files_action: FilesAction,
     /// The source for the digest behind a tag.
     pub image_check: ImageCheck,
     /// The reaction to a failed change; `None` if it is not configured.
     pub on_failure: Option<OnFailure>,
-    /// The containers that are started again.
-    pub heal: Heal,
+    /// The settings that the planner reads. A run fills in the fields that are not configured.
+    pub planner: Policy,
 }
 
-/// Reads the settings of one object. Missing ones come from `base`, else from their defaults.
-pub fn read(reader: &mut Reader, base: Option<&EffectivePolicy>) -> EffectivePolicy {
+/// Reads the settings of one object. Missing ones come from `base`.
+pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
+    let planner = Policy {
+        recreate_on: recreate_on(reader).unwrap_or(base.planner.recreate_on),
+        files: reader.optional("files_action", FilesAction::parse).unwrap_or(base.planner.files),
+        heal: reader.optional("heal", Heal::parse).unwrap_or(base.planner.heal),
+        ..base.planner
+    };
     EffectivePolicy {
-        mode: setting(reader, "mode", Mode::parse, base.map(|b| &b.mode)),
-        recreate_on: recreate_on(reader, base.map(|b| b.recreate_on)),
-        files_action: setting(
-            reader,
-            "files_action",
-            FilesAction::parse,
-            base.map(|b| &b.files_action),
-        ),
-        image_check: setting(
-            reader,
-            "image_check",
-            ImageCheck::parse,
-            base.map(|b| &b.image_check),
-        ),
-        on_failure: reader.optional("on_failure", OnFailure::parse).or_else(|| base?.on_failure),
-        heal: setting(reader, "heal", Heal::parse, base.map(|b| &b.heal)),
+        mode: reader.optional("mode", Mode::parse).unwrap_or(base.mode),
+        image_check: reader.optional("image_check", ImageCheck::parse).unwrap_or(base.image_check),
+        on_failure: reader.optional("on_failure", OnFailure::parse).or(base.on_failure),
+        planner,
     }
 }
 
@@ -65,7 +54,7 @@ pub fn read_per_service(
                 Found { node: &member.node, path: unknown_keys::join(&map.path, &member.key) };
             let name = reader.check(&entry, name::compose_service(&member.key));
             let mut inner = Reader::of_entry(entry, None, "services[].per_service.*.", reader.sink);
-            let policy = read(&mut inner, all.get(&*member.key).or(Some(service)));
+            let policy = read(&mut inner, all.get(&*member.key).unwrap_or(service).clone());
             if let Some(name) = name {
                 all.insert(name, policy);
             }
@@ -74,20 +63,56 @@ pub fn read_per_service(
     all
 }
 
-fn setting<T: Clone + Default>(
-    reader: &mut Reader,
-    key: &str,
-    parse: fn(&str) -> Result<T, ValueError>,
-    inherited: Option<&T>,
-) -> T {
-    match inherited {
-        Some(value) => reader.optional(key, parse).unwrap_or_else(|| value.clone()),
-        None => reader.text(key, parse),
-    }
+fn recreate_on(reader: &mut Reader) -> Option<RecreateOn> {
+    let reasons = reader.set("recreate_on", Reason::parse)?;
+    Some(RecreateOn {
+        image: reasons.contains(&Reason::Image),
+        config: reasons.contains(&Reason::Config),
+        files: reasons.contains(&Reason::Files),
+        unhealthy: reasons.contains(&Reason::Unhealthy),
+    })
 }
 
-fn recreate_on(reader: &mut Reader, inherited: Option<RecreateOn>) -> RecreateOn {
-    let preset = RecreateOn::from_iter([Reason::Image, Reason::Config, Reason::Files]);
-    let own = reader.set("recreate_on", Reason::parse).map(RecreateOn::from_iter);
-    own.or(inherited).unwrap_or(preset)
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::{Value, json};
+
+    use super::{EffectivePolicy, Heal, OnFailure, RecreateOn};
+    use crate::config::field_type::Preset;
+    use crate::config::{Service, fields, parse};
+
+    fn service(mut entry: Value) -> Service {
+        entry["name"] = json!("a");
+        entry["compose_files"] = json!(["c.yml"]);
+        let text = json!({"services": [entry]}).to_string();
+        parse(text.as_bytes(), Path::new("/renew.json")).unwrap().config.services.remove(0)
+    }
+
+    #[test]
+    fn the_defaults_are_those_of_the_field_table() {
+        let mut entry = json!({});
+        for field in fields::FIELDS.iter() {
+            if let Some(key) = field.path.strip_prefix("services[].per_service.*.")
+                && let Preset::Is(text) = fields::find(&format!("services[].{key}")).unwrap().preset
+            {
+                entry[key] = field.kind.preset_json(text);
+            }
+        }
+        let on_failure = Some(OnFailure::Rollback);
+        assert_eq!(
+            service(entry).policy,
+            EffectivePolicy { on_failure, ..EffectivePolicy::default() }
+        );
+    }
+
+    #[test]
+    fn an_override_replaces_the_reasons_and_inherits_the_rest() {
+        let db = json!({"recreate_on": ["image", "unhealthy"]});
+        let service = service(json!({"heal": "none", "per_service": {"db": db}}));
+        let planner = &service.for_compose_service("db").planner;
+        let reasons = RecreateOn { image: true, config: false, files: false, unhealthy: true };
+        assert_eq!((planner.recreate_on, planner.heal), (reasons, Heal::Nothing));
+    }
 }

@@ -15,7 +15,7 @@ use crate::config::value::{ValueError, duration, size};
 /// Reads the fields of one object of the document.
 #[derive(Debug)]
 pub struct Reader<'a, 's> {
-    own: Option<&'a Node<'a>>,
+    own: &'a Node<'a>,
     shown: String,
     defaults: Option<&'a Node<'a>>,
     /// The prefix of the object's keys in the field table.
@@ -36,7 +36,7 @@ pub struct Found<'a> {
 impl<'a, 's> Reader<'a, 's> {
     /// Reads the top of the document.
     pub fn of_document(root: &'a Node<'a>, sink: &'s mut Sink) -> Reader<'a, 's> {
-        Reader { own: Some(root), shown: String::new(), defaults: None, prefix: "", sink }
+        Reader { own: root, shown: String::new(), defaults: None, prefix: "", sink }
     }
 
     /// Reads one entry of a list, with `defaults` behind it. `prefix` is the list in the table.
@@ -46,7 +46,7 @@ impl<'a, 's> Reader<'a, 's> {
         prefix: &'static str,
         sink: &'s mut Sink,
     ) -> Reader<'a, 's> {
-        Reader { own: Some(entry.node), shown: entry.path, defaults, prefix, sink }
+        Reader { own: entry.node, shown: entry.path, defaults, prefix, sink }
     }
 
     /// The key path of the object itself.
@@ -58,20 +58,20 @@ impl<'a, 's> Reader<'a, 's> {
     /// The byte offset of the object itself.
     #[must_use]
     pub fn offset(&self) -> usize {
-        self.own.map_or(0, |node| node.offset)
+        self.own.offset
     }
 
     /// The value of a key: the object's own, else that of `defaults`.
     #[must_use]
     pub fn find(&self, key: &str) -> Option<Found<'a>> {
-        let own = self.own.and_then(|node| dig(node, &self.shown, key));
+        let own = dig(self.own, &self.shown, key);
         own.or_else(|| self.defaults.and_then(|node| dig(node, "defaults", key)))
     }
 
     /// The objects a key may hold, the object's own first, each with its path: for maps that merge.
     #[must_use]
     pub fn find_both(&self, key: &str) -> Vec<Found<'a>> {
-        let own = self.own.and_then(|node| dig(node, &self.shown, key));
+        let own = dig(self.own, &self.shown, key);
         let other = self.defaults.and_then(|node| dig(node, "defaults", key));
         own.into_iter().chain(other).collect()
     }

@@ -199,7 +199,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     let usable = schedule.is_some();
     // Go on with the default after a bad schedule, so that other errors are reported too.
     let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
-    let policy = policy::read(reader, None);
+    let policy = policy::read(reader, EffectivePolicy::default());
     let service = Service {
         name: ServiceName::default(),
         stacks: Vec::new(),

@@ -115,7 +115,7 @@ pub fn rollback(
     }
     let signals = |name: &str| {
         let known = config.services.iter().find(|known| known.name.as_str() == service);
-        let action = known.map(|known| known.for_compose_service(name).files_action);
+        let action = known.map(|known| known.for_compose_service(name).planner.files);
         matches!(action, Some(FilesAction::Signal(_)))
     };
     let rolled_back = Record {

@@ -5,16 +5,36 @@ use serde::{Deserialize, Serialize};
 
 use super::history::StoredProblem;
 use crate::decide::backoff::HEAL;
+use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem, Trouble};
+
+/// The subject of a back-off.
+#[derive(Debug, Clone, Copy)]
+pub enum DelayKey<'a> {
+    /// An unavailable image, by its reference.
+    Image(&'a str),
+    /// A compose service that failed to start.
+    Service(&'a ServiceKey),
+}
+
+impl<'a> DelayKey<'a> {
+    /// Returns the `project` and `name` under which the back-off is stored.
+    fn stored(self) -> (&'a str, &'a str) {
+        match self {
+            DelayKey::Image(image) => ("", image),
+            DelayKey::Service(key) => (&key.project, &key.service),
+        }
+    }
+}
 
 /// The back-off of one compose service or image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delay {
     /// The project of the compose service that failed to start; empty for an unavailable image.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub project: String,
+    project: String,
     /// The compose service, or the reference of the image.
-    pub name: String,
+    name: String,
     /// Hash of the target that failed. Another target is tried at once; an empty (unknown) hash
     /// matches every target.
     #[serde(default, skip_serializing_if = "String::is_empty", rename = "of")]
@@ -42,9 +62,10 @@ impl Delays {
         self.0.is_empty()
     }
 
-    /// Finds the back-off of a compose service, or of an image if `project` is empty.
+    /// Finds the back-off of a compose service or image.
     #[must_use]
-    pub fn find(&self, project: &str, name: &str) -> Option<&Delay> {
+    pub fn find(&self, key: DelayKey<'_>) -> Option<&Delay> {
+        let (project, name) = key.stored();
         self.0.iter().find(|known| known.project == project && known.name == name)
     }
 
@@ -59,12 +80,13 @@ impl Delay {
     #[must_use]
     pub fn after(
         known: Option<&Delay>,
-        (project, name): (&str, &str),
+        key: DelayKey<'_>,
         target: &str,
         problem: &Problem,
         now: DateTime<Utc>,
     ) -> Delay {
         let (failure, setup) = (StoredProblem::from(problem), problem.trouble == Trouble::Setup);
+        let (project, name) = key.stored();
         let (project, name) = (project.to_owned(), name.to_owned());
         let known = known.filter(|known| known.has_target(target));
         let failures = known.map_or(0, |known| known.failures).saturating_add(1);
@@ -108,7 +130,7 @@ mod tests {
 
     use chrono::{DateTime, TimeDelta, Utc};
 
-    use super::Delay;
+    use super::{Delay, DelayKey, ServiceKey};
     use crate::problem::{Cause, Problem};
     use crate::state::Record;
 
@@ -117,8 +139,9 @@ mod tests {
     #[test]
     fn delays_are_part_of_the_first_format() {
         let record = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
-        assert_eq!(record.delays.find("", "registry.example/web:2").unwrap().failures, 2);
-        assert_eq!(record.delays.find("shop", "db").unwrap().failure.reason, "exited");
+        let (image, db) = ("registry.example/web:2", ServiceKey::new("shop", "db"));
+        assert_eq!(record.delays.find(DelayKey::Image(image)).unwrap().failures, 2);
+        assert_eq!(record.delays.find(DelayKey::Service(&db)).unwrap().failure.reason, "exited");
         assert_eq!(String::from_utf8(record.render()).unwrap(), GOLDEN);
     }
 
@@ -127,17 +150,19 @@ mod tests {
         let start: DateTime<Utc> = "2026-03-01T12:00:00Z".parse().unwrap();
         let at = |seconds: i64| start + TimeDelta::seconds(seconds);
         let problem = Problem::engine(Cause::Exited, "web exited with 1", "look at its logs");
-        let once = Delay::after(None, ("shop", "web"), "a", &problem, at(0));
+        let key = ServiceKey::new("shop", "web");
+        let web = DelayKey::Service(&key);
+        let once = Delay::after(None, web, "a", &problem, at(0));
         assert_eq!(once.problem("a", at(0)), None, "the next run tries it again");
-        let twice = Delay::after(Some(&once), ("shop", "web"), "a", &problem, at(10));
+        let twice = Delay::after(Some(&once), web, "a", &problem, at(10));
         assert_eq!(twice.problem("a", at(10)).as_ref(), Some(&problem), "word for word");
         assert_eq!(twice.problem("a", at(69)), Some(problem.clone()));
         assert_eq!(twice.problem("a", at(70)), None, "its time has come");
         assert_eq!(twice.problem("a", at(9)), None, "the clock was set back");
         assert_eq!(twice.problem("b", at(10)), None, "something else would run");
-        let other = Delay::after(Some(&twice), ("shop", "web"), "b", &problem, at(20));
+        let other = Delay::after(Some(&twice), web, "b", &problem, at(20));
         assert_eq!((other.failures, other.until), (1, at(20)));
-        let again = Delay::after(Some(&twice), ("shop", "web"), "a", &problem, at(80));
+        let again = Delay::after(Some(&twice), web, "a", &problem, at(80));
         assert_eq!((again.failures, again.until), (3, at(200)));
         assert_eq!(again.problem("", at(100)), Some(problem), "nobody knows what it would be");
     }

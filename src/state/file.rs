@@ -51,6 +51,17 @@ pub trait StateFile: Default + Serialize + DeserializeOwned {
     }
 }
 
+/// The `format` field of a file, with the default `N`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FileFormat<const N: u32>(u32);
+
+impl<const N: u32> Default for FileFormat<N> {
+    fn default() -> Self {
+        FileFormat(N)
+    }
+}
+
 /// Reads a file; `None` if it does not exist.
 pub fn read(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
     if_found(read_own(path)).map_err(|cause| unreadable(path, &cause))

@@ -11,7 +11,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
-use super::file::StateFile;
+use super::file::{FileFormat, StateFile};
 use super::locks::ServiceLock;
 pub use super::unchecked_images::UncheckedImage;
 use crate::decide::plan::ServiceKey;
@@ -22,9 +22,9 @@ use crate::secrets::hide;
 const ENTRIES_MAX: usize = 20;
 
 /// The history of one service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct History {
-    format: u32,
+    format: FileFormat<{ History::FORMAT }>,
     /// The result of the latest runs.
     #[serde(default)]
     pub last: Option<RunStatus>,
@@ -46,21 +46,6 @@ pub struct History {
     /// Runs that changed something or tried to, the newest last.
     #[serde(default)]
     pub entries: VecDeque<HistoryEntry>,
-}
-
-impl Default for History {
-    fn default() -> Self {
-        History {
-            format: History::FORMAT,
-            last: None,
-            last_failure: None,
-            unasked: Vec::new(),
-            unasked_once: Vec::new(),
-            inactive: BTreeSet::new(),
-            exposures: Vec::new(),
-            entries: VecDeque::new(),
-        }
-    }
 }
 
 /// The result that consecutive runs had in common.

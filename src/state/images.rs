@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::file::is_zero;
 use super::projects::Projects;
 use crate::decide::backoff::STALE;
+use crate::decide::plan::ServiceKey;
 
 /// The image bookkeeping of one service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -99,27 +100,26 @@ impl Images {
     /// Records the images that no longer run, at most `n_kept` per compose service. A service that
     /// left the stack is forgotten with the next change. Returns true if any image was replaced.
     pub fn supersede(&mut self, before: &Projects, after: &Projects, n_kept: usize) -> bool {
+        let (before, after) = (image_ids(before), image_ids(after));
         let mut changed = false;
-        for (project, name, old) in image_ids(before) {
-            let now = image_of(after, project, name);
+        for (key, &old) in &before {
+            let now = after.get(key).copied().unwrap_or_default();
             if old == now {
                 continue;
             }
-            let services = self.previous.entry(project.clone()).or_default();
-            let list = services.entry(name.clone()).or_default();
+            let services = self.previous.entry(key.project.clone()).or_default();
+            let list = services.entry(key.service.clone()).or_default();
             list.retain(|id| id != old && id != now);
             list.insert(0, old.to_owned());
             changed = true;
         }
         if changed {
-            let declared = |project: &str, name: &str| {
-                !image_of(before, project, name).is_empty()
-                    || !image_of(after, project, name).is_empty()
-            };
             for (project, services) in &mut self.previous {
-                services.retain(|name, _| declared(project, name));
-                services.values_mut().for_each(|list| list.truncate(n_kept));
-                services.retain(|_, list| !list.is_empty());
+                services.retain(|name, list| {
+                    let key = ServiceKey::new(project, name);
+                    list.truncate(n_kept);
+                    !list.is_empty() && (before.contains_key(&key) || after.contains_key(&key))
+                });
             }
             self.previous.retain(|_, services| !services.is_empty());
         }
@@ -132,20 +132,15 @@ impl Images {
     }
 }
 
-/// Every compose service that has an image.
-fn image_ids(projects: &Projects) -> impl Iterator<Item = (&String, &String, &str)> {
-    projects.iter().flat_map(|(project, record)| {
-        let services = record.services.iter();
-        services
-            .filter(|(_, service)| !service.image_id.is_empty())
-            .map(move |(name, service)| (project, name, service.image_id.as_str()))
-    })
-}
-
-/// Returns the image id of a compose service; empty if it has none.
-fn image_of<'p>(projects: &'p Projects, project: &str, name: &str) -> &'p str {
-    let service = projects.get(project).and_then(|record| record.services.get(name));
-    service.map_or("", |service| service.image_id.as_str())
+/// Returns the image id of each compose service that has one.
+fn image_ids(projects: &Projects) -> BTreeMap<ServiceKey, &str> {
+    let mut ids = BTreeMap::new();
+    for (project, record) in projects {
+        for (name, past) in record.services.iter().filter(|(_, past)| !past.image_id.is_empty()) {
+            ids.insert(ServiceKey::new(project, name), past.image_id.as_str());
+        }
+    }
+    ids
 }
 
 #[cfg(test)]

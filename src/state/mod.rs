@@ -33,7 +33,7 @@ mod unchecked_images;
 
 pub use attempt::Attempt;
 pub use cache::Resolved;
-pub use delays::{Delay, Delays};
+pub use delays::{Delay, DelayKey, Delays};
 pub use dir::StateDir;
 pub use history::History;
 pub use images::Images;
@@ -43,6 +43,6 @@ pub use locks::ServiceLock;
 pub use pause::Pause;
 pub use projects::{ProjectRecord, Projects, ServiceRecord, Unlike};
 pub use quarantine::{Hold, Probation, Quarantine, Quarantines};
-pub use record::{FORMAT, Record};
+pub use record::Record;
 pub use releases::Release;
 pub use silent_registries::{Silence, Silences};

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::attempt::Attempt;
 use super::checksum;
 use super::delays::Delays;
-use super::file::{self, is_zero};
+use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
@@ -20,13 +20,13 @@ use crate::problem::Problem;
 use crate::secrets;
 
 /// The format this renew writes. It reads this one and all before.
-pub const FORMAT: u32 = 1;
+const FORMAT: u32 = 1;
 
 /// Everything remembered of one service of the configuration.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Record {
     /// The version of this format.
-    pub format: u32,
+    pub format: FileFormat<FORMAT>,
     /// The commit of the last change or adoption; empty before the first.
     #[serde(default)]
     pub commit: String,
@@ -85,33 +85,6 @@ pub struct Record {
     /// The values in this record that must not appear in output.
     #[serde(default, skip_serializing_if = "RecordSecrets::is_empty")]
     pub secrets: RecordSecrets,
-}
-
-impl Default for Record {
-    fn default() -> Self {
-        Record {
-            format: FORMAT,
-            commit: String::new(),
-            at: None,
-            projects: BTreeMap::new(),
-            left: BTreeMap::new(),
-            paths: BTreeSet::new(),
-            attempts: BTreeMap::new(),
-            images: Images::default(),
-            stopped: BTreeMap::new(),
-            local_url_answered: None,
-            accepted: BTreeSet::new(),
-            behind: false,
-            release: 0,
-            newest_release: 0,
-            quarantine: BTreeMap::new(),
-            delays: Delays::default(),
-            probation: None,
-            went_back: false,
-            hold: None,
-            secrets: RecordSecrets::default(),
-        }
-    }
 }
 
 impl Record {

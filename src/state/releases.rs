@@ -34,16 +34,20 @@ struct File {
 }
 
 impl StateFile for File {
+    /// A newer file is parsed too, for the warning if that fails. [`load`] ignores its content.
+    const FORMAT_MAX: u32 = u32::MAX;
+
     fn recover(path: &Path, cause: &serde_json::Error) -> File {
         log::warn!("{} is broken: {cause}", path.display());
         File::default()
     }
 }
 
-/// Loads the earlier releases of a service, newest last; empty if the file cannot be read.
+/// Loads the earlier releases of a service, newest last; empty if the file is unreadable or too new.
 #[must_use]
 pub fn load(state: &StateDir, service: &str) -> Vec<Release> {
-    File::load_or_default(&state.file_of("releases", service)).releases
+    let file = File::load_or_default(&state.file_of("releases", service));
+    if file.format <= File::FORMAT { file.releases } else { Vec::new() }
 }
 
 /// Adds the current release before it is replaced, and keeps the `n_kept` newest.

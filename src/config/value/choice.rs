@@ -184,30 +184,6 @@ choices! {
     }
 }
 
-/// The kinds of drift that lead to a recreate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct RecreateOn(u8);
-
-impl RecreateOn {
-    /// Returns true if this kind of drift leads to a recreate.
-    #[must_use]
-    pub fn contains(self, reason: Reason) -> bool {
-        self.0 & (1 << reason as u8) != 0
-    }
-
-    /// The same set with `reason` in it.
-    #[must_use]
-    pub fn with(self, reason: Reason) -> RecreateOn {
-        RecreateOn(self.0 | (1 << reason as u8))
-    }
-}
-
-impl FromIterator<Reason> for RecreateOn {
-    fn from_iter<I: IntoIterator<Item = Reason>>(reasons: I) -> RecreateOn {
-        reasons.into_iter().fold(RecreateOn::default(), RecreateOn::with)
-    }
-}
-
 /// The signals a file change may send, without `SIG`: those a program can choose to handle.
 pub const SIGNALS: &[&str] =
     &["HUP", "INT", "QUIT", "TERM", "USR1", "USR2", "WINCH", "CONT", "URG", "IO", "PWR"];
@@ -254,7 +230,7 @@ fn unknown(word: &str, known: &[&str]) -> ValueError {
 
 #[cfg(test)]
 mod tests {
-    use super::{FilesAction, Mode, Reason, RecreateOn};
+    use super::{FilesAction, Mode};
 
     #[test]
     fn words_and_choices_are_one_to_one() {
@@ -263,13 +239,6 @@ mod tests {
         }
         let problem = Mode::parse("Observe").unwrap_err();
         assert!(problem.hint.unwrap().starts_with("did you mean \"observe\"?"));
-    }
-
-    #[test]
-    fn a_set_of_reasons_holds_what_was_put_in() {
-        let set: RecreateOn = [Reason::Image, Reason::Unhealthy].into_iter().collect();
-        assert!(set.contains(Reason::Image) && set.contains(Reason::Unhealthy));
-        assert!(!set.contains(Reason::Config) && !set.contains(Reason::Files));
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub fn drift(
     let policy = &service.policy;
     let signal = match &policy.files {
         FilesAction::Recreate => {
-            return policy.on_files.then(|| recreate(Reason::Files, detail, image));
+            return policy.recreate_on.files.then(|| recreate(Reason::Files, detail, image));
         }
         // A stopped container reads the new files when it starts.
         FilesAction::Signal(_) | FilesAction::Nothing if has_stopped(service, containers) => {
@@ -46,7 +46,7 @@ pub fn drift(
             "{detail}; a signal is not enough, since {} is mounted as a single file",
             single_files.join(", ")
         );
-        return Some(match policy.on_files {
+        return Some(match policy.recreate_on.files {
             true => recreate(Reason::Files, detail, image),
             false => Decision::new(Step::Nothing, Reason::Files, detail),
         });

@@ -82,11 +82,11 @@ fn drift(
     containers: &[&ContainerFact],
     image: &ImageFact,
 ) -> Option<Decision> {
-    if service.policy.on_image
+    if service.policy.recreate_on.image
         && let Some(mut decision) = image_drift(service, containers, image)
     {
         let keys = past.map_or("", |past| past.difference.as_str());
-        if service.policy.on_config && !keys.is_empty() {
+        if service.policy.recreate_on.config && !keys.is_empty() {
             decision.detail.push_str(&format!("{CHANGED}{keys}"));
         }
         return Some(decision);
@@ -101,7 +101,7 @@ fn drift(
         };
         return Some(recreate(Reason::Env, detail, image));
     }
-    if service.policy.on_config && !up_to_date {
+    if service.policy.recreate_on.config && !up_to_date {
         if past.definition != service.definition {
             let detail = match past.difference.as_str() {
                 "" => "the definition changed".to_owned(),
@@ -222,7 +222,7 @@ fn unhealthy(
         1 => "its health check fails".to_owned(),
         n => format!("the health check of {sick} of {n} containers fails"),
     };
-    let acts = service.policy.on_unhealthy && sick > 0;
+    let acts = service.policy.recreate_on.unhealthy && sick > 0;
     acts.then(|| Decision::new(Step::Recreate, Reason::Unhealthy, detail))
 }
 

@@ -31,7 +31,7 @@ pub use guard::{
 pub use key::ServiceKey;
 pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
-pub use policy::{Changes, Fetch, FilesAction, Heal, Policy};
+pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, RecreateOn};
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
 pub use ties::{Sequence, Ties, is_name_of, stack_order, ties};
 pub use types::{

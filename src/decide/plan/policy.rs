@@ -5,16 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The settings of one compose service.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// `recreate_on` has `image`.
-    pub on_image: bool,
-    /// `recreate_on` has `config`.
-    pub on_config: bool,
-    /// `recreate_on` has `files`.
-    pub on_files: bool,
-    /// `recreate_on` has `unhealthy`.
-    pub on_unhealthy: bool,
+    /// The kinds of drift that lead to a recreate.
+    pub recreate_on: RecreateOn,
     /// The response to a changed mounted file.
     pub files: FilesAction,
     /// Mounted paths of the repository that are single files. A running container keeps the old
@@ -32,21 +26,22 @@ pub struct Policy {
     pub exposes: Vec<String>,
 }
 
-impl Default for Policy {
+/// The kinds of drift that lead to a recreate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecreateOn {
+    /// Another image.
+    pub image: bool,
+    /// A changed definition.
+    pub config: bool,
+    /// A changed mounted file.
+    pub files: bool,
+    /// A failing health check.
+    pub unhealthy: bool,
+}
+
+impl Default for RecreateOn {
     fn default() -> Self {
-        Policy {
-            on_image: true,
-            on_config: true,
-            on_files: true,
-            on_unhealthy: false,
-            files: FilesAction::default(),
-            single_files: BTreeSet::new(),
-            heal: Heal::default(),
-            changes: Changes::default(),
-            fetch: Fetch::default(),
-            beyond: Vec::new(),
-            exposes: Vec::new(),
-        }
+        RecreateOn { image: true, config: true, files: true, unhealthy: false }
     }
 }
 

@@ -176,14 +176,14 @@ fn definition_and_files_are_compared_with_what_was_recorded() {
     assert_eq!(
         decide(|w| {
             file(w);
-            w.service().policy.on_files = false;
+            w.service().policy.recreate_on.files = false;
         }),
         "none settled"
     );
     assert_eq!(
         decide(|w| {
             w.service().definition = "e".into();
-            w.service().policy.on_config = false;
+            w.service().policy.recreate_on.config = false;
         }),
         "none settled"
     );

@@ -94,7 +94,8 @@ pub fn resting(current: &Desired, waits: &Waits) -> Desired {
             policy.files = FilesAction::Recreate;
             service.env = None;
             let drifts = wait.restores();
-            (policy.on_image, policy.on_config, policy.on_files) = (drifts, drifts, drifts);
+            (policy.recreate_on.image, policy.recreate_on.config, policy.recreate_on.files) =
+                (drifts, drifts, drifts);
         }
     }
     resting

@@ -110,7 +110,8 @@ pub fn unhealthy(
     let mut ids = BTreeSet::new();
     for container in containers.iter().filter(|c| c.state == State::Running) {
         let key = container.key();
-        let acts = desired.service(&key).is_some_and(|service| service.policy.on_unhealthy);
+        let acts =
+            desired.service(&key).is_some_and(|service| service.policy.recreate_on.unhealthy);
         // The status text is a free hint; the inspection decides.
         if !acts || unproven.contains(&key) || !StatusText::Unhealthy.is_in(&container.status) {
             continue;

@@ -13,7 +13,7 @@ use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::verify::Verdict;
-use crate::state::{Delay, Delays, Record};
+use crate::state::{Delay, DelayKey, Delays, Record};
 use crate::sys::sha256::sha256;
 
 /// The images that a run does not pull because they failed before.
@@ -34,7 +34,7 @@ pub(super) fn skipped_images(
     let mut in_backoff = UnavailableImages::new();
     for action in actions.iter().filter(|action| action.pull && !scope.is_rollback) {
         if let Some(image) = &action.image.declared
-            && let Some(delay) = record.delays.find("", image)
+            && let Some(delay) = record.delays.find(DelayKey::Image(image))
             && let Some(problem) = delay.problem(&remote_digest(image, observation), scope.now())
         {
             in_backoff.insert(image.clone(), problem);
@@ -62,7 +62,7 @@ pub(super) fn delayed_services(
     for action in actions {
         let key = action.key();
         if counts_as_try(action, &plan.observation)
-            && let Some(delay) = record.delays.find(&key.project, &key.service)
+            && let Some(delay) = record.delays.find(DelayKey::Service(&key))
             && let Some(problem) = delay.problem(&target_hash(plan, &key), scope.now())
         {
             delayed.insert(key, problem);
@@ -82,8 +82,8 @@ pub(super) fn notes(
     images: &UnavailableImages,
     services: &Blocked,
 ) -> Vec<String> {
-    let images = images.keys().filter_map(|image| record.delays.find("", image));
-    let services = services.keys().filter_map(|key| record.delays.find(&key.project, &key.service));
+    let images = images.keys().filter_map(|image| record.delays.find(DelayKey::Image(image)));
+    let services = services.keys().filter_map(|key| record.delays.find(DelayKey::Service(key)));
     images.chain(services).map(|delay| delay.note(scope.name())).collect()
 }
 
@@ -99,17 +99,17 @@ pub(super) fn after_run(
         if problem.cause.retry() == Retry::NextRun {
             continue;
         }
-        let before = record.delays.find("", image);
+        let before = record.delays.find(DelayKey::Image(image));
         if problem.trouble == Trouble::Interrupted || plan.not_requested.contains_key(image) {
             delays.extend(before.cloned());
         } else {
             let digest = remote_digest(image, &plan.observation);
-            delays.push(Delay::after(before, ("", image), &digest, problem, now));
+            delays.push(Delay::after(before, DelayKey::Image(image), &digest, problem, now));
         }
     }
     for action in plan.actions.iter().filter(|action| counts_as_try(action, &plan.observation)) {
         let key = action.key();
-        let before = record.delays.find(&key.project, &key.service);
+        let before = record.delays.find(DelayKey::Service(&key));
         let hash = target_hash(plan, &key);
         match applied.verdicts.get(&key) {
             Some(Verdict::Good | Verdict::Starting) => {}
@@ -117,13 +117,7 @@ pub(super) fn after_run(
             Some(Verdict::Bad(problem))
                 if action.starts_again() && problem.cause.retry() == Retry::NextStart => {}
             Some(Verdict::Bad(problem)) if failed_by_itself(plan, applied, &key, problem) => {
-                delays.push(Delay::after(
-                    before,
-                    (&key.project, &key.service),
-                    &hash,
-                    problem,
-                    now,
-                ));
+                delays.push(Delay::after(before, DelayKey::Service(&key), &hash, problem, now));
             }
             Some(Verdict::Bad(_)) | None => {
                 delays.extend(before.filter(|delay| delay.has_target(&hash)).cloned());

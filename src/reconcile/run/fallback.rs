@@ -66,7 +66,7 @@ impl Fallback {
             let stacks = desired.stacks.iter_mut().filter(|stack| stack.project == key.project);
             let declared = stacks.filter_map(|stack| stack.services.get_mut(&key.service));
             for declared in declared {
-                declared.policy.on_image &= !runs_recorded_image;
+                declared.policy.recreate_on.image &= !runs_recorded_image;
                 if let Some(recorded) = recorded {
                     declared.files.clone_from(&recorded.files);
                 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::config::value::choice;
-use crate::config::{ImageCheck, Reason, Service};
+use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
 use crate::reconcile::source::worktree::Moving;
 
@@ -14,16 +14,7 @@ use crate::reconcile::source::worktree::Moving;
 #[must_use]
 pub fn for_compose_service(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
     let effective = service.for_compose_service(compose_service);
-    Policy {
-        on_image: effective.recreate_on.contains(Reason::Image),
-        on_config: effective.recreate_on.contains(Reason::Config),
-        on_files: effective.recreate_on.contains(Reason::Files),
-        on_unhealthy: effective.recreate_on.contains(Reason::Unhealthy),
-        files: effective.files_action,
-        heal: effective.heal,
-        changes: in_mode(effective.mode, changes),
-        ..Policy::default()
-    }
+    Policy { changes: in_mode(effective.mode, changes), ..effective.planner }
 }
 
 /// Returns the permission to change containers under `mode`.

@@ -17,7 +17,8 @@ fn a_rotation_recreates_whatever_recreate_on_says() {
         rotated(w);
         w.service().definition = "e".into();
         let policy = &mut w.service().policy;
-        (policy.on_image, policy.on_config, policy.on_files) = (false, false, false);
+        (policy.recreate_on.image, policy.recreate_on.config, policy.recreate_on.files) =
+            (false, false, false);
     };
     assert_eq!(decide(strict), "recreate env", "and what it changes is not told a second time");
     for state in [Exited(1), Exited(0), Stopped(0)] {

@@ -26,7 +26,7 @@ fn the_image_is_compared_by_id_and_by_registry() {
         }),
         "start+pull missing"
     );
-    let off = |w: &mut World| w.service().policy.on_image = false;
+    let off = |w: &mut World| w.service().policy.recreate_on.image = false;
     assert_eq!(
         decide(|w| {
             off(w);

@@ -41,12 +41,12 @@ fn changed_files_lead_to_what_was_chosen() {
         w.service().policy.single_files = ["a".to_owned()].into();
     };
     assert_eq!(told(Running, |_| {}), "signal files");
-    assert_eq!(told(Running, |w| w.service().policy.on_files = false), "signal files");
+    assert_eq!(told(Running, |w| w.service().policy.recreate_on.files = false), "signal files");
     assert_eq!(told(Running, single), "recreate files");
     assert_eq!(
         told(Running, |w| {
             w.service().policy.single_files = ["a".to_owned()].into();
-            w.service().policy.on_files = false;
+            w.service().policy.recreate_on.files = false;
         }),
         "none files",
         "no recreate where files do not lead to one"
@@ -141,7 +141,7 @@ fn what_fails_its_health_check_is_replaced_where_that_is_wanted() {
     let acts = |more: fn(&mut World)| {
         decide(|w| {
             sick(w);
-            w.service().policy.on_unhealthy = true;
+            w.service().policy.recreate_on.unhealthy = true;
             more(w);
         })
     };
@@ -178,7 +178,7 @@ fn wishes() -> Vec<Wish> {
         (
             |w| {
                 w.observed.unhealthy = ["c-s".to_owned()].into();
-                w.service().policy.on_unhealthy = true;
+                w.service().policy.recreate_on.unhealthy = true;
             },
             "recreate unhealthy",
             "recreate unhealthy",
