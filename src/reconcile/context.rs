@@ -1,7 +1,7 @@
 //! Everything that the runs of one pass share: clients, state, target, working tree, and their
 //! knowledge of each other. Runs nothing.
 
-pub mod providers;
+mod providers;
 pub mod run_queue;
 pub mod shared_projects;
 
@@ -9,7 +9,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use crate::config::{Config, Service};
+use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::{Commit, Git};
 use crate::problem::Problem;
@@ -20,7 +20,6 @@ use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::stack::Stack;
 use crate::state::StateDir;
 use crate::sys;
-use providers::Providers;
 use run_queue::RunQueue;
 use shared_projects::SharedProjects;
 
@@ -41,8 +40,9 @@ pub struct Context<'a> {
     pub resolver: Resolver<'a>,
     /// The owners of compose services in projects that several services use.
     pub shared_projects: SharedProjects,
-    /// Cache of the resources that each service creates.
-    providers: Providers,
+    /// Cache of the resources that each service creates: `network NAME`, `volume NAME` and
+    /// `container NAME`, with the engine's names.
+    provided: RefCell<BTreeMap<String, BTreeSet<String>>>,
     /// The order of the runs.
     pub queue: RunQueue,
     /// Set while a handover partner is previewed as if all other services released their claims.
@@ -74,7 +74,7 @@ impl<'a> Context<'a> {
             target: &choice.target,
             resolver: Resolver::new(git, repository, revision, compose, temp, skip),
             shared_projects: SharedProjects::default(),
-            providers: Providers::default(),
+            provided: RefCell::default(),
             queue: RunQueue::default(),
             previews_partner: Cell::new(false),
             declared: RefCell::default(),
@@ -110,22 +110,10 @@ impl<'a> Context<'a> {
         self.replaced.borrow_mut().extend(replaced);
     }
 
-    /// All services of the configuration, those of other hosts included.
-    #[must_use]
-    pub fn services(&self) -> &[Service] {
-        &self.config.services
-    }
-
     /// Returns true if compose may read the working tree. If commits must be signed, unsigned
     /// local files must not influence a container.
     #[must_use]
     pub fn trusts_tree(&self) -> bool {
         self.config.repo.allowed_signers.is_none()
-    }
-
-    /// Returns the space that must stay free on docker's disk.
-    #[must_use]
-    pub fn disk_floor_bytes(&self) -> u64 {
-        self.config.disk_floor_bytes
     }
 }

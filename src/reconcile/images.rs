@@ -5,12 +5,20 @@ pub mod prune;
 pub mod pull;
 pub mod retain;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::plan::Action;
 use crate::problem::Problem;
 
 /// The problem of each image that cannot be pulled, by reference.
 pub type UnavailableImages = BTreeMap<String, Problem>;
+
+/// The references of the images that the actions pull.
+#[must_use]
+pub fn images_to_pull(actions: &[Action]) -> BTreeSet<&String> {
+    let pulls = actions.iter().filter(|action| action.pull);
+    pulls.filter_map(|action| action.image.declared.as_ref()).collect()
+}
 
 /// A record of one compose service with a `current` image id and space-separated `previous` ones.
 #[cfg(test)]

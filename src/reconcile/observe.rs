@@ -28,7 +28,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::stack::Stacks;
 use crate::state::{Record, ServiceRecord};
-use condition::Stopped;
+use crate::sys::fs::real;
 use definition::made_from;
 use sharing::Joins;
 
@@ -116,10 +116,11 @@ pub fn observe(
     let (mut record, unproven) =
         interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
     topology::forget(clients, desired, &containers, &mut record)?;
-    let mut stopped = Stopped::new(clients, desired, &record.stopped);
+    let mut stopped = BTreeMap::new();
     let mut facts = Vec::with_capacity(containers.len());
     for container in &containers {
-        let state = state_of(clients, container, &mut stopped)?;
+        let state =
+            condition::state_of(clients, desired, container, &record.stopped, &mut stopped)?;
         let joins = match state {
             ContainerState::Absent => Vec::new(),
             _ => joins.for_container(container)?,
@@ -129,6 +130,7 @@ pub fn observe(
             ContainerState::Absent => Vec::new(),
             _ => networks::lost_by(cx, stacks, &record, container, definition, &joins)?,
         };
+        let working_dir = container.working_dir.as_deref().map(|dir| real(Path::new(dir)));
         facts.push(ContainerFact {
             id: container.id.0.clone(),
             project: container.project.clone(),
@@ -137,10 +139,7 @@ pub fn observe(
             image_id: container.image_id.0.clone(),
             definition,
             mounts: mounts_of(cx, &record, container),
-            working_dir: container
-                .working_dir
-                .as_deref()
-                .map(|dir| crate::sys::fs::real(Path::new(dir)).to_string_lossy().into_owned()),
+            working_dir: working_dir.map(|dir| dir.to_string_lossy().into_owned()),
             joins,
             lost_networks,
         });
@@ -150,7 +149,7 @@ pub fn observe(
         images.extend(image_facts(clients, service, desired, &containers, &record)?);
         mounts::add_image_volumes(clients, desired, &facts, &mut images)?;
     }
-    record.stopped = stopped.found;
+    record.stopped = stopped;
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = record.attempts.iter();
     let begun = begun
@@ -164,27 +163,6 @@ fn mounts_of(cx: &Context<'_>, record: &Record, container: &Container) -> Vec<Mo
     let known = record.service(&container.key());
     let none = BTreeMap::new();
     mounts::observed(&container.mounts, cx.git.top(), known.map_or(&none, |known| &known.files))
-}
-
-/// The state of a container; an exited one is inspected for its exit code. A container with
-/// compose's temporary name is a half-made replacement and counts as absent.
-fn state_of(
-    clients: &Clients<'_>,
-    container: &Container,
-    stopped: &mut Stopped<'_>,
-) -> Result<ContainerState, Problem> {
-    if is_temporary(&container.name) {
-        return Ok(ContainerState::Absent);
-    }
-    Ok(match container.state {
-        State::Running | State::Restarting => ContainerState::Running,
-        State::Paused => ContainerState::Paused,
-        State::Exited => match clients.engine()?.inspect(&container.id)? {
-            Some(inspected) => stopped.exit_state(container, &inspected)?,
-            None => ContainerState::Absent,
-        },
-        _ => ContainerState::Absent,
-    })
 }
 
 /// The origin of a container's definition. Compose is asked for the expected hash only if the

@@ -109,22 +109,17 @@ pub fn rollback(
     let Some(release) = current.as_ref().or(choose(&releases, &record, to)) else {
         return Err(no_release(service, to, &releases));
     };
-    let n_kept = releases.len().max(1);
-    if !releases.iter().any(|known| known.id == record.release) {
-        releases::add(&state, &lock, &record, n_kept + 1)?;
+    if !is_kept {
+        releases::add(&state, &lock, &record, releases.len().max(1) + 1)?;
     }
     let signals = |name: &str| {
-        let known = config.services.iter().find(|known| known.name.as_str() == service);
-        let action = known.map(|known| known.for_compose_service(name).planner.files);
+        let action =
+            config.service(service).map(|known| known.for_compose_service(name).planner.files);
         matches!(action, Some(FilesAction::Signal(_)))
     };
+    let top = tree_top(&config.repo.dir);
     let rolled_back = Record {
-        projects: restored_projects(
-            &record.projects,
-            &release.projects,
-            &tree_top(&config.repo.dir),
-            signals,
-        ),
+        projects: restored_projects(&record.projects, &release.projects, &top, signals),
         commit: release.commit.clone(),
         behind: false,
         at: Some(now),
@@ -219,10 +214,8 @@ fn restored_projects(
         for (name, service) in &mut past.services {
             let now = current.get(project).and_then(|now| now.services.get(name));
             if let Some(now) = now.filter(|now| now.whole) {
-                complete(
-                    service,
-                    PresentService { definition: &now.definition, files: &now.files, top },
-                );
+                let ServiceRecord { definition, files, .. } = now;
+                complete(service, PresentService { definition, files, top });
             }
             if let Some(now) =
                 now.filter(|now| now.runs_as(service) && now.replicas == service.replicas)

@@ -46,7 +46,6 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let stopped = deployment.observation.record.stopped.clone();
     let mut record = Record { projects, attempts, stopped, ..old.clone() };
     for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
-        let before = old.projects.get(&desired.project);
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);
         for (name, hash) in &desired.topology {
@@ -55,8 +54,8 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
             project.topology.insert(name.clone(), existing.clone());
         }
         for (name, service) in &desired.services {
-            let past = before.and_then(|before| before.services.get(name));
             let key = ServiceKey::new(&desired.project, name);
+            let past = old.service(&key);
             let fresh = record_service(deployment, stack, &key, service);
             if fresh.is_none() {
                 carry_over_attempt(&mut record, old, &key, deployment.observation);
@@ -73,7 +72,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         }
     }
     carry_over_leaving(&mut record, old, deployment);
-    carry_over_renamed(&mut record, old, deployment.desired, deployment.observation);
+    carry_over_renamed(&mut record, old, deployment);
     record.left = left_running(old, &record, deployment);
     if deployment.stacks.fallen_back.is_none() {
         record.paths = deployment.stacks.paths();
@@ -97,16 +96,14 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
 /// Keeps a compose service that left git in the release until its planned removal has happened,
 /// so that a rollback includes it.
 fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
-    let leaving = deployment.actions.iter().filter(|action| {
-        let reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
-        let declared = deployment.desired.service(&action.key());
-        !reported
-            && declared.is_none()
-            && deployment.observation.containers_of(&action.key()).next().is_some()
-    });
-    for action in leaving {
+    for action in deployment.actions {
         let key = action.key();
-        if let (Some(past), Some(now)) = (old.service(&key), record.projects.get_mut(&key.project))
+        let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
+        if !is_only_reported
+            && deployment.desired.service(&key).is_none()
+            && deployment.observation.containers_of(&key).next().is_some()
+            && let Some(past) = old.service(&key)
+            && let Some(now) = record.projects.get_mut(&key.project)
         {
             now.services.insert(key.service, past.clone());
         }
@@ -165,8 +162,7 @@ fn record_service(
     let change = definition_change(deployment, key, action, declared)?;
     let mut now = current(deployment, stack, key, declared, past)?;
     if action.reason == Reason::Adopted && past.is_none() {
-        let containers: Vec<_> = deployment.observation.containers_of(key).collect();
-        now.apart = networks::apart(&now.definition, &containers);
+        now.apart = networks::apart(&now.definition, deployment.observation.containers_of(key));
     } else if change == DefinitionChange::Applied {
         now.apart.clear();
     } else {
@@ -203,7 +199,7 @@ fn definition_change(
         // The service was removed because the current release does not have it.
         Step::Remove if action.reason.is_fallback() => return None,
         Step::Remove => DefinitionChange::Unchanged,
-        Step::Start if saw_files(deployment, key, action, declared) => {
+        Step::Start if saw_files(deployment.observation, action, declared) => {
             DefinitionChange::FilesDelivered
         }
         Step::Start if action.starts_again() || action.image.running.is_some() => {
@@ -238,14 +234,8 @@ fn definition_change(
 
 /// Returns true if this action started every container, which delivers changed files unless the
 /// policy asks for a recreate.
-fn saw_files(
-    deployment: &Deployment<'_>,
-    key: &ServiceKey,
-    action: &Action,
-    declared: &DesiredService,
-) -> bool {
-    let started =
-        deployment.observation.ids_of(key).iter().all(|id| action.containers.contains(id));
+fn saw_files(observation: &Observation, action: &Action, declared: &DesiredService) -> bool {
+    let started = observation.ids_of(&action.key()).iter().all(|id| action.containers.contains(id));
     declared.policy.files != FilesAction::Recreate && action.starts_again() && started
 }
 
@@ -325,7 +315,7 @@ fn current(
     Some(ServiceRecord {
         completed: deployment.observation.is_completed(key)
             && declared.lifetime == Lifetime::OneShot,
-        image_digests: digests(deployment, &image_id, past),
+        image_digests: digests(deployment.observation, &image_id, past),
         image_id,
         containers: containers.iter().map(|c| c.id.0.clone()).collect(),
         labels: containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
@@ -335,12 +325,8 @@ fn current(
 
 /// The registry digests of an image: from the engine if a declared reference names the image, else
 /// from the old record.
-fn digests(
-    deployment: &Deployment<'_>,
-    id: &str,
-    past: Option<&ServiceRecord>,
-) -> BTreeSet<String> {
-    let mut named = deployment.observation.observed.images.values();
+fn digests(observation: &Observation, id: &str, past: Option<&ServiceRecord>) -> BTreeSet<String> {
+    let mut named = observation.observed.images.values();
     let named = named.find(|image| image.local_id.as_deref() == Some(id));
     let known = past.filter(|past| past.image_id == id).map(|past| &past.image_digests);
     match (named.map(|image| &image.digests), known) {
@@ -380,7 +366,7 @@ pub fn declared_record(
     if stack.recorded.contains(name) {
         return past.cloned();
     }
-    let value = stack.model().services().find(|(other, _)| *other == name)?.1;
+    let value = stack.model().service(name)?;
     Some(ServiceRecord {
         image: declared.image.clone(),
         definition_sha256: declared.definition.clone(),
@@ -398,14 +384,9 @@ pub fn declared_record(
 
 /// Keeps the records of a renamed project under its old name until the move is complete, and drops
 /// them afterwards.
-pub fn carry_over_renamed(
-    record: &mut Record,
-    old: &Record,
-    desired: &Desired,
-    observation: &Observation,
-) {
-    for renamed in &desired.renamed {
-        let Renamed { from, to, services } = renamed;
+fn carry_over_renamed(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
+    let Deployment { desired, observation, .. } = deployment;
+    for Renamed { from, to, services } in &desired.renamed {
         let is_moving = services.iter().any(|name| {
             let new = ServiceKey::new(to, name);
             observation.containers_of(&ServiceKey::new(from, name)).next().is_some()

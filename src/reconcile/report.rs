@@ -40,7 +40,7 @@ pub struct Commits {
 }
 
 /// The result of one service in a pass.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ServiceReport {
     /// Its name in the configuration.
     pub name: String,
@@ -143,9 +143,10 @@ impl Outcome {
 }
 
 /// The decision of the quorum gate on stopping a running container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Gate {
     /// It was not asked: nothing would stop, or none is configured.
+    #[default]
     Unasked,
     /// Enough peers are healthy.
     Open,
@@ -172,18 +173,7 @@ impl ServiceReport {
     /// An empty report.
     #[must_use]
     pub fn new(name: &str) -> ServiceReport {
-        ServiceReport {
-            name: name.to_owned(),
-            result: None,
-            gate: Gate::Unasked,
-            error: None,
-            actions: Vec::new(),
-            notes: Vec::new(),
-            baseline: Baseline::default(),
-            tried: Vec::new(),
-            evidence: Vec::new(),
-            remarks: None,
-        }
+        ServiceReport { name: name.to_owned(), ..ServiceReport::default() }
     }
 
     /// Makes `problem` the error of the run, unless the run has one already.
@@ -206,47 +196,28 @@ impl ServiceReport {
     /// so that a new one does not compile until its secrets have been considered.
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
-        let ServiceReport {
-            name,
-            result,
-            gate,
-            error,
-            actions,
-            notes,
-            baseline,
-            tried,
-            evidence,
-            remarks,
-        } = self;
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Baseline { from, commit, used, untracked, images, grown } = baseline;
+        let Baseline { from, commit, used, untracked, images, grown } = self.baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
-        let remarks = remarks.map(|Remarks { unasked, inactive, exposures }| {
+        let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, LookupFailure { why, resolution })| {
                 (hide(&image), LookupFailure { why: hide(&why), resolution })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
             Remarks { unasked: unasked.collect(), inactive, exposures }
         });
-        let tried = tried.into_iter().map(action_without_secrets).collect();
         ServiceReport {
-            name,
-            result,
-            gate,
-            error: error.map(Problem::without_secrets),
-            actions: actions.into_iter().map(action_without_secrets).collect(),
-            notes: notes.iter().map(|note| hide(note)).collect(),
+            name: self.name,
+            result: self.result,
+            gate: self.gate,
+            error: self.error.map(Problem::without_secrets),
+            actions: self.actions.into_iter().map(action_without_secrets).collect(),
+            notes: self.notes.iter().map(|note| hide(note)).collect(),
             baseline: Baseline { from, commit, used, untracked, images, grown },
-            tried,
-            evidence,
+            tried: self.tried.into_iter().map(action_without_secrets).collect(),
+            evidence: self.evidence,
             remarks,
         }
-    }
-
-    /// The images that the actions pull.
-    pub fn pulled(&self) -> impl Iterator<Item = String> {
-        let pulled = self.actions.iter().filter(|action| action.pull);
-        pulled.filter_map(|action| action.image.declared.clone())
     }
 }
 
@@ -272,15 +243,10 @@ impl Report {
     /// The kinds of trouble of all problems and refusals in the report.
     #[must_use]
     pub fn troubles(&self) -> Vec<Trouble> {
-        let refused = self
-            .services
-            .iter()
-            .filter(|service| service.result == Some(Outcome::Refused) && service.error.is_none());
-        self.problems
-            .iter()
-            .chain(self.services.iter().filter_map(|service| service.error.as_ref()))
-            .map(|problem| problem.trouble)
-            .chain(refused.map(|_| Trouble::Refused))
-            .collect()
+        let errors = self.services.iter().filter_map(|service| service.error.as_ref());
+        let troubles = self.problems.iter().chain(errors).map(|problem| problem.trouble);
+        let error_free = self.services.iter().filter(|service| service.error.is_none());
+        let refused = error_free.filter(|service| service.result == Some(Outcome::Refused));
+        troubles.chain(refused.map(|_| Trouble::Refused)).collect()
     }
 }

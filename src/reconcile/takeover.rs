@@ -11,7 +11,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::config::Service;
-use crate::decide::plan::{Desired, DesiredStack, Lifetime, ServiceKey};
+use crate::decide::plan::{Desired, Lifetime, ServiceKey};
 use crate::docker::engine::{Container, Inspected, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
@@ -178,14 +178,11 @@ impl StackTakeover<'_> {
                 self.add(&commit, all_unrecorded)?;
             }
         }
-        if all_unrecorded
-            .iter()
-            .all(|unrecorded| unrecorded.incomparable_reason(&self.target.stack, top).is_some())
-        {
+        let stack = &self.target.stack;
+        if all_unrecorded.iter().all(|found| found.incomparable_reason(stack, top).is_some()) {
             return Ok(());
         }
-        let read = &self.target.stack.resolved.tracked;
-        let listed = self.target.stack.spec.files.iter();
+        let (read, listed) = (&stack.resolved.tracked, stack.spec.files.iter());
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
         let files: BTreeSet<String> = listed.chain(read.keys().cloned()).collect();
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
@@ -215,14 +212,8 @@ impl StackTakeover<'_> {
         if !is_trusted {
             return Ok(());
         }
-        match Origin::at(
-            cx,
-            self.service,
-            &self.target.stack,
-            &self.stacks.env,
-            commit,
-            all_unrecorded,
-        ) {
+        let (stack, env) = (&self.target.stack, &self.stacks.env);
+        match Origin::at(cx, self.service, stack, env, commit, all_unrecorded) {
             Ok(origin) => self.others.push(origin),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => log::debug!("cannot resolve the stack at {}: {problem}", commit.id),
@@ -239,9 +230,7 @@ impl StackTakeover<'_> {
     fn record_of(&self, unrecorded: &Unrecorded) -> Result<Option<ServiceRecord>, Problem> {
         let top = self.cx.git.top();
         let made = self.origin_of(unrecorded);
-        let incomparable =
-            unrecorded.incomparable_reason(&self.target.stack, top).filter(|_| made.is_none());
-        let (origin, note) = match (made, incomparable) {
+        let (origin, note) = match (made, unrecorded.incomparable_reason(&self.target.stack, top)) {
             (Some(origin), _) => (origin, String::new()),
             (None, Some(why)) => {
                 let origin = self.stack_origin();
@@ -253,8 +242,7 @@ impl StackTakeover<'_> {
         };
         let Some(mut record) = self.as_declared(origin, unrecorded)? else { return Ok(None) };
         if made.is_none() {
-            let all: Vec<&Container> = unrecorded.containers.iter().collect();
-            record.apart = networks::apart(&record.definition, &all);
+            record.apart = networks::apart(&record.definition, unrecorded.containers.iter());
         }
         Ok(Some(ServiceRecord { first_seen: Some(note), ..record }))
     }
@@ -265,24 +253,20 @@ impl StackTakeover<'_> {
         origin: &Origin,
         unrecorded: &Unrecorded,
     ) -> Result<Option<ServiceRecord>, Problem> {
-        let Some(declared) = origin.declared.services.get(&unrecorded.name) else {
-            return Ok(None);
-        };
+        let name = &unrecorded.name;
+        let Some(declared) = origin.declared.services.get(name) else { return Ok(None) };
         let is_target = origin.commit == self.target.commit;
         // The mounted files are those of the working tree.
         let before = self.others.first().and_then(|tree| {
-            let declared = tree.declared.services.get(&unrecorded.name)?;
-            declared_record(&tree.stack, &unrecorded.name, declared, None, &Unmoved::default())
+            let declared = tree.declared.services.get(name)?;
+            declared_record(&tree.stack, name, declared, None, &Unmoved::default())
         });
         let none = Unmoved::default();
         // A container created in another directory mounts nothing of this working tree.
         let is_here = unrecorded.was_created_in(&self.target.stack.folder(self.cx.git.top()));
         let unmoved = if is_target && is_here { &self.unmoved } else { &none };
-        let Some(made) =
-            declared_record(&origin.stack, &unrecorded.name, declared, before.as_ref(), unmoved)
-        else {
-            return Ok(None);
-        };
+        let made = declared_record(&origin.stack, name, declared, before.as_ref(), unmoved);
+        let Some(made) = made else { return Ok(None) };
         let engine = self.cx.clients.engine()?;
         let first = &unrecorded.first;
         let digests = match Reference::parse(&first.image_id.0) {
@@ -314,15 +298,13 @@ impl StackTakeover<'_> {
             Some(definition) => difference(definition, &record.definition),
             None => visible_difference(&record.definition["service"], &unrecorded.first),
         };
-        let how =
-            describe_origin(stack, &self.target.declared, unrecorded, &keys, self.cx.git.top());
+        let how = describe_origin(&self.target, unrecorded, &keys, self.cx.git.top());
         let unlike = Unlike { how, declared_sha256: record.definition_sha256.clone() };
-        let all: Vec<&Container> = unrecorded.containers.iter().collect();
         let definition = definition.unwrap_or_else(|| record.definition.clone());
         let declared = self.target.declared.services.get(&unrecorded.name);
         let files = declared.map(|declared| declared.files.clone());
         Ok(Some(ServiceRecord {
-            apart: networks::apart(&definition, &all),
+            apart: networks::apart(&definition, unrecorded.containers.iter()),
             definition_sha256: sha256(&definition.to_string()),
             definition,
             files: files.unwrap_or_default(),
@@ -335,13 +317,8 @@ impl StackTakeover<'_> {
 }
 
 /// Describes the origin of containers from their labels, as a phrase that follows "made".
-fn describe_origin(
-    stack: &Stack,
-    declared: &DesiredStack,
-    unrecorded: &Unrecorded,
-    keys: &str,
-    top: &Path,
-) -> String {
+fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top: &Path) -> String {
+    let Origin { stack, declared, .. } = target;
     let files = unrecorded.containers.iter().find_map(|c| c.config_files.as_deref());
     let files = files.filter(|files| *files != stack.files_label(top));
     let differs = if keys.is_empty() { String::new() } else { format!(" (other: {keys})") };

@@ -141,6 +141,11 @@ impl Record {
         services.map(|service| (service.image.as_str(), service.image_id.as_str()))
     }
 
+    /// Lists the ids of the images of the current release and of those kept for a rollback.
+    pub fn needed_images(&self) -> impl Iterator<Item = &str> {
+        self.image_pairs().map(|(_, id)| id).chain(self.images.kept())
+    }
+
     /// Lists the compose services that were not created as git declares, each with its origin.
     pub fn unlike(&self) -> impl Iterator<Item = (&str, &str)> {
         let services = self.projects.values().flat_map(|past| &past.services);

@@ -1,36 +1,24 @@
 //! Finds the service that creates a network, volume or container which another service needs.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::Context;
 use crate::config::Service;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::providers::{containers_of, made_by};
-use crate::sys::env;
-
-/// Cache of the resources that each service creates, for one pass.
-#[derive(Debug, Default)]
-pub struct Providers {
-    /// By service: `network NAME`, `volume NAME` and `container NAME`, with the engine's names.
-    resources: RefCell<BTreeMap<String, BTreeSet<String>>>,
-}
 
 impl Context<'_> {
     /// Returns the other service of this host that creates `resource`, and true if the service
     /// `name` can still wait for its run in this pass.
     pub fn provider(&self, name: &str, resource: &str) -> Option<(String, bool)> {
-        let here = [env::hostname()];
-        let provider = self.services().iter().find(|other| {
-            other.name.as_str() != name && other.runs_on(&here) && self.provides(other, resource)
-        })?;
-        let provider = provider.name.to_string();
+        let mut others = self.config.here().filter(|other| other.name.as_str() != name);
+        let provider = others.find(|other| self.provides(other, resource))?.name.to_string();
         let can_wait = self.queue.is_pending(&provider) && !self.queue.is_deadlocked(name);
         Some((provider, can_wait))
     }
 
     fn provides(&self, service: &Service, resource: &str) -> bool {
-        if let Some(cached) = self.providers.resources.borrow().get(service.name.as_str()) {
+        if let Some(cached) = self.provided.borrow().get(service.name.as_str()) {
             return cached.contains(resource);
         }
         let stacks = Stacks::resolve(service, &self.resolver, &self.state, None, self.clients);
@@ -41,7 +29,7 @@ impl Context<'_> {
             resources.extend(containers_of(stack.model()));
         }
         let provides = resources.contains(resource);
-        self.providers.resources.borrow_mut().insert(service.name.to_string(), resources);
+        self.provided.borrow_mut().insert(service.name.to_string(), resources);
         provides
     }
 }

@@ -59,10 +59,8 @@ impl Context<'_> {
             }
             claimed.insert(key);
         }
-        self.shared_projects
-            .owners
-            .borrow_mut()
-            .extend(claimed.into_iter().map(|key| (key, name.to_owned())));
+        let mut owners = self.shared_projects.owners.borrow_mut();
+        owners.extend(claimed.into_iter().map(|key| (key, name.to_owned())));
         Ok(())
     }
 
@@ -74,9 +72,7 @@ impl Context<'_> {
         }
         let ownership = self.worktree.ownership();
         for owner in ownership.recorded_owners(key).iter().take_while(|owner| *owner != name) {
-            let Some(other) = self.services().iter().find(|s| s.name.as_str() == owner) else {
-                continue;
-            };
+            let Some(other) = self.config.service(owner) else { continue };
             let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
             if stacks.is_ok_and(|stacks| declared(&stacks).contains(key)) {
                 return Some(owner.clone());
@@ -95,13 +91,8 @@ impl Context<'_> {
         service: &Service,
         lock: Option<&ServiceLock>,
     ) -> Result<NamesByProject, String> {
-        let mut all = NamesByProject::new();
-        for other in self.services().iter().filter(|other| other.name != service.name) {
-            for (project, names) in self.declared_by(other, lock)? {
-                all.entry(project).or_default().extend(names);
-            }
-        }
-        Ok(all)
+        let others = self.config.services.iter().filter(|other| other.name != service.name);
+        self.declared_by_all(others, lock)
     }
 
     /// Returns the compose services that the services of this host declare.
@@ -109,9 +100,17 @@ impl Context<'_> {
     /// # Errors
     /// Returns the reason if one of the services does not resolve.
     pub fn declared_here(&self) -> Result<NamesByProject, String> {
+        self.declared_by_all(self.config.here(), None)
+    }
+
+    fn declared_by_all<'s>(
+        &self,
+        services: impl Iterator<Item = &'s Service>,
+        lock: Option<&ServiceLock>,
+    ) -> Result<NamesByProject, String> {
         let mut all = NamesByProject::new();
-        for service in self.config.here() {
-            for (project, names) in self.declared_by(service, None)? {
+        for service in services {
+            for (project, names) in self.declared_by(service, lock)? {
                 all.entry(project).or_default().extend(names);
             }
         }

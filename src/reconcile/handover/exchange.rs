@@ -102,19 +102,15 @@ impl Exchange {
     /// Returns the services that hand a claim to `own`.
     #[must_use]
     pub fn givers(&self, own: &str) -> BTreeSet<String> {
-        self.agreed_handovers()
-            .filter(|handover| handover.taker.service == own)
-            .map(|handover| handover.giver.service.clone())
-            .collect()
+        let taken = self.agreed_handovers().filter(|handover| handover.taker.service == own);
+        taken.map(|handover| handover.giver.service.clone()).collect()
     }
 
     /// Returns the services that take a claim from `own`.
     #[must_use]
     pub fn takers(&self, own: &str) -> BTreeSet<String> {
-        self.agreed_handovers()
-            .filter(|handover| handover.giver.service == own)
-            .map(|handover| handover.taker.service.clone())
-            .collect()
+        let given = self.agreed_handovers().filter(|handover| handover.giver.service == own);
+        given.map(|handover| handover.taker.service.clone()).collect()
     }
 
     /// Returns the takers that have to pull an image first.

@@ -52,7 +52,8 @@ pub fn exchange(
         return Ok(Exchange::default());
     }
     let unresolved = add_wanted_by_others(cx, own, &given, &owned, &mut transfers);
-    let outlooks = outlooks(cx, own, outlook, outlook_of, &transfers);
+    let mut outlooks = partner_outlooks(cx, own, outlook_of, &transfers);
+    outlooks.insert(own.to_owned(), outlook);
     transfers.retain(|transfer| {
         let taker = &transfer.handover.taker;
         outlooks.get(&taker.service).is_some_and(|outlook| outlook.is_awaited(&taker.key))
@@ -76,12 +77,8 @@ pub fn exchange(
     able.retain(|side| side.service != own || !blocked.contains_key(&side.key));
     let all: Vec<HandOver<Claim>> =
         transfers.iter().map(|transfer| transfer.handover.clone()).collect();
-    let mut pulling = BTreeSet::new();
-    for (name, outlook) in outlooks {
-        if outlook.actions.iter().any(|action| action.pull) {
-            pulling.insert(name);
-        }
-    }
+    outlooks.retain(|_, outlook| outlook.actions.iter().any(|action| action.pull));
+    let pulling = outlooks.into_keys().collect();
     Ok(Exchange { transfers, agreed: agree(&all, able), pulling, unresolved })
 }
 
@@ -193,23 +190,18 @@ fn text_of(cx: &Context<'_>, other: &Service) -> String {
     texts.join("\n")
 }
 
-/// Predicts the run of every giver and taker, assuming that all others do their part.
-fn outlooks(
+/// Predicts the run of every giver and taker but `own`, assuming that all others do their part.
+fn partner_outlooks(
     cx: &Context<'_>,
     own: &str,
-    outlook: Outlook,
     outlook_of: impl Fn(&Service) -> Outlook,
     transfers: &[Transfer],
 ) -> BTreeMap<String, Outlook> {
-    let sides = transfers
-        .iter()
-        .flat_map(|transfer| [&transfer.handover.giver.service, &transfer.handover.taker.service]);
-    let names: BTreeSet<&String> = sides.collect();
-    let others = others(cx, own).filter(|other| names.contains(&other.name.to_string()));
+    let sides = transfers.iter().flat_map(|t| [&t.handover.giver, &t.handover.taker]);
+    let names: BTreeSet<&str> = sides.map(|side| side.service.as_str()).collect();
+    let partners = others(cx, own).filter(|other| names.contains(other.name.as_str()));
     cx.previews_partner.set(true);
-    let mut all: BTreeMap<String, Outlook> =
-        others.map(|other| (other.name.to_string(), outlook_of(other))).collect();
+    let all = partners.map(|other| (other.name.to_string(), outlook_of(other))).collect();
     cx.previews_partner.set(false);
-    all.insert(own.to_owned(), outlook);
     all
 }

@@ -1,12 +1,12 @@
 //! Refuses pulls that would leave less than `disk_floor` on docker's disk. Never frees space.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::UnavailableImages;
+use super::{UnavailableImages, images_to_pull};
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 
 /// An upper bound for the size of an image. With this much to spare the registry is not asked for
 /// the size, because docker.io counts every such request as a pull.
@@ -15,24 +15,21 @@ const PULL_BYTES_MAX: u64 = 64 << 30;
 /// Checks that there is room to pull an image. Passes if docker's root directory is not visible.
 ///
 /// # Errors
-/// `disk_low`, when less than `floor_bytes` would be left.
-pub fn check_room(clients: &Clients<'_>, image: &str, floor_bytes: u64) -> Result<(), Problem> {
-    if floor_bytes == 0 {
+/// `disk_low`, when less than `disk_floor` would be left.
+pub fn check_room(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
+    let (clients, floor) = (cx.clients, cx.config.disk_floor_bytes);
+    if floor == 0 {
         return Ok(());
     }
     let Some(root) = clients.info().map(|info| Path::new(&info.root_dir)) else { return Ok(()) };
     let Ok(free) = crate::sys::fs::free_bytes(root) else { return Ok(()) };
-    let refused = refused_size(
-        free,
-        floor_bytes,
-        || clients.pull_size(image),
-        || clients.missing_size(image),
-    );
+    let refused =
+        refused_size(free, floor, || clients.pull_size(image), || clients.missing_size(image));
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
     Err(Problem::engine(
         Cause::DiskLow,
-        refusal_message(image, root, pull, floor_bytes),
+        refusal_message(image, root, pull, floor),
         "see what takes the space with `docker system df` and free some \
          (`docker image prune`, `docker builder prune`), or lower disk_floor",
     ))
@@ -74,19 +71,15 @@ pub fn add_disk_details(clients: &Clients<'_>, image: &str, problem: Problem) ->
 /// A plan for a person also checks the platform, since it fetches the manifests for sizes anyway.
 #[must_use]
 pub fn failing_pulls(
-    clients: &Clients<'_>,
+    cx: &Context<'_>,
     actions: &[Action],
-    floor_bytes: u64,
     for_a_person: bool,
 ) -> UnavailableImages {
-    let pulls = actions.iter().filter(|action| action.pull);
-    let images: BTreeSet<&String> = pulls.filter_map(|a| a.image.declared.as_ref()).collect();
     let mut unavailable = UnavailableImages::new();
-    for image in images {
-        let mut problem =
-            check_room(clients, image, floor_bytes).err().or_else(|| clients.refusal(image));
+    for image in images_to_pull(actions) {
+        let mut problem = check_room(cx, image).err().or_else(|| cx.clients.refusal(image));
         if problem.is_none() && for_a_person {
-            problem = clients.other_platform(image);
+            problem = cx.clients.other_platform(image);
         }
         unavailable.extend(problem.map(|problem| (image.clone(), problem)));
     }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::UnavailableImages;
 use super::retain::remove_unneeded;
+use super::{UnavailableImages, images_to_pull};
 use crate::config::Service;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Engine, EngineError, Image, ImageId};
@@ -35,8 +35,7 @@ impl ImagesBeforePull {
         after: &Observation,
     ) {
         let Some(before) = &self.0 else { return };
-        let pulled = actions.iter().filter(|action| action.pull);
-        for name in pulled.filter_map(|action| action.image.declared.as_ref()) {
+        for name in images_to_pull(actions) {
             let fact = after.observed.images.get(name).filter(|_| !failed.contains_key(name));
             let Some(id) = fact.and_then(|fact| fact.local_id.as_ref()) else { continue };
             if !before.contains(&ImageId(id.clone())) || images.pulled.contains_key(id) {
@@ -78,12 +77,7 @@ pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, observati
 
 /// The images that renew pulled and that no release uses and no declared reference names.
 fn superseded<'i>(record: &'i Record, declared: impl Iterator<Item = &'i str>) -> BTreeSet<String> {
-    let kept: BTreeSet<&str> = record
-        .image_pairs()
-        .map(|(_, id)| id)
-        .chain(record.images.kept())
-        .chain(declared)
-        .collect();
+    let kept: BTreeSet<&str> = record.needed_images().chain(declared).collect();
     record.images.pulled.keys().filter(|id| !kept.contains(id.as_str())).cloned().collect()
 }
 
@@ -100,15 +94,9 @@ struct Needed {
 impl Needed {
     fn collect(cx: &Context<'_>, service: &Service) -> Result<Needed, Problem> {
         let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
-        for other in cx.services().iter().filter(|other| other.name != service.name) {
+        for other in cx.config.services.iter().filter(|other| other.name != service.name) {
             let record = cx.state.record(other.name.as_str())?;
-            ids.extend(
-                record
-                    .image_pairs()
-                    .map(|(_, id)| id)
-                    .chain(record.images.kept())
-                    .map(str::to_owned),
-            );
+            ids.extend(record.needed_images().map(str::to_owned));
             names.extend(record.image_pairs().filter_map(|(name, _)| listed(name)));
         }
         Ok(Needed { in_use: cx.clients.engine()?.images_in_use()?, ids, names })

@@ -1,41 +1,29 @@
 //! Pulls images one at a time. A failed pull does not cancel the others.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::UnavailableImages;
 use super::disk_space::{add_disk_details, check_room};
+use super::{UnavailableImages, images_to_pull};
 use crate::decide::plan::Action;
 use crate::docker::engine::{PullProgress, pull_image};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
 
-/// The limits of a pull.
-#[derive(Debug, Clone, Copy)]
-pub struct PullLimits {
-    /// The time without progress after which a pull is given up.
-    pub stall: Duration,
-    /// The space that a pull must leave free on docker's disk.
-    pub floor_bytes: u64,
-}
-
-/// Pulls the images that the actions need, except those that have `failed` already.
+/// Pulls the images that the actions need, except those that have `failed` already. A pull is
+/// given up after `stall` without progress.
 pub fn pull(
-    clients: &Clients<'_>,
+    cx: &Context<'_>,
     actions: &[Action],
     mut failed: UnavailableImages,
-    limits: PullLimits,
+    stall: Duration,
 ) -> UnavailableImages {
-    let wanted: BTreeSet<&String> = actions
-        .iter()
-        .filter(|action| action.pull)
-        .filter_map(|action| action.image.declared.as_ref())
-        .filter(|image| !failed.contains_key(*image))
-        .collect();
+    let mut wanted = images_to_pull(actions);
+    wanted.retain(|image| !failed.contains_key(*image));
     for reference in wanted {
-        let room = check_room(clients, reference, limits.floor_bytes);
-        if let Err(problem) = room.and_then(|()| pull_one(clients, reference, limits.stall)) {
+        let room = check_room(cx, reference);
+        if let Err(problem) = room.and_then(|()| pull_one(cx.clients, reference, stall)) {
             failed.insert(reference.clone(), problem);
         }
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
 use crate::docker::reference::Reference;
+use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::state::Record;
@@ -77,23 +78,27 @@ pub fn remove_unneeded(cx: &Context<'_>, record: &mut Record, observation: &Obse
     }
     let used = observation.containers.iter().map(|container| container.image_id.as_str()).collect();
     for (id, name) in superfluous(record, &used) {
-        let removed = cx.clients.engine().and_then(|engine| {
-            match engine.remove(&ContainerId(name.clone())) {
-                Err(EngineError::Refused { status: 404, .. }) => Ok(()),
-                removed => Ok(removed?),
-            }
-        });
-        match removed {
+        match remove(cx, &name) {
             Ok(()) => drop(record.images.retained.remove(&id)),
             Err(problem) => log::debug!("cannot remove {name}: {problem}"),
         }
     }
 }
 
+/// Removes a retainer, unless it is gone already.
+///
+/// # Errors
+/// Fails if the engine refuses or does not answer.
+pub fn remove(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
+    match cx.clients.engine()?.remove(&ContainerId(name.to_owned())) {
+        Err(EngineError::Refused { status: 404, .. }) => Ok(()),
+        removed => Ok(removed?),
+    }
+}
+
 /// The retainers of images that no kept release has, or that the service's own containers use.
 fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Retainers {
-    let kept: BTreeSet<&str> =
-        record.image_pairs().map(|(_, id)| id).chain(record.images.kept()).collect();
+    let kept: BTreeSet<&str> = record.needed_images().collect();
     let mut retainers = record.images.retained.clone();
     retainers.retain(|id, _| !kept.contains(id.as_str()) || used.contains(id.as_str()));
     retainers

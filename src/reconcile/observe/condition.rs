@@ -11,6 +11,7 @@ use crate::docker::engine::{
     Container, Engine, EventKind, Inspected, State, first_event_time, has_stop_event,
     project_events,
 };
+use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
@@ -25,55 +26,41 @@ const LOOP_PERIOD: TimeDelta = TimeDelta::minutes(5);
 /// The longest time between the exit of a container and the engine's stop event.
 const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(5);
 
-/// Tracks the containers that were stopped by hand.
-pub struct Stopped<'a> {
-    clients: &'a Clients<'a>,
-    desired: &'a Desired,
-    known: &'a BTreeMap<String, DateTime<Utc>>,
-    /// The exit time of each stopped container, by id. It goes into the record, because the engine
-    /// keeps only 256 events and loses them when it restarts.
-    pub found: BTreeMap<String, DateTime<Utc>>,
-}
+/// The exit times of containers that were stopped by hand, by id. They go into the record, because
+/// the engine keeps only 256 events and loses them when it restarts.
+type Stops = BTreeMap<String, DateTime<Utc>>;
 
-impl<'a> Stopped<'a> {
-    /// Starts from the stops that are `known` from the record.
-    #[must_use]
-    pub fn new(
-        clients: &'a Clients<'a>,
-        desired: &'a Desired,
-        known: &'a BTreeMap<String, DateTime<Utc>>,
-    ) -> Self {
-        Stopped { clients, desired, known, found: BTreeMap::new() }
+/// Returns the state of a container. One with compose's temporary name is a half-made replacement
+/// and counts as absent. A stop on which the heal policy depends is added to `found`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn state_of(
+    clients: &Clients<'_>,
+    desired: &Desired,
+    container: &Container,
+    recorded: &Stops,
+    found: &mut Stops,
+) -> Result<ContainerState, Problem> {
+    let exited = match container.state {
+        _ if is_temporary(&container.name) => None,
+        State::Running | State::Restarting => return Ok(ContainerState::Running),
+        State::Paused => return Ok(ContainerState::Paused),
+        State::Exited => clients.engine()?.inspect(&container.id)?,
+        _ => None,
+    };
+    let Some(exited) = exited else { return Ok(ContainerState::Absent) };
+    let heal = desired.service(&container.key()).map_or(Heal::All, |service| service.policy.heal);
+    // Code 0 is the success of a one-shot and also a server's answer to `docker stop`, so the
+    // engine's events decide. For other codes they are read only if the policy depends on them.
+    let matters = exited.exit_code == 0 || heal != Heal::All;
+    if !matters || !was_stopped(clients, &exited, recorded)? {
+        return Ok(ContainerState::Exited(exited.exit_code));
     }
-
-    /// Distinguishes a stopped container from one that exited by itself.
-    ///
-    /// Code 0 is the success of a one-shot and also a server's answer to `docker stop`, so the
-    /// engine's events decide. For other codes they are read only if the heal policy depends on
-    /// them. Without a stop event the container counts as exited.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
-    pub fn exit_state(
-        &mut self,
-        container: &Container,
-        inspected: &Inspected,
-    ) -> Result<ContainerState, Problem> {
-        let code = inspected.exit_code;
-        let declared = self.desired.service(&container.key());
-        let heal = declared.map_or(Heal::All, |service| service.policy.heal);
-        let matters = code == 0 || heal != Heal::All;
-        let (true, Some(finished)) = (matters, inspected.finished_at) else {
-            return Ok(ContainerState::Exited(code));
-        };
-        if !was_stopped(self.clients, inspected, self.known)? {
-            return Ok(ContainerState::Exited(code));
-        }
-        if heal != Heal::All {
-            self.found.insert(inspected.id.0.clone(), finished);
-        }
-        Ok(ContainerState::Stopped(code))
+    if heal != Heal::All {
+        found.extend(exited.finished_at.map(|at| (exited.id.0, at)));
     }
+    Ok(ContainerState::Stopped(exited.exit_code))
 }
 
 /// Returns true if an exited container was stopped by hand, according to the `recorded` stops or
@@ -84,7 +71,7 @@ impl<'a> Stopped<'a> {
 pub fn was_stopped(
     clients: &Clients<'_>,
     inspected: &Inspected,
-    recorded: &BTreeMap<String, DateTime<Utc>>,
+    recorded: &Stops,
 ) -> Result<bool, Problem> {
     let Some(finished) = inspected.finished_at else { return Ok(false) };
     if recorded.get(&inspected.id.0) == Some(&finished) {

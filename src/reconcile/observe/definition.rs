@@ -1,7 +1,6 @@
 //! Asks compose for config hashes, to find out which definition a container was created from.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -10,10 +9,9 @@ use crate::decide::plan::{Definition, Join, Shared};
 use crate::docker::compose::{Scope, TempFile};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::variables;
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::stack::{Stack, Stacks, declared};
 
 /// Compose computes a hash in tens of milliseconds.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
@@ -29,18 +27,20 @@ pub fn made_from(
     joins: &[Join],
 ) -> Definition {
     let label = container.config_hash.as_deref().unwrap_or_default();
-    let stack = stacks.list.iter().find(|stack| {
-        stack.project() == container.project
-            && stack.model().services().any(|(name, _)| *name == container.compose_service)
-    });
-    let Some(stack) = stack else { return Definition::Known };
+    let Some((stack, _)) = declared(&stacks.list, &container.key()) else {
+        return Definition::Known;
+    };
     // With `volumes_from` the hash covers the parent's id, and compose cannot be asked for that.
     if joins.iter().any(|join| join.shared == Shared::Volumes) {
         return Definition::Known;
     }
-    let (name, temp) = (&container.compose_service, cx.resolver.temp());
-    match compose_hashes(cx.clients, stack, name, joins, temp) {
-        Ok(hashes) if hashes.iter().any(|hash| hash == label) => Definition::Declared,
+    let name = &container.compose_service;
+    let (mut model, _) = variables::for_compose(&stack.resolved.model);
+    join(&mut model, name, joins);
+    match hashes_of(cx, stack, model) {
+        Ok(both) if both.iter().any(|all| all.get(name).map_or("", String::as_str) == label) => {
+            Definition::Declared
+        }
         Ok(_) => Definition::Foreign,
         Err(problem) => {
             log::warn!("cannot tell who made {}: {problem}", container.name);
@@ -49,35 +49,17 @@ pub fn made_from(
     }
 }
 
-/// The two hashes that compose may give a declared service: with its dependencies, and under
-/// `--no-deps`, which differs in compose 2.26. Both cover the containers that the service joined.
-/// The model is written below `temp`.
-///
-/// # Errors
-/// Fails if compose cannot be run.
-fn compose_hashes(
-    clients: &Clients<'_>,
-    stack: &Stack,
-    service: &str,
-    joins: &[Join],
-    temp: &Path,
-) -> Result<[String; 2], Problem> {
-    let (mut model, _) = variables::for_compose(&stack.resolved.model);
-    join(&mut model, service, joins);
-    let all = hashes_of(clients, stack, model, temp)?;
-    Ok(all.map(|mut hashes| hashes.remove(service).unwrap_or_default()))
-}
-
-/// The hashes of all services of `model`, with and without their dependencies.
+/// The hashes of all services of `model`, with their dependencies and as under `--no-deps`. The
+/// two differ in compose 2.26.
 ///
 /// # Errors
 /// Fails if compose cannot be run.
 pub fn hashes_of(
-    clients: &Clients<'_>,
+    cx: &Context<'_>,
     stack: &Stack,
     mut model: Value,
-    temp: &Path,
 ) -> Result<[Hashes; 2], Problem> {
+    let temp = cx.resolver.temp();
     let hashes = |model: &Value| {
         let file = TempFile::write(temp, "model.json", model.to_string().as_bytes())?;
         let scope = Scope {
@@ -87,7 +69,7 @@ pub fn hashes_of(
             profiles: stack.model().profiles(),
             ..Scope::default()
         };
-        clients.compose()?.hashes(&scope, HASH_DEADLINE)
+        cx.clients.compose()?.hashes(&scope, HASH_DEADLINE)
     };
     let whole = hashes(&model)?;
     let services = model["services"].as_object_mut().into_iter().flatten();

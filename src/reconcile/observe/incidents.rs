@@ -8,7 +8,7 @@ use super::condition::was_stopped;
 use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::state::{Record, ServiceRecord};
+use crate::state::Record;
 
 /// A compose service that does not run as it should, or did not for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
         for (name, known) in &past.services {
             let own: Vec<&Container> =
                 containers.iter().filter(|c| c.compose_service == *name).collect();
-            if own.is_empty() && is_expected(known) {
+            if own.is_empty() && known.replicas > 0 && !known.containers.is_empty() {
                 incidents.push(Incident {
                     compose_service: name.clone(),
                     what: IncidentKind::Gone,
@@ -71,10 +71,6 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
         }
     }
     Ok(incidents)
-}
-
-fn is_expected(known: &ServiceRecord) -> bool {
-    known.replicas > 0 && !known.containers.is_empty()
 }
 
 fn incident(

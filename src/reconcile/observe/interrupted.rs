@@ -29,8 +29,7 @@ pub fn apply_attempts(
             let key = ServiceKey::new(project, name);
             let now: Vec<&Container> = containers
                 .iter()
-                .filter(|c| c.belongs_to(&key))
-                .filter(|c| !is_temporary(&c.name))
+                .filter(|c| c.belongs_to(&key) && !is_temporary(&c.name))
                 .collect();
             let all_from_attempt = now.iter().all(|container| {
                 let from = container.config_files.as_deref().unwrap_or_default();

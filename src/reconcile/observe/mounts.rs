@@ -19,7 +19,7 @@ use crate::sys::fs::real;
 #[must_use]
 pub fn directories(cx: &Context<'_>) -> BTreeSet<String> {
     let place = cx.git.top().join(cx.git.base());
-    let stacks = cx.services().iter().flat_map(|service| &service.stacks);
+    let stacks = cx.config.services.iter().flat_map(|service| &service.stacks);
     let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
     folders.chain([place.clone()]).map(|dir| real(&dir).to_string_lossy().into_owned()).collect()
 }

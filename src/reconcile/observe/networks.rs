@@ -14,7 +14,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
-use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
 
 /// The engine's names of the networks that a [`Model::definition`] asks for.
@@ -85,15 +85,11 @@ pub fn lost_by(
     if let (Definition::Known, Some(known)) = (definition, known) {
         return lost(cx.clients, &known.definition, &known.apart, container);
     }
-    let of_project = stacks.list.iter().filter(|stack| stack.project() == container.project);
-    let mut declared = of_project.filter_map(|stack| {
-        let service = stack.model().service(&container.compose_service)?;
-        Some(stack.model().definition(service))
-    });
-    let Some(declared) = declared.next().filter(|_| definition != Definition::Foreign) else {
+    let found = declared(&stacks.list, &container.key());
+    let Some((stack, service)) = found.filter(|_| definition != Definition::Foreign) else {
         return Ok(Vec::new());
     };
-    let lost = lost(cx.clients, &declared, &BTreeSet::new(), container)?;
+    let lost = lost(cx.clients, &stack.model().definition(service), &BTreeSet::new(), container)?;
     // An unrecorded container may come from a definition that never had these networks.
     let is_declared = lost.is_empty()
         || definition == Definition::Declared
@@ -103,11 +99,8 @@ pub fn lost_by(
 
 /// The networks of `definition` that containers lack at their takeover.
 #[must_use]
-pub fn apart(definition: &Value, containers: &[&Container]) -> BTreeSet<String> {
-    containers
-        .iter()
-        .flat_map(|c| missing(&asked_for(definition, &c.project), &c.state, &c.networks))
-        .collect()
+pub fn apart<'c>(definition: &Value, all: impl Iterator<Item = &'c Container>) -> BTreeSet<String> {
+    all.flat_map(|c| missing(&asked_for(definition, &c.project), &c.state, &c.networks)).collect()
 }
 
 #[cfg(test)]

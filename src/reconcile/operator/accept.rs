@@ -61,7 +61,7 @@ pub fn accept(
 fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let lock = cx.state.lock(service.name.as_str())?;
     let scope = RunScope::preview(cx, service);
-    let (mut target, record) = resolve_only(scope)?;
+    let (mut target, mut record) = resolve_only(scope)?;
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
@@ -91,10 +91,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         Some(problem) => log::warn!("{problem}"),
         None => {}
     }
-    let found = found.into_iter();
     let (before, now): (Vec<Danger>, Vec<Danger>) =
-        found.partition(|danger| record.accepted.contains(&danger.fingerprint));
-    let mut record = record.clone();
+        found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
     cx.state.store(&lock, &record)?;
     Ok(Accepted { now, before })

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Config;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, ContainerId, EngineError, State};
+use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
+use crate::reconcile::images::retain;
 use crate::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
@@ -47,7 +48,7 @@ pub fn clean_up(cx: &Context<'_>) {
     let (config, state) = (cx.config, &cx.state);
     let mut names: BTreeSet<String> = config.files_here().into_keys().collect();
     for name in former(config, state).removed {
-        if config.services.iter().any(|service| service.name.as_str() == name) {
+        if config.service(&name).is_some() {
             // The service is meant for another host, or the host name changed temporarily.
             names.insert(name);
         } else if let Err(problem) = forget_service(cx, &name) {
@@ -78,11 +79,8 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
         return Err(Problem::setup(Cause::NotReached, message, ""));
     }
     warn_unmanaged(cx, name, &record)?;
-    for holder in record.images.retained.values() {
-        match cx.clients.engine()?.remove(&ContainerId(holder.clone())) {
-            Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
+    for retainer in record.images.retained.values() {
+        retain::remove(cx, retainer)?;
     }
     known_services::forget(&cx.state, &lock)
 }
@@ -129,21 +127,16 @@ fn warn_unmanaged(cx: &Context<'_>, name: &str, record: &Record) -> Result<(), P
             unmanaged.iter().map(|container| container.compose_service.as_str()).collect();
         let services: Vec<&str> = services.into_iter().collect();
         // `down` would also remove the containers of other services in the project.
-        let command = match all
-            .iter()
-            .all(|container| past.services.contains_key(&container.compose_service))
-        {
-            true if others.is_none() => format!("docker compose -p {project} down"),
-            _ => {
-                let names: Vec<&str> =
-                    unmanaged.iter().map(|container| container.name.as_str()).collect();
-                format!("docker rm -f {}", names.join(" "))
-            }
+        let owns_all = all.iter().all(|c| past.services.contains_key(&c.compose_service));
+        let command = if owns_all && others.is_none() {
+            format!("docker compose -p {project} down")
+        } else {
+            let names: Vec<&str> = unmanaged.iter().map(|c| c.name.as_str()).collect();
+            format!("docker rm -f {}", names.join(" "))
         };
         log::warn!(
             "{name} is not in {} any more: {} of project {project} run on, and renew does not \
-             look after them; \
-             `{command}` removes them and leaves their volumes",
+             look after them; `{command}` removes them and leaves their volumes",
             cx.config.path.display(),
             services.join(", ")
         );

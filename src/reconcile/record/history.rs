@@ -1,6 +1,6 @@
 //! Writes the history of runs and passes. Decides nothing; a failed write does not fail the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
@@ -136,11 +136,8 @@ fn entry(
     began: DateTime<Utc>,
 ) -> HistoryEntry {
     let baseline = &report.baseline;
-    let about = cx
-        .git
-        .author_and_subject(&baseline.commit)
-        .inspect_err(|problem| log::debug!("{problem}"))
-        .ok();
+    let about = cx.git.author_and_subject(&baseline.commit);
+    let about = about.inspect_err(|problem| log::debug!("{problem}")).ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
     let effects = Effects::observe(cx.clients, &report.tried, began, status.since);
     let record = cx.state.record(&report.name).unwrap_or_default();
@@ -210,9 +207,7 @@ impl Effects {
         now: DateTime<Utc>,
     ) -> Effects {
         let mut effects = Effects::default();
-        let mut projects: Vec<&str> = tried.iter().map(|action| action.project.as_str()).collect();
-        projects.sort_unstable();
-        projects.dedup();
+        let projects: BTreeSet<&str> = tried.iter().map(|action| action.project.as_str()).collect();
         for project in projects {
             if let Err(problem) = effects.add_project(clients, project, tried, began, now) {
                 log::debug!("{problem}");

@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use crate::config::Service;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, HealthStatus, Inspected, State};
+use crate::docker::engine::{Container, HealthStatus, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -66,15 +66,6 @@ impl Neighbours<'_> {
         Ok(false)
     }
 
-    /// Returns true if a person stopped an exited container. The engine soon forgets that, so the
-    /// record is asked first.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
-    pub fn stopped_by_hand(&self, inspected: &Inspected) -> Result<bool, Problem> {
-        was_stopped(self.cx.clients, inspected, &self.record.stopped)
-    }
-
     fn relation(
         &self,
         failed: &ServiceKey,
@@ -117,7 +108,7 @@ impl Neighbours<'_> {
             return Ok(false);
         };
         let has_ended = matches!(inspected.state, State::Exited | State::Dead);
-        let by_hand = has_ended && self.stopped_by_hand(&inspected)?;
+        let by_hand = has_ended && was_stopped(self.cx.clients, &inspected, &self.record.stopped)?;
         let ended_since = inspected.finished_at.is_some_and(|at| at > self.changed);
         let is_new =
             container.is_young() && inspected.started_at.is_some_and(|at| at > self.changed);

@@ -12,6 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::Outlook;
 use crate::reconcile::images::disk_space::failing_pulls;
+use crate::reconcile::images::images_to_pull;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::worktree::Moving;
@@ -28,7 +29,7 @@ pub fn preview(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<Strin
         Ok((report, _)) => report,
         Err(problem) => ServiceReport::stopped(service.name.as_str(), problem),
     };
-    let pulled = report.pulled().collect();
+    let pulled = images_to_pull(&report.actions).into_iter().cloned().collect();
     (ServiceReport { result: None, ..report }.without_secrets(), pulled)
 }
 
@@ -65,8 +66,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
 
     let for_partner = cx.previews_partner.get();
     let skipped = backoff::skipped_images(scope, &record, &plan.actions, &plan.observation);
-    plan.unavailable =
-        failing_pulls(cx.clients, &plan.actions, cx.disk_floor_bytes(), !for_partner);
+    plan.unavailable = failing_pulls(cx, &plan.actions, !for_partner);
     plan.unavailable.extend(skipped.all);
     plan.not_requested = skipped.in_backoff;
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;

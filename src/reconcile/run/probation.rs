@@ -10,10 +10,10 @@ use super::neighbours::Neighbours;
 use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{HealthStatus, Inspected, State};
+use crate::docker::engine::{Inspected, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::condition::RESTARTS_MAX;
+use crate::reconcile::observe::condition::{RESTARTS_MAX, was_stopped};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::state::{Probation, Quarantine, Record, Release, releases};
 
@@ -107,37 +107,31 @@ fn symptom(
     ran_before: bool,
     now: DateTime<Utc>,
 ) -> Option<(Cause, String)> {
-    let health = inspected.health.as_ref();
-    let is_stable = inspected.state == State::Running
-        && inspected.started_at.is_some_and(|started| started <= now - SETTLING);
-    match (&inspected.state, health) {
-        (State::Running, Some(HealthStatus::Unhealthy)) => {
-            Some((Cause::Unhealthy, format!("{name} became unhealthy soon after its change")))
+    let Inspected { state, restart_count, exit_code, .. } = inspected;
+    let is_stable =
+        *state == State::Running && inspected.started_at.is_some_and(|at| at <= now - SETTLING);
+    Some(match state {
+        State::Running if inspected.is_unhealthy() => {
+            (Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
         }
-        _ if !ran_before && !is_stable && inspected.restart_count >= RESTARTS_MAX => {
-            let message =
-                format!("{name} restarted {} times after its change", inspected.restart_count);
-            Some((Cause::Restarting, message))
+        _ if !ran_before && !is_stable && *restart_count >= RESTARTS_MAX => {
+            (Cause::Restarting, format!("{name} restarted {restart_count} times after its change"))
         }
         // 137 and 143 stand for KILL and TERM, which anybody may have sent.
-        (State::Exited, _)
-            if ![0, 137, 143].contains(&inspected.exit_code) || inspected.oom_killed =>
-        {
-            let message =
-                format!("{name} exited with code {} soon after its change", inspected.exit_code);
-            Some((Cause::Exited, message))
+        State::Exited if ![0, 137, 143].contains(exit_code) || inspected.oom_killed => {
+            (Cause::Exited, format!("{name} exited with code {exit_code} soon after its change"))
         }
-        _ => None,
-    }
+        _ => return None,
+    })
 }
 
 /// Returns false if a person or an engine shutdown stopped the container, or if a restarted engine
 /// started it: that starts all containers at once, regardless of their dependencies.
 fn failed_by_itself(neighbours: &Neighbours<'_>, inspected: &Inspected) -> Result<bool, Problem> {
-    let Neighbours { cx, changed, .. } = *neighbours;
+    let Neighbours { cx, record, changed, .. } = *neighbours;
     let now = cx.clients.clock.now();
     let has_ended = inspected.state == State::Exited;
-    if has_ended && neighbours.stopped_by_hand(inspected)? {
+    if has_ended && was_stopped(cx.clients, inspected, &record.stopped)? {
         return Ok(false);
     }
     // A new connection, because an engine that is shutting down still answers on the old one.

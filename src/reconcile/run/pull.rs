@@ -12,7 +12,7 @@ use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::apply::networks;
 use crate::reconcile::images::prune::{ImagesBeforePull, prune};
-use crate::reconcile::images::pull::{PullLimits, pull};
+use crate::reconcile::images::pull::pull;
 use crate::reconcile::preflight::obstacles::{before_pull, replanned};
 use crate::reconcile::preflight::turns::new_data;
 use crate::reconcile::report::ServiceReport;
@@ -47,11 +47,10 @@ pub(super) fn pull_and_replan(
         change::apply(scope, plan, record, todo, applied, report)?;
     }
 
-    let limits = PullLimits { stall: service.timeouts.pull, floor_bytes: cx.disk_floor_bytes() };
     let images_before = ImagesBeforePull::list(cx.clients, service);
     let skipped = backoff::skipped_images(scope, record, &wanted, &plan.observation);
     plan.not_requested = skipped.in_backoff;
-    plan.unavailable = pull(cx.clients, &wanted, skipped.all, limits);
+    plan.unavailable = pull(cx, &wanted, skipped.all, service.timeouts.pull);
     record_pull_times(scope, plan, record, &wanted)?;
 
     // A pull can take long, so the gate and the window may have closed meanwhile.

@@ -54,16 +54,9 @@ pub fn open_or_clone<'a>(
         (Err(problem), Some(url)) if is_missing(&problem) => {
             log::info!("cloning {} into {}", redact(url), repo.dir.display());
             let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
-            let access = access(config);
-            let check = clone_check(config);
-            git::clone::create(
-                &source,
-                &repo.dir,
-                &access,
-                &check,
-                deadline,
-                clients.exec.as_ref(),
-            )?;
+            let (access, check) = (access(config), clone_check(config));
+            let exec = clients.exec.as_ref();
+            git::clone::create(&source, &repo.dir, &access, &check, deadline, exec)?;
             open(clients, config, deadline)
         }
         (opened, _) => opened,

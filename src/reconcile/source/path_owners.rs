@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::config::Service;
+use super::target::config_path;
+use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
-use crate::git::Move;
+use crate::git::{Git, Move};
 use crate::state::{Record, StateDir};
 
 /// The owners of paths and compose services.
@@ -21,24 +22,17 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    /// Reads the owners from the records. Compose file names are relative to `base`.
+    /// Reads the owners from the records.
     ///
     /// A service that never ran is assumed to use the folders of its compose files. A service that
-    /// is not meant for this `host` uses nothing, since no run would ever move its paths.
+    /// is not meant for this host uses nothing, since no run would ever move its paths.
     #[must_use]
-    pub fn read(
-        services: &[Service],
-        host: &str,
-        base: &Path,
-        state: &StateDir,
-        config: Option<&Path>,
-    ) -> Ownership {
-        let names = [host.to_owned()];
-        let mut all = Ownership { config: config.map(Path::to_path_buf), ..Ownership::default() };
-        for service in services.iter().filter(|service| service.runs_on(&names)) {
+    pub fn read(config: &Config, git: &Git<'_>, state: &StateDir) -> Ownership {
+        let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
+        for service in config.here() {
             let name = service.name.as_str();
             let Record { paths, projects, .. } = state.record(name).unwrap_or_default();
-            let paths = if paths.is_empty() { folders(service, base) } else { paths };
+            let paths = if paths.is_empty() { folders(service, git.base()) } else { paths };
             all.add(name, paths);
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {

@@ -162,36 +162,27 @@ pub fn choose(
 ) -> Result<TargetChoice, Problem> {
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
+    let refuse = |problem| TargetChoice::from_fallback(position, fallback.as_ref(), problem);
     if has_rules(config)
         && accepted.as_ref() != Some(&wanted.id)
         && let Err(problem) = may_deploy(config, git, &wanted, accepted.as_deref())
     {
-        return TargetChoice::from_fallback(position, fallback.as_ref(), problem);
+        return refuse(problem);
     }
     let listing = match check_commit(config, state, git, &wanted) {
-        Err(problem) if problem.cause.owner() == Owner::Commit => {
-            return TargetChoice::from_fallback(position, fallback.as_ref(), problem);
-        }
+        Err(problem) if problem.cause.owner() == Owner::Commit => return refuse(problem),
         listed => listed?,
     };
     let differences = match known.map_or_else(|| git::differences::list(git, &wanted), Ok) {
-        Err(problem) if problem.cause == Cause::Unmerged => {
-            return TargetChoice::from_fallback(position, fallback.as_ref(), problem);
-        }
+        Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
         found => found?,
     };
     let moving: Vec<&Move> = differences.iter().collect();
-    match git::in_the_way::check(git, &moving, &wanted) {
-        Ok(()) => Ok(TargetChoice {
-            position: position.clone(),
-            target: wanted,
-            differences: Some(Rc::new(differences)),
-            refused: None,
-            listing,
-            fallback,
-        }),
-        Err(problem) => TargetChoice::from_fallback(position, fallback.as_ref(), problem),
+    if let Err(problem) = git::in_the_way::check(git, &moving, &wanted) {
+        return refuse(problem);
     }
+    let (position, differences) = (position.clone(), Some(Rc::new(differences)));
+    Ok(TargetChoice { position, target: wanted, differences, refused: None, listing, fallback })
 }
 
 /// Returns true if the configuration restricts which commits may be deployed.

@@ -17,7 +17,6 @@ use crate::git::{self, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::state::StateDir;
-use crate::sys::env::hostname;
 use crate::sys::lock::Lock;
 
 /// The files of a service that may move to the target.
@@ -68,9 +67,6 @@ impl<'a> Worktree<'a> {
         repository: Option<Repository<'a>>,
         choice: &'a TargetChoice,
     ) -> Worktree<'a> {
-        let in_repo = target::config_path(config, git);
-        let ownership =
-            Ownership::read(&config.services, &hostname(), git.base(), state, in_repo.as_deref());
         Worktree {
             clients,
             config,
@@ -79,7 +75,7 @@ impl<'a> Worktree<'a> {
             repository,
             choice,
             position: RefCell::new(choice.position.clone()),
-            ownership: RefCell::new(ownership),
+            ownership: RefCell::new(Ownership::read(config, git, state)),
             differences: RefCell::new(choice.differences.clone()),
         }
     }
@@ -198,14 +194,11 @@ impl<'a> Worktree<'a> {
         commit: &str,
     ) -> Result<(), Problem> {
         let Some(repository) = &self.repository else { return Ok(()) };
+        let (name, id) = (service.name.as_str(), short(commit));
         let Some(target) = self.git.commit(commit)? else {
             return Err(Problem::setup(
                 Cause::CommitGone,
-                format!(
-                    "the files of {service} cannot go back: commit {} is not here",
-                    short(commit),
-                    service = service.name.as_str()
-                ),
+                format!("the files of {name} cannot go back: commit {id} is not here"),
                 "the containers stay as they are; push a good commit, or restore the files by hand",
             ));
         };
@@ -214,8 +207,8 @@ impl<'a> Worktree<'a> {
         let ownership = self.ownership.borrow();
         let mut moving = Vec::new();
         for change in &changes {
-            let is_exclusive = ownership.others(service.name.as_str(), &change.path).is_empty()
-                && !self.is_config(change);
+            let is_exclusive =
+                ownership.others(name, &change.path).is_empty() && !self.is_config(change);
             if is_exclusive && change.changes_file() && overlaps(paths, &change.path) {
                 moving.push(change);
             }
@@ -224,21 +217,13 @@ impl<'a> Worktree<'a> {
             return Ok(());
         }
         let lock = repository.lock()?;
-        let position = self.position();
-        let save_as = self.save_as();
-        let count = moving.len();
-        let moves = Moves {
-            from: &position,
-            target: &target,
-            moving,
-            staying: Vec::new(),
-            save_as: &save_as,
-        };
+        let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
+        let moves = Moves { from, target: &target, moving, staying: Vec::new(), save_as };
         *self.differences.borrow_mut() = None;
         let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
         self.report_saved_work(&lock, saved, None);
         let paths = if count == 1 { "path" } else { "paths" };
-        log::info!("moved {count} {paths} back to {}", short(commit));
+        log::info!("moved {count} {paths} back to {id}");
         let behind = self.differences()?;
         self.move_tree(self.git, &[], &behind.iter().collect::<Vec<_>>())?;
         Ok(())
@@ -272,22 +257,14 @@ impl<'a> Worktree<'a> {
     ) -> Result<Option<SavedWork>, Problem> {
         // Drop the cache first: the checkout may fail halfway.
         *self.differences.borrow_mut() = None;
-        let save_as = self.save_as();
-        let count = moving.len();
-        let position = self.position();
-        let saved = git::checkout::follow(
-            git,
-            &Moves {
-                from: &position,
-                target: &self.choice.target,
-                moving: moving.to_vec(),
-                staying: staying.to_vec(),
-                save_as: &save_as,
-            },
-        )?;
+        let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
+        let target = &self.choice.target;
+        let moves =
+            Moves { from, target, moving: moving.to_vec(), staying: staying.to_vec(), save_as };
+        let saved = git::checkout::follow(git, &moves)?;
         if count > 0 {
             let paths = if count == 1 { "path" } else { "paths" };
-            log::info!("moved {count} {paths} to {}", short(&self.choice.target.id));
+            log::info!("moved {count} {paths} to {}", short(&target.id));
         } else {
             // Only the branch moved, so the differences can usually be derived without git.
             let remaining: Option<Vec<Move>> =
@@ -295,9 +272,8 @@ impl<'a> Worktree<'a> {
             *self.differences.borrow_mut() = remaining.map(Rc::new);
         }
         let mut position = self.position.borrow_mut();
-        if position.head != self.choice.target {
-            position.before =
-                Some(std::mem::replace(&mut position.head, self.choice.target.clone()));
+        if position.head != *target {
+            position.before = Some(std::mem::replace(&mut position.head, target.clone()));
         }
         Ok(saved)
     }

@@ -2,7 +2,7 @@
 //! A candidate comes from a commit or from the containers' labels; compose's hash confirms it.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -41,14 +41,14 @@ pub struct Unrecorded {
 impl Unrecorded {
     /// Returns true unless a container's label names another working directory.
     #[must_use]
-    pub fn was_created_in(&self, folder: &std::path::Path) -> bool {
+    pub fn was_created_in(&self, folder: &Path) -> bool {
         let mut made_in = self.containers.iter().filter_map(|c| c.working_dir.as_deref());
-        made_in.all(|dir| std::path::Path::new(dir) == folder)
+        made_in.all(|dir| Path::new(dir) == folder)
     }
 
     /// The reason, if any, why its hash label cannot be compared with a hash computed here.
     #[must_use]
-    pub fn incomparable_reason(&self, stack: &Stack, top: &std::path::Path) -> Option<String> {
+    pub fn incomparable_reason(&self, stack: &Stack, top: &Path) -> Option<String> {
         let made_by = bare_version(self.first.labels.get(VERSION).map_or("", String::as_str));
         let here = bare_version(&stack.resolved.compose_version);
         let folder = stack.folder(top).to_string_lossy().into_owned();
@@ -99,7 +99,7 @@ impl Origin {
                 *image = unrecorded.first.image_ref.replace('$', "$$").into();
             }
         }
-        let hashes = hashes_of(cx.clients, &stack, model, cx.resolver.temp())?;
+        let hashes = hashes_of(cx, &stack, model)?;
         Ok(Origin { commit: commit.to_owned(), stack, declared, hashes })
     }
 
@@ -117,7 +117,7 @@ impl Origin {
     ) -> Result<Origin, Problem> {
         let compose = cx.clients.compose()?;
         let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
-        let revision = Revision { commit, listing: None, services: cx.services() };
+        let revision = Revision { commit, listing: None, services: &cx.config.services };
         let resolver =
             Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
         resolver.reuse_version(&stack.resolved);

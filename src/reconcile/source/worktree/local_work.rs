@@ -42,14 +42,8 @@ impl Worktree<'_> {
     }
 
     fn preview_saved_work(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
-        let position = self.position.borrow();
-        let moves = Moves {
-            from: &position,
-            target: &self.choice.target,
-            moving,
-            staying: Vec::new(),
-            save_as: "",
-        };
+        let (from, target) = (&self.position(), &self.choice.target);
+        let moves = Moves { from, target, moving, staying: Vec::new(), save_as: "" };
         let mut work = match git::stash::local_work(self.git, &moves) {
             Ok(work) => work,
             Err(problem) => return vec![problem.message.clone()],
@@ -59,8 +53,8 @@ impl Worktree<'_> {
             work.commits.clear();
         }
         let top = self.git.top().display();
-        let mounted_by = used.map(|used| mounting(used, &work.edited));
-        let Some(what) = describe(&work, mounted_by.as_deref()) else { return Vec::new() };
+        let mounted_by = mounting(used, &work.edited);
+        let Some(what) = describe(&work, &mounted_by) else { return Vec::new() };
         vec![format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…")]
     }
 
@@ -72,8 +66,8 @@ impl Worktree<'_> {
         used: Option<&UsedPaths>,
     ) {
         let Some(git::SavedWork { reference, work }) = saved else { return };
-        let mounted_by = used.map(|used| mounting(used, &work.edited));
-        let what = describe(&work, mounted_by.as_deref()).unwrap_or_default();
+        let mounted_by = mounting(used, &work.edited);
+        let what = describe(&work, &mounted_by).unwrap_or_default();
         let now = self.clients.clock.now();
         let entry = SavedWorkEntry {
             reference,
@@ -81,7 +75,7 @@ impl Worktree<'_> {
             tree: self.git.top().to_path_buf(),
             repository: self.git.common_dir(),
             edited: work.edited,
-            mounted_by: mounted_by.unwrap_or_default(),
+            mounted_by,
             commits: work.commits,
         };
         let mut all = local_work::load(self.state);
@@ -106,9 +100,9 @@ impl Worktree<'_> {
 }
 
 /// The compose services that mount one of these paths.
-fn mounting(used: &UsedPaths, paths: &[String]) -> Vec<String> {
+fn mounting(used: Option<&UsedPaths>, paths: &[String]) -> Vec<String> {
     let mut names = Vec::new();
-    for (name, mounted) in &used.mounted {
+    for (name, mounted) in used.iter().flat_map(|used| &used.mounted) {
         if paths.iter().any(|path| covers(mounted, path)) {
             names.push(name.clone());
         }
@@ -117,17 +111,16 @@ fn mounting(used: &UsedPaths, paths: &[String]) -> Vec<String> {
 }
 
 /// Describes local work for a message. Returns `None` if there is none.
-fn describe(work: &LocalWork, mounted_by: Option<&[String]>) -> Option<String> {
+fn describe(work: &LocalWork, mounted_by: &[String]) -> Option<String> {
     let edited = match &work.edited[..] {
         [] => None,
         [file] => Some(format!("{file} was edited")),
         [file, rest @ ..] => Some(format!("{file} and {} more files were edited", rest.len())),
     };
-    let users = mounted_by.filter(|names| !names.is_empty()).map(|names| names.join(", "));
-    let edited = match (edited, users) {
-        (Some(edited), Some(users)) => Some(format!("{edited} (mounted by {users})")),
-        (edited, _) => edited,
-    };
+    let edited = edited.map(|edited| match mounted_by {
+        [] => edited,
+        names => format!("{edited} (mounted by {})", names.join(", ")),
+    });
     let commits = (!work.commits.is_empty()).then(|| {
         format!("commits that the branch does not have ({}) were made", work.commits.join("; "))
     });
