@@ -18,13 +18,12 @@ fn read(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|cause| panic!("{name}: {cause}"))
 }
 
-/// The string after `=> ` in the arms of a `match` of one enum: its public names.
+/// The public names of an enum that is declared with `named_enum!`.
 fn names_of(source: &str, variant_of: &str) -> Vec<String> {
     let text = read(source);
-    let lead = format!("{variant_of}::");
-    let names = text.lines().filter_map(|line| {
-        let arm = line.trim().strip_prefix(&lead)?;
-        let (_, name) = arm.split_once("=> \"")?;
+    let (_, body) = text.split_once(&format!("pub enum {variant_of} {{")).expect("the enum");
+    let names = body.lines().take_while(|line| line.trim() != "}").filter_map(|line| {
+        let (_, name) = line.split_once(" = \"")?;
         Some(name.split('"').next().unwrap_or_default().to_owned())
     });
     names.collect()
@@ -34,7 +33,7 @@ fn names_of(source: &str, variant_of: &str) -> Vec<String> {
 fn every_reason_action_and_result_has_its_row() {
     let page = read("docs/reference.md");
     let types = "src/decide/plan/action.rs";
-    let report = "src/reconcile/report.rs";
+    let report = "src/decide/outcome.rs";
     for (source, variant_of, at_least) in
         [(types, "Reason", 13), (types, "Step", 5), (report, "Outcome", 6)]
     {

@@ -3,7 +3,7 @@
 use super::clients::clients;
 use super::command::{Args, Command, Usage};
 use super::signals::Signals;
-use super::sync::{SyncArgs, incoming, load_config, order};
+use super::sync::{SyncArgs, incoming, load_config, pass_request};
 use super::{load, output};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
@@ -54,12 +54,9 @@ fn accept(file: &ConfigFile, name: &str, signals: &Signals) -> Result<Accepted, 
     let clock = SystemClock::default();
     let clients = clients(&clock, &first.config, signals.stop.clone());
     let usable = incoming(&clients, first, &args);
-    let service = match usable.config.service_here(name) {
-        Ok(service) => service,
-        Err(problem) => return Err(usable.file_errors.into_iter().chain([problem]).collect()),
-    };
-    let order = order(&usable.config, &args, Restart::Done);
-    reconcile::accept(&clients, &order, service).map_err(|problem| vec![problem])
+    let service = usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
+    let request = pass_request(&usable.config, &args, Restart::Done);
+    reconcile::accept(&clients, &request, service).map_err(|problem| vec![problem])
 }
 
 fn summary(service: &str, accepted: &Accepted) -> String {
@@ -77,9 +74,7 @@ fn summary(service: &str, accepted: &Accepted) -> String {
 }
 
 fn describe(danger: &Danger) -> String {
-    let prefix = match danger.services.len() {
-        1 => danger.services.first().map(|name| format!("{name}: ")).unwrap_or_default(),
-        _ => String::new(),
-    };
+    let only = danger.services.first().filter(|_| danger.services.len() == 1);
+    let prefix = only.map(|name| format!("{name}: ")).unwrap_or_default();
     format!("{}: {prefix}{}", danger.kind.name(), danger.description)
 }

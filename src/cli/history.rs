@@ -58,7 +58,7 @@ struct ServicePart {
 }
 
 fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
-    let (services, problems) = read(file, names);
+    let (services, problems) = read(file, names).unwrap_or_else(|problems| (Vec::new(), problems));
     if json {
         let errors: Vec<StoredProblem> = problems.iter().map(StoredProblem::from).collect();
         let code = if errors.is_empty() { 0 } else { EXIT_SETUP };
@@ -73,29 +73,25 @@ fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
     output::print_text(&text, problems)
 }
 
-fn read(file: Option<&ConfigFile>, names: &[String]) -> (Vec<ServicePart>, Vec<Problem>) {
-    let usable = match load::load(file) {
-        Ok(usable) => usable,
-        Err(problems) => return (Vec::new(), problems),
-    };
-    let mut problems = usable.file_errors.clone();
-    let found = usable.named(names).and_then(|services| Ok((services, usable.state()?)));
-    let (services, state) = match found {
-        Ok(found) => found,
-        Err(problem) => {
-            problems.push(problem);
-            return (Vec::new(), problems);
-        }
-    };
-    let mut parts = Vec::new();
-    for service in services {
+/// Returns the readable histories, and the problems with the others.
+fn read(
+    file: Option<&ConfigFile>,
+    names: &[String],
+) -> Result<(Vec<ServicePart>, Vec<Problem>), Vec<Problem>> {
+    let usable = load::load(file)?;
+    for name in names {
+        usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
+    }
+    let state = usable.state().map_err(|problem| usable.errors_and(problem))?;
+    let (mut parts, mut problems) = (Vec::new(), usable.file_errors);
+    for service in load::selected(&usable.config, names) {
         let name = service.name.to_string();
         match History::read(&state, &name) {
             Ok(history) => parts.push(ServicePart { name, entries: history.entries.into() }),
             Err(problem) => problems.push(problem),
         }
     }
-    (parts, problems)
+    Ok((parts, problems))
 }
 
 /// One table for all services, the newest entry last.
@@ -118,7 +114,7 @@ fn table(services: &[ServicePart]) -> String {
             &minute(entry.at),
             short(&entry.commit),
             &details.join("\n"),
-            &entry.result,
+            &entry.result.to_string(),
         ]);
     }
     table.render(WIDTH)
@@ -147,11 +143,8 @@ fn truncate(message: &str) -> String {
 
 /// Summarizes the action on one compose service.
 fn action(done: &PastAction) -> String {
-    let (action, name, reason) = (&done.action, &done.compose_service, &done.reason);
-    one_line(&match images(done) {
-        Some(images) => format!("{action} {name}: {images}"),
-        None => format!("{action} {name}: {reason}"),
-    })
+    let why = images(done).unwrap_or_else(|| done.reason.to_string());
+    one_line(&format!("{} {}: {why}", done.action, done.compose_service))
 }
 
 /// Describes the change of image, if there was one.
@@ -184,7 +177,7 @@ mod tests {
             let image =
                 ImageChange { before, declared, running: some("a"), now: some(now), tried: None };
             let (project, compose_service) = ("shop".to_owned(), "web".to_owned());
-            let (action, reason) = ("recreate".to_owned(), "image".to_owned());
+            let (action, reason) = ("recreate".into(), "image".into());
             let detail = detail.to_owned();
             let down_ms = None;
             images(&PastAction { project, compose_service, action, reason, detail, image, down_ms })

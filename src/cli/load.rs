@@ -1,7 +1,7 @@
 //! Loads the configuration for commands that work on stored state. Uses neither git nor the
 //! network.
 
-use crate::config::{self, Config, ConfigFile, Diagnostic, Service};
+use crate::config::{self, Config, ConfigFile, Diagnostic, LoadResult, Service};
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 
@@ -24,31 +24,26 @@ pub struct UsableConfig {
 /// # Errors
 /// Fails if neither loads.
 pub fn load(file: Option<&ConfigFile>) -> Result<UsableConfig, Vec<Problem>> {
-    match config::load_or_last_good(require(file)?) {
-        config::LoadResult::Good(loaded) => {
-            Ok(UsableConfig { config: loaded.config, file_errors: Vec::new() })
-        }
-        config::LoadResult::LastGood { loaded, errors } => {
-            Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
-        }
-        config::LoadResult::Bad(errors) => Err(problems_of(&errors)),
-    }
+    UsableConfig::new(config::load_or_last_good(require(file)?))
 }
 
 impl UsableConfig {
-    /// The services of this host that are named, or all of them.
+    /// Takes the configuration out of the result of a load.
     ///
     /// # Errors
-    /// Fails if a name is unknown or belongs to a service of another host.
-    pub fn named(&self, names: &[String]) -> Result<Vec<&Service>, Problem> {
-        if names.is_empty() {
-            return Ok(self.config.here().collect());
-        }
-        for name in names {
-            self.config.service_here(name)?;
-        }
-        let named = |service: &&Service| names.iter().any(|name| name == service.name.as_str());
-        Ok(self.config.here().filter(named).collect())
+    /// Fails if neither the file nor its last good copy loaded.
+    pub fn new(result: LoadResult) -> Result<UsableConfig, Vec<Problem>> {
+        let (loaded, errors) = match result {
+            LoadResult::Good(loaded) => (loaded, Vec::new()),
+            LoadResult::LastGood { loaded, errors } => (loaded, errors),
+            LoadResult::Bad(errors) => return Err(problems_of(&errors)),
+        };
+        Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
+    }
+
+    /// The errors of the file, followed by `problem`.
+    pub fn errors_and(&self, problem: Problem) -> Vec<Problem> {
+        self.file_errors.iter().cloned().chain([problem]).collect()
     }
 
     /// The state directory.
@@ -60,6 +55,12 @@ impl UsableConfig {
         state.check()?;
         Ok(state)
     }
+}
+
+/// The services of this host that are among `names`, or all of them if `names` is empty.
+pub fn selected<'c>(config: &'c Config, names: &[String]) -> Vec<&'c Service> {
+    let named = |service: &Service| names.iter().any(|name| name == service.name.as_str());
+    config.here().filter(|service| names.is_empty() || named(service)).collect()
 }
 
 /// Returns the configuration file.

@@ -46,15 +46,6 @@ impl Destination {
             () => Destination::File,
         }
     }
-
-    /// The level without `RUST_LOG`. The final table lists every change, so a reader of both
-    /// streams needs no line for each.
-    fn level(self) -> LevelFilter {
-        match self {
-            Destination::Terminal | Destination::Journal | Destination::File => LevelFilter::Info,
-            Destination::Both => LevelFilter::Warn,
-        }
-    }
 }
 
 /// True if each line is a JSON object.
@@ -68,7 +59,8 @@ pub fn format(wanted: LogFormat) {
 
 fn json_line(level: Level, text: &str) -> String {
     let level = level.as_str().to_lowercase();
-    serde_json::json!({ "ts": sys::clock::local_time(), "level": level, "msg": text }).to_string()
+    let (ts, msg) = (sys::clock::local_time(), one_line(text));
+    serde_json::json!({ "ts": ts, "level": level, "msg": msg }).to_string()
 }
 
 /// The presence of a table of all changes at the end of the output.
@@ -89,11 +81,13 @@ pub fn start(table: FinalTable) {
     let mut builder = env_logger::Builder::new();
     match sys::env::text("RUST_LOG") {
         Some(filter) => builder.parse_filters(&filter),
-        None => builder.filter_level(destination.level()),
+        // The final table lists every change, so a reader of both streams needs no line for each.
+        None if destination == Destination::Both => builder.filter_level(LevelFilter::Warn),
+        None => builder.filter_level(LevelFilter::Info),
     };
     builder.format(move |line, record| {
         let text = secrets::hide_in_log(&record.args().to_string());
-        let level = record.level();
+        let (level, json) = (record.level(), JSON.load(Ordering::Relaxed));
         match destination {
             Destination::Terminal => {
                 let progress = match text.split_once(" (") {
@@ -102,14 +96,12 @@ pub fn start(table: FinalTable) {
                 };
                 writeln!(line, "{}{}", prefix(level), one_line(progress))
             }
-            Destination::Journal => match JSON.load(Ordering::Relaxed) {
-                true => {
-                    writeln!(line, "<{}>{}", priority(level), json_line(level, &one_line(&text)))
-                }
-                false => writeln!(line, "<{}>{}", priority(level), one_line(&text)),
-            },
-            _ if JSON.load(Ordering::Relaxed) => {
-                writeln!(line, "{}", json_line(level, &one_line(&text)))
+            Destination::Journal => {
+                let text = if json { json_line(level, &text) } else { one_line(&text) };
+                writeln!(line, "<{}>{text}", priority(level))
+            }
+            Destination::Both | Destination::File if json => {
+                writeln!(line, "{}", json_line(level, &text))
             }
             Destination::Both | Destination::File => {
                 writeln!(line, "{} {level:5} {}", sys::clock::local_time(), one_line(&text))

@@ -62,10 +62,8 @@ const EXIT_CANNOT_RUN: u8 = 126;
 #[must_use]
 pub fn main() -> ExitCode {
     if let Err(cause) = sys::exec::helper::take_over(std::env::args_os().skip(1)) {
-        return ExitCode::from(exit_after(
-            writeln!(io::stderr(), "renew: {cause}"),
-            EXIT_CANNOT_RUN,
-        ));
+        let written = writeln!(io::stderr(), "renew: {cause}");
+        return ExitCode::from(exit_after(written, EXIT_CANNOT_RUN));
     }
     let parsed = args::parse(COMMANDS, std::env::args_os().skip(1));
     let code = parsed.and_then(execute).unwrap_or_else(|message| {

@@ -116,11 +116,8 @@ fn pause_all(
         pause::begin(&state, name, pause, clock)?;
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         // The lock is taken for an instant, only to detect a run in progress.
-        match state.lock(name) {
-            Err(problem) if problem.trouble == Trouble::Busy => {
-                lines.push(format!("  -> {}: that run will still finish", problem.message));
-            }
-            _ => {}
+        if let Some(busy) = state.lock(name).err().filter(|error| error.trouble == Trouble::Busy) {
+            lines.push(format!("  -> {}: that run will still finish", busy.message));
         }
     }
     Ok(lines)

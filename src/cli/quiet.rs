@@ -2,7 +2,6 @@
 //! mail that comes every few minutes. A problem is therefore reported when it begins, changes or
 //! ends, and in between at growing intervals. Prints nothing itself.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
@@ -101,7 +100,7 @@ fn current_problems(
     before: &ReportedProblems,
     now: DateTime<Utc>,
 ) -> ReportedProblems {
-    let mut found: BTreeMap<String, ReportedProblem> = BTreeMap::new();
+    let mut found = ReportedProblems::new();
     for problem in report.problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted)
     {
         let entry = new_entry(problem.cause.key(), &problem.message, None, now);
@@ -136,13 +135,10 @@ fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<Report
             left.push(format!("{}: {}", action.compose_service, action.detail));
         }
     }
-    match service.result {
-        Some(Outcome::Refused) if left.is_empty() => {
-            Some(new_entry("refused", "refused", None, now))
-        }
-        _ if left.is_empty() => None,
-        _ => Some(new_entry("left", &left.join("; "), None, now)),
+    if !left.is_empty() {
+        return Some(new_entry("left", &left.join("; "), None, now));
     }
+    (service.result == Some(Outcome::Refused)).then(|| new_entry("refused", "refused", None, now))
 }
 
 fn new_entry(

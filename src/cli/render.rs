@@ -36,7 +36,7 @@ struct ServicePart<'r> {
     gate: &'static str,
     error: Option<history::StoredProblem>,
     actions: Vec<ActionPart<'r>>,
-    #[serde(skip_serializing_if = "is_empty")]
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
     evidence: &'r [ContainerEvidence],
 }
 
@@ -58,11 +58,8 @@ struct ImagePart<'r> {
 }
 
 /// The JSON document of `sync` and `plan`.
-///
-/// # Errors
-/// Fails if `out` cannot be written.
-pub fn json(out: &mut impl Write, report: &Report, exit_code: u8) -> io::Result<()> {
-    let document = Document {
+pub fn document(report: &Report, exit_code: u8) -> impl Serialize {
+    Document {
         commit: CommitPart {
             current: report.commit.as_ref().map(|c| c.current.as_str()),
             target: report.commit.as_ref().map(|c| c.target.as_str()),
@@ -70,14 +67,7 @@ pub fn json(out: &mut impl Write, report: &Report, exit_code: u8) -> io::Result<
         services: report.services.iter().map(service_part).collect(),
         errors: report.problems.iter().map(history::StoredProblem::from).collect(),
         exit_code,
-    };
-    serde_json::to_writer_pretty(&mut *out, &document)?;
-    writeln!(out)
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde hands out references to fields")]
-fn is_empty(evidence: &&[ContainerEvidence]) -> bool {
-    evidence.is_empty()
+    }
 }
 
 fn service_part(service: &ServiceReport) -> ServicePart<'_> {
@@ -164,12 +154,8 @@ fn totals(report: &Report) -> String {
     let actions: Vec<&Action> =
         report.services.iter().flat_map(|service| &service.actions).collect();
     let count = |step: Step| actions.iter().filter(|action| action.step == step).count();
-    let mut line = format!(
-        "{} recreate, {} start, {} remove",
-        count(Step::Recreate),
-        count(Step::Start),
-        count(Step::Remove)
-    );
+    let [recreate, start, remove] = [Step::Recreate, Step::Start, Step::Remove].map(count);
+    let mut line = format!("{recreate} recreate, {start} start, {remove} remove");
     if count(Step::Signal) > 0 {
         line.push_str(&format!(", {} signal", count(Step::Signal)));
     }
@@ -180,8 +166,7 @@ fn totals(report: &Report) -> String {
             line.push_str(&format!(", free {}", bytes(free)));
         }
     }
-    line.push_str(". Nothing changed.");
-    line
+    line + ". Nothing changed."
 }
 
 /// The detail that the reader of a report has already seen in the log.
@@ -220,10 +205,7 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
 /// Returns true if the table of a sync lists the action.
 fn needs_row(action: &Action, logged: LoggedDetail) -> bool {
     let notable = is_news(action) || action.reason.is_withheld_by_policy();
-    match logged {
-        LoggedDetail::Progress => notable,
-        LoggedDetail::Steps => notable && action.step == Step::Nothing,
-    }
+    notable && (logged == LoggedDetail::Progress || action.step == Step::Nothing)
 }
 
 /// The name of the step, negated if the run never attempted it.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use super::clients::clients;
 use super::command::Command;
-use super::signals::{SignalRequest, Signals};
+use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 use super::{load, logging, output};
 use crate::config::{self, ConfigFile, Loaded};
-use crate::daemon::{self, JobResult, Message, RunJob, Setup};
+use crate::daemon::{self, JobResult, RunJob, Setup};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, PassRequest, ProcessCache, Synced};
 use crate::sys::clock::SystemClock;
@@ -77,15 +77,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     std::panic::set_hook(Box::new(|fault| log::error!("a bug in renew: {fault}")));
     let (clock, cache) = (SystemClock::default(), Arc::new(ProcessCache::default()));
     let inbox = Setup::inbox();
-    let sender = inbox.0.clone();
-    Signals::forward(move |request| {
-        let message = match request {
-            SignalRequest::Reload => Message::Reload,
-            SignalRequest::Stop => Message::Stop,
-        };
-        // Sending fails only if the daemon has stopped already.
-        let _ = sender.send(message);
-    });
+    Signals::forward(inbox.0.clone());
     let setup = Setup {
         path: &file.path,
         config: usable.config,
@@ -115,8 +107,8 @@ fn work(job: &RunJob, clock: &SystemClock, cache: &Arc<ProcessCache>) -> JobResu
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
     let services = job.config.service(&job.service).into_iter().collect();
     let moved = Arc::clone(&job.moved);
-    let order = PassRequest { config: &job.config, services, restart: job.restart, moved };
-    match reconcile::sync(&clients, &order) {
+    let request = PassRequest { config: &job.config, services, restart: job.restart, moved };
+    match reconcile::sync(&clients, &request) {
         Synced::Done(report) => JobResult::Done(report),
         Synced::ConfigMoved(_) => JobResult::ConfigMoved,
     }

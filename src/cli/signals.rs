@@ -3,23 +3,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::daemon::{CANCELLED, DRAIN};
+use crate::daemon::{CANCELLED, DRAIN, Message};
 use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::exec::Cancel;
 use crate::sys::stop::Stop;
-
-/// The meaning of a signal to the daemon.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SignalRequest {
-    /// INT or TERM: stop.
-    Stop,
-    /// HUP: reload the configuration.
-    Reload,
-}
 
 /// The flag of a signal is set a moment after the handler wakes, so the handler polls for it. It
 /// finds none if an earlier call has forwarded the signal already.
@@ -57,21 +48,19 @@ impl Signals {
         signals
     }
 
-    /// Calls `forward` for each signal, on a separate thread. Simultaneous signals of one kind
-    /// count once, and a stop goes before a reload.
-    pub fn forward(forward: impl Fn(SignalRequest) + Send + 'static) {
-        let [stop, reload] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
-        let flags = [
-            (Arc::clone(&stop), SignalRequest::Stop),
-            (Arc::clone(&reload), SignalRequest::Reload),
-        ];
+    /// Sends each signal to the daemon: HUP reloads, the others stop. Simultaneous signals of one
+    /// kind count once, and a stop goes before a reload.
+    pub fn forward(inbox: SyncSender<Message>) {
+        let flags = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+        let [stop, reload] = flags.clone();
         Signals::default().handle(move || {
             let clock = SystemClock::default();
             for _ in 0..FLAG_POLLS_MAX {
-                if let Some((_, asked)) =
-                    flags.iter().find(|(flag, _)| flag.swap(false, Ordering::SeqCst))
-                {
-                    return forward(*asked);
+                for (flag, message) in flags.iter().zip([Message::Stop, Message::Reload]) {
+                    if flag.swap(false, Ordering::SeqCst) {
+                        // Sending fails only if the daemon has stopped already.
+                        return drop(inbox.send(message));
+                    }
                 }
                 clock.sleep(FLAG_POLL);
             }
@@ -95,12 +84,6 @@ impl Signals {
                 log::warn!("cannot tell signals apart: {cause}");
             }
         }
-    }
-
-    /// The flag that cancels all work.
-    #[must_use]
-    pub fn cancel(&self) -> &Cancel {
-        self.stop.cancel()
     }
 
     /// 128 plus the number of the signal, as a shell reports it; `None` if no signal came.

@@ -82,18 +82,15 @@ fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
     let clock = SystemClock::default();
     loop {
         let status = read_status(file);
-        let mut shown = String::from(CLEAR);
-        shown.push_str(&text::text(&status, SystemClock::default().now()));
-        let mut out = io::stdout().lock();
-        let written = out.write_all(shown.as_bytes()).and_then(|()| out.flush());
-        drop(out);
+        let shown = text::text(&status, clock.now());
+        let written = write!(io::stdout(), "{CLEAR}{shown}").and_then(|()| io::stdout().flush());
         let code = output::print_text("", status.problems);
         if written.is_err() {
             return exit_after(written, code);
         }
         let end = clock.monotonic() + REFRESH;
         while clock.monotonic() < end {
-            if signals.cancel().is_set() {
+            if signals.stop.cancel().is_set() {
                 return 0;
             }
             clock.sleep(CANCEL_POLL);

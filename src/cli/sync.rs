@@ -7,14 +7,14 @@ use std::sync::Arc;
 use super::clients::clients;
 use super::command::{Args, Command, Flag, JSON, SERVICE};
 use super::load::{self, UsableConfig, problems_of};
-use super::output::{EXIT_SETUP, exit_after};
+use super::output::{EXIT_SETUP, exit_after, print_json};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
 use super::{logging, render};
-use crate::config::{self, Config, ConfigFile, Loaded, Service};
+use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::{self, Clients, Commits, PassRequest, Report, Restart, Synced};
+use crate::reconcile::{self, Clients, PassRequest, Report, Restart, Synced};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
@@ -96,19 +96,16 @@ impl From<&Args> for SyncArgs {
 /// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
 pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 {
     let passed = load::require(file).and_then(|file| pass(file, args, signals));
-    let (result, report_code) = match passed {
-        Ok(result) => {
-            let report = &result.report;
-            let code = if args.dry_run { plan_code(report, args) } else { exit_code(report) };
-            (result, code)
-        }
-        Err(problems) => {
-            let report = Report { problems, ..Report::default() };
-            (PassReport { report, state_dir: None }, EXIT_SETUP)
-        }
+    let code = match &passed {
+        Ok(result) if args.dry_run => plan_code(&result.report, args),
+        Ok(result) => exit_code(&result.report),
+        Err(_) => EXIT_SETUP,
     };
-    let code = signals.exit_code().unwrap_or(report_code);
-    exit_after(print(&result, code, args), code)
+    let result = passed.unwrap_or_else(|problems| PassReport {
+        report: Report { problems, ..Report::default() },
+        state_dir: None,
+    });
+    print(&result, signals.exit_code().unwrap_or(code), args)
 }
 
 /// The report of a pass, and the state directory that holds the problems reported before.
@@ -143,38 +140,35 @@ fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassRepo
 /// Loads the configuration or its last good copy, and applies its log format. Except in a dry run,
 /// a file that loads becomes the last good copy.
 pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, Vec<Problem>> {
-    match config::load_or_last_good(file) {
-        config::LoadResult::Good(loaded) => {
+    let result = config::load_or_last_good(file);
+    match &result {
+        LoadResult::Good(loaded) => {
             if !args.dry_run {
                 keep_last_good(&loaded.config, &file.path, &loaded.text);
             }
             logging::format(loaded.config.log_format);
-            warn(&loaded, args);
-            Ok(UsableConfig { config: loaded.config, file_errors: Vec::new() })
+            warn(loaded, args);
         }
-        config::LoadResult::LastGood { loaded, errors } => {
+        LoadResult::LastGood { loaded, .. } => {
             logging::format(loaded.config.log_format);
             if shows_warnings(args) {
                 let path = file.path.display();
                 log::warn!("{path} does not load: working from a copy of the last one that did");
             }
-            Ok(UsableConfig { config: loaded.config, file_errors: problems_of(&errors) })
         }
-        config::LoadResult::Bad(errors) => Err(problems_of(&errors)),
+        LoadResult::Bad(_) => {}
     }
+    UsableConfig::new(result)
 }
 
 /// Stores the text of the configuration as the last good copy. Does nothing without a repository,
 /// since that could create a mistyped `repo.dir`. The pass itself reports a state directory that is
 /// unwritable or insecure.
 pub fn keep_last_good(config: &Config, path: &Path, text: &str) {
-    if !config.repo.dir.ancestors().any(|dir| dir.join(".git").exists()) {
-        return;
-    }
-    if StateDir::at(&config.state_dir).check().is_err() {
-        return;
-    }
-    if let Err(cause) = config::last_good::store(&config.state_dir, path, text) {
+    if config.repo.dir.ancestors().any(|dir| dir.join(".git").exists())
+        && StateDir::at(&config.state_dir).check().is_ok()
+        && let Err(cause) = config::last_good::store(&config.state_dir, path, text)
+    {
         log::debug!("cannot keep a copy of {}: {cause}", path.display());
     }
 }
@@ -213,55 +207,38 @@ fn sync(
     file: &ConfigFile,
     args: &SyncArgs,
 ) -> PassResult {
-    let unknown = unknown(&first.config, args);
-    if let Some(problem) = &unknown
+    let missing = unknown(&first.config, args);
+    if let Some(problem) = &missing
         && !fetch_brings_services(clients, &first.config, args)
     {
-        return Err(first.file_errors.into_iter().chain([problem.clone()]).collect());
+        return Err(first.errors_and(problem.clone()));
     }
-    match reconcile::sync(clients, &order(&first.config, args, Restart::Allowed)) {
+    let request = pass_request(&first.config, args, Restart::Allowed);
+    let moved = match reconcile::sync(clients, &request) {
         Synced::Done(mut report) => {
-            report.problems.extend(unknown);
-            Ok(finish(first, report, args))
+            report.problems.extend(missing);
+            return Ok(finish(first, report, args));
         }
-        Synced::ConfigMoved(moved) => {
-            log::info!("{} came with the fetch: starting again with it", file.path.display());
-            sync_again(clients, load_config(file, args)?, &moved, args)
-        }
+        Synced::ConfigMoved(moved) => moved,
+    };
+    log::info!("{} came with the fetch: starting again with it", file.path.display());
+    let second = load_config(file, args)?;
+    let mut report = match reconcile::sync(clients, &final_request(&second, args)?) {
+        Synced::Done(report) => report,
+        Synced::ConfigMoved(_) => Report::default(),
+    };
+    // The report starts at the commit before the first attempt.
+    if let Some(commit) = &mut report.commit {
+        commit.current = moved.current;
     }
-}
-
-/// Syncs with the fetched configuration. The report starts at the commit before the first attempt.
-fn sync_again(
-    clients: &Clients<'_>,
-    second: UsableConfig,
-    moved: &Commits,
-    args: &SyncArgs,
-) -> PassResult {
-    if let Some(problem) = unknown(&second.config, args) {
-        return Err(second.file_errors.into_iter().chain([problem]).collect());
-    }
-    match reconcile::sync(clients, &order(&second.config, args, Restart::Done)) {
-        Synced::Done(mut report) => {
-            if let Some(commit) = &mut report.commit {
-                commit.current.clone_from(&moved.current);
-            }
-            Ok(finish(second, report, args))
-        }
-        Synced::ConfigMoved(_) => Ok(finish(second, Report::default(), args)),
-    }
+    Ok(finish(second, report, args))
 }
 
 /// A plan, from the configuration that the sync would work from.
 fn plan(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> PassResult {
     let usable = incoming(clients, first, args);
-    match unknown(&usable.config, args) {
-        Some(problem) => Err(usable.file_errors.into_iter().chain([problem]).collect()),
-        None => {
-            let report = reconcile::plan(clients, &order(&usable.config, args, Restart::Done));
-            Ok(finish(usable, report, args))
-        }
-    }
+    let report = reconcile::plan(clients, &final_request(&usable, args)?);
+    Ok(finish(usable, report, args))
 }
 
 /// The configuration that the next sync would work from.
@@ -297,14 +274,21 @@ fn unknown(config: &Config, args: &SyncArgs) -> Option<Problem> {
     args.services.iter().find_map(|name| config.unknown(name))
 }
 
-/// The order for the services of this host: the named ones, or all.
-pub fn order<'c>(config: &'c Config, args: &SyncArgs, restart: Restart) -> PassRequest<'c> {
-    let services = config.here().filter(|service| named(service, args)).collect();
+/// The request for the services of this host: the named ones, or all.
+pub fn pass_request<'c>(config: &'c Config, args: &SyncArgs, restart: Restart) -> PassRequest<'c> {
+    let services = load::selected(config, &args.services);
     PassRequest { config, services, restart, moved: Arc::default() }
 }
 
-fn named(service: &Service, args: &SyncArgs) -> bool {
-    args.services.is_empty() || args.services.iter().any(|name| name == service.name.as_str())
+/// The request for a pass that does not start over, so every named service must be known.
+fn final_request<'c>(
+    usable: &'c UsableConfig,
+    args: &SyncArgs,
+) -> Result<PassRequest<'c>, Vec<Problem>> {
+    match unknown(&usable.config, args) {
+        Some(problem) => Err(usable.errors_and(problem)),
+        None => Ok(pass_request(&usable.config, args, Restart::Done)),
+    }
 }
 
 /// The exit code of a plan: 1 if a service could not be planned, else 2 if something would change
@@ -333,34 +317,28 @@ fn exit_code(report: &Report) -> u8 {
 }
 
 /// Prints the report: with `--json` one document and nothing else, on a terminal always, and
-/// otherwise only if it has news, since cron mails all output.
-fn print(result: &PassReport, code: u8, args: &SyncArgs) -> io::Result<()> {
-    let (report, mut out) = (&result.report, io::stdout().lock());
-    if args.dry_run && !args.json {
-        let written = render::plan(&mut out, report);
-        return render::problems(&mut io::stderr().lock(), report).and(written);
-    }
+/// otherwise only if it has news, since cron mails all output. Returns the exit code.
+fn print(result: &PassReport, code: u8, args: &SyncArgs) -> u8 {
+    let (report, now) = (&result.report, SystemClock::default().now());
     let attended = args.json || args.attended || logging::has_terminal();
     let audience = if attended { Audience::Attended } else { Audience::Unattended };
     let output = match args.dry_run {
         true => SyncOutput::All(Vec::new()),
-        false => choose_output(
-            report,
-            result.state_dir.as_deref(),
-            audience,
-            SystemClock::default().now(),
-        ),
+        false => choose_output(report, result.state_dir.as_deref(), audience, now),
     };
-    let SyncOutput::All(resolved) = output else { return Ok(()) };
+    let SyncOutput::All(resolved) = output else { return code };
     if args.json {
-        return render::json(&mut out, report, code);
+        return print_json(&render::document(report, code), code);
     }
-    let written = match out.is_terminal() || !resolved.is_empty() || has_news(report) {
-        true => render::sync(&mut out, report, logging::logged()),
-        false => Ok(()),
+    let mut out = io::stdout().lock();
+    let written = if args.dry_run {
+        render::plan(&mut out, report)
+    } else if out.is_terminal() || !resolved.is_empty() || has_news(report) {
+        render::sync(&mut out, report, logging::logged())
+            .and_then(|()| resolved.iter().try_for_each(|line| writeln!(out, "{line}")))
+    } else {
+        Ok(())
     };
-    let written =
-        written.and_then(|()| resolved.iter().try_for_each(|line| writeln!(out, "{line}")));
     // Standard error may be open even if standard output is closed.
-    render::problems(&mut io::stderr().lock(), report).and(written)
+    exit_after(render::problems(&mut io::stderr().lock(), report).and(written), code)
 }

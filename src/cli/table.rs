@@ -50,9 +50,7 @@ impl Table {
                 let mut shown = String::new();
                 for (cell, width) in cells.iter().zip(&widths) {
                     let part = cell.get(line).map_or("", String::as_str);
-                    shown.push_str(part);
-                    let pad = (width + GAP).saturating_sub(part.chars().count());
-                    shown.extend(std::iter::repeat_n(' ', pad));
+                    shown.push_str(&format!("{part:<0$}", width + GAP));
                 }
                 text.push_str(shown.trim_end());
                 text.push('\n');

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::command::{Args, Command, Flag, JSON};
 use super::load::NO_CONFIG;
-use super::output::exit_after;
+use super::output::{EXIT_SETUP, exit_after};
 use super::table::{Table, WIDTH, wrap};
 use super::untrusted_text::one_line;
 use crate::config::value::ValueError;
@@ -46,8 +46,6 @@ Exit codes: 0, or 1 if there is an error.
 
 /// Number of upcoming ticks that are shown.
 const FIRES: usize = 5;
-const EXIT_GOOD: u8 = 0;
-const EXIT_BAD: u8 = 1;
 
 /// The arguments of `validate`.
 #[derive(Debug, Clone, Default)]
@@ -61,7 +59,7 @@ pub struct ValidateOptions {
 }
 
 /// The document that `--json` prints. Its keys are a public format.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub struct ValidationReport {
     /// One entry per service, in the order of the file; empty if the file does not load.
     pub services: Vec<ValidatedService>,
@@ -109,10 +107,10 @@ pub fn run(
     err: &mut dyn io::Write,
 ) -> u8 {
     if options.schema {
-        return exit_after(out.write_all(config::schema::text().as_bytes()), EXIT_GOOD);
+        return exit_after(out.write_all(config::schema::text().as_bytes()), 0);
     }
     let Some(file) = &options.config else {
-        return exit_after(not_found(options, out, err), EXIT_BAD);
+        return exit_after(not_found(options, out, err), EXIT_SETUP);
     };
     let path = &file.path;
     let mut report = report(file, now, &Local, &[env::hostname()]);
@@ -124,7 +122,7 @@ pub fn run(
         true => write_json(&report, out),
         false => out.write_all(as_text(&report, path).as_bytes()),
     };
-    exit_after(written, if report.errors.is_empty() { EXIT_GOOD } else { EXIT_BAD })
+    exit_after(written, if report.errors.is_empty() { 0 } else { EXIT_SETUP })
 }
 
 /// Resolves one configuration file into a report. `hostnames` are those of this host.
@@ -140,9 +138,7 @@ where
     let path = &file.path;
     let loaded = match config::load(file) {
         Ok(loaded) => loaded,
-        Err(LoadError { errors }) => {
-            return ValidationReport { services: Vec::new(), warnings: Vec::new(), errors };
-        }
+        Err(LoadError { errors }) => return ValidationReport { errors, ..Default::default() },
     };
     let checked = disk::check(&loaded, path);
     let mut warnings = checked.warnings;
@@ -155,21 +151,24 @@ where
     let mut services = Vec::new();
     let details = checked.projects.into_iter().zip(asked.by_service);
     for (service, (projects, asks)) in loaded.config.services.iter().zip(details) {
-        let basics = service_report(service, now, zone, hostnames);
-        services.push(ValidatedService { projects, asks, ..basics });
+        let mut stacks = Vec::new();
+        for files in &service.stacks {
+            stacks.push(files.iter().map(|file| file.display().to_string()).collect());
+        }
+        services.push(ValidatedService {
+            name: service.name.to_string(),
+            stacks,
+            schedule: service.schedule_text.clone(),
+            next: next_ticks(service, now, zone),
+            asks,
+            projects,
+            here: service.runs_on(hostnames),
+        });
     }
     ValidationReport { services, warnings, errors: checked.errors }
 }
 
-fn service_report<Z: TimeZone>(
-    service: &Service,
-    now: DateTime<Utc>,
-    zone: &Z,
-    hostnames: &[String],
-) -> ValidatedService
-where
-    Z::Offset: std::fmt::Display,
-{
+fn next_ticks(service: &Service, now: DateTime<Utc>, zone: &impl TimeZone) -> Vec<String> {
     let mut next = Vec::with_capacity(FIRES);
     let mut after = now;
     while next.len() < FIRES {
@@ -177,19 +176,7 @@ where
         next.push(fire.with_timezone(zone).to_rfc3339_opts(SecondsFormat::Secs, false));
         after = fire;
     }
-    let mut stacks = Vec::new();
-    for files in &service.stacks {
-        stacks.push(files.iter().map(|file| file.display().to_string()).collect());
-    }
-    ValidatedService {
-        name: service.name.to_string(),
-        stacks,
-        schedule: service.schedule_text.clone(),
-        next,
-        asks: None,
-        projects: Vec::new(),
-        here: service.runs_on(hostnames),
-    }
+    next
 }
 
 fn not_found(
@@ -202,9 +189,7 @@ fn not_found(
         return writeln!(err, "renew: {message}\n  -> {hint}");
     }
     let error = Diagnostic::of_file(Path::new("renew.json"), ValueError::new(message, hint));
-    let report =
-        ValidationReport { services: Vec::new(), warnings: Vec::new(), errors: vec![error] };
-    write_json(&report, out)
+    write_json(&ValidationReport { errors: vec![error], ..Default::default() }, out)
 }
 
 fn write_json(report: &ValidationReport, out: &mut dyn io::Write) -> io::Result<()> {
@@ -216,21 +201,14 @@ fn write_json(report: &ValidationReport, out: &mut dyn io::Write) -> io::Result<
 fn as_text(report: &ValidationReport, path: &Path) -> String {
     let mut text = String::new();
     if !report.services.is_empty() {
-        text.push_str(&stacks(report));
-        text.push('\n');
-        text.push_str(&schedules(report));
-        text.push('\n');
-        report.services.iter().for_each(|service| text.push_str(&asks(service)));
+        text = format!("{}\n{}\n", stacks(report), schedules(report));
+        text.extend(report.services.iter().map(asks));
     }
     for (title, findings) in [("warnings", &report.warnings), ("errors", &report.errors)] {
-        if findings.is_empty() {
-            continue;
+        if !findings.is_empty() {
+            let findings: String = findings.iter().map(format_finding).collect();
+            text.push_str(&format!("{title}:\n{findings}\n"));
         }
-        text.push_str(&format!("{title}:\n"));
-        for finding in findings {
-            text.push_str(&format_finding(finding));
-        }
-        text.push('\n');
     }
     text.push_str(&format!(
         "{}: {}, {}, {}\n",
@@ -285,9 +263,8 @@ fn asks(service: &ValidatedService) -> String {
 /// `file:line:col: path: message` unbroken for tools, the hint wrapped for people.
 fn format_finding(finding: &Diagnostic) -> String {
     let mut text = format!("{}\n", one_line(&finding.headline()));
-    for (index, line) in
-        wrap(finding.hint.as_deref().unwrap_or_default(), WIDTH - 8).iter().enumerate()
-    {
+    let hint = wrap(finding.hint.as_deref().unwrap_or_default(), WIDTH - 8);
+    for (index, line) in hint.iter().enumerate() {
         let lead = if index == 0 { "  hint: " } else { "        " };
         text.push_str(&format!("{lead}{line}\n"));
     }

@@ -1,8 +1,6 @@
 //! `renew why`: explains the last change of a service, and later incidents that renew did not
 //! cause. Reads stored state, and asks docker if it is reachable.
 
-use std::collections::BTreeSet;
-
 use chrono::{DateTime, Utc};
 
 use super::clients::clients;
@@ -15,11 +13,13 @@ use super::signals::Signals;
 use super::time::{ago, minute, took};
 use super::untrusted_text::{self, fold_lines};
 use crate::config::ConfigFile;
+use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Reason, changed_keys_in};
 use crate::problem::Problem;
 use crate::reconcile::{Incident, IncidentKind, find_incidents, pause_in_words, short};
+use crate::state::StoredKey::Known;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
-use crate::state::{History, Hold, Pause, pause};
+use crate::state::{History, Pause, Record, pause};
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `why` command.
@@ -55,13 +55,7 @@ struct ServiceState {
     name: String,
     history: History,
     paused: Option<Pause>,
-    hold: Option<Hold>,
-    /// Notes on the back-offs that are in effect.
-    delays: Vec<String>,
-    /// Compose services whose change has begun and is not verified.
-    begun: BTreeSet<String>,
-    /// Notes on compose services that were not created as git declares them.
-    unlike: Vec<String>,
+    record: Record,
     /// The incidents that docker reports, or the problem with asking it.
     found: Result<Vec<Incident>, Problem>,
     now: DateTime<Utc>,
@@ -89,23 +83,16 @@ fn collect(usable: &UsableConfig, name: &str, signals: &Signals) -> Result<Servi
     let record = state.record(&name)?;
     let found = find_incidents(&clients, &record);
     let (history, paused) = (History::read(&state, &name)?, pause::active(&state, &name, now)?);
-    let begun = record.attempts.values().flatten().filter(|(_, attempt)| !attempt.ended);
-    let begun = begun.map(|(name, _)| name.clone()).collect();
-    let unlike = record
-        .unlike()
-        .map(|(name, how)| format!("{name} was made {how}: not as git declares"))
-        .collect();
-    let delays =
-        record.delays.notes(&name, now).iter().map(|note| record.hide_secrets(note)).collect();
-    let hold = record.hold;
-    Ok(ServiceState { name, history, paused, hold, delays, begun, unlike, found, now })
+    Ok(ServiceState { name, history, paused, record, found, now })
 }
 
 fn explain(service: &ServiceState) -> String {
     let mut lines = Vec::new();
     let newest = service.history.entries.back();
     push_state(service, &mut lines);
-    lines.extend(service.unlike.iter().map(|item| format!("  {item}")));
+    for (name, how) in service.record.unlike() {
+        lines.push(format!("  {name} was made {how}: not as git declares"));
+    }
     match &service.found {
         Ok(findings) => {
             for finding in findings {
@@ -140,23 +127,24 @@ fn explain(service: &ServiceState) -> String {
 
 /// Appends the current state of the service.
 fn push_state(service: &ServiceState, lines: &mut Vec<String>) {
-    let name = &service.name;
+    let ServiceState { name, record, .. } = service;
     if let Some(pause) = &service.paused {
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         return;
     }
-    if let Some(hold) = &service.hold {
+    if let Some(hold) = &record.hold {
         let since = minute(hold.since);
         lines.push(format!("{name}: held on release {} since {since}", hold.release));
         lines.push(format!("  -> `renew retry {name}` lets it follow git again"));
     }
     match &service.history.last {
-        Some(last) if last.result == "held" && service.hold.is_some() => {}
+        Some(last) if last.result == Known(Outcome::Held) && record.hold.is_some() => {}
         None => lines.push(format!("{name}: never run")),
         Some(last) => {
             lines.push(format!("{name}: {} since {}", last.result, minute(last.since)));
             push_error(last.error.as_ref(), lines);
-            lines.extend(service.delays.iter().map(|note| format!("  {note}")));
+            let delays = record.delays.notes(name, service.now);
+            lines.extend(delays.iter().map(|note| format!("  {}", record.hide_secrets(note))));
             for item in &last.waits {
                 let what = format!("  {} ({}): {}", item.compose_service, item.reason, item.detail);
                 lines.push(what.trim_end_matches([' ', ':']).to_owned());
@@ -168,11 +156,12 @@ fn push_state(service: &ServiceState, lines: &mut Vec<String>) {
 /// Describes renew's part in an incident, if any: an interrupted change or a failed one.
 fn by_renew(finding: &Incident, service: &ServiceState) -> Option<&'static str> {
     let name = &finding.compose_service;
-    if service.begun.contains(name) {
+    let mut attempts = service.record.attempts.values().flatten();
+    if attempts.any(|(other, attempt)| other == name && !attempt.ended) {
         return Some("its change is unfinished, and the next run continues it");
     }
     let newest = service.history.entries.back()?;
-    let failed = !matches!(newest.result.as_str(), "ok" | "changed");
+    let failed = !matches!(newest.result, Known(Outcome::Ok | Outcome::Changed));
     let tried = newest.actions.iter().any(|done| done.compose_service == *name);
     (failed && tried).then_some("it failed after the last change")
 }
@@ -209,9 +198,7 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
         lines.push(format!("  done {} times, the last time {last}", entry.times));
     }
     let commit = short(&entry.commit);
-    for cause in &entry.causes {
-        lines.push(format!("  {cause}"));
-    }
+    lines.extend(entry.causes.iter().map(|cause| format!("  {cause}")));
     lines.push(match (&entry.author, &entry.subject) {
         // The commit did not cause this change, so its author is not named.
         _ if entry.beside_git => format!("  at commit {commit}"),
@@ -222,7 +209,7 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
     if let Some(from) = from {
         lines.push(format!("  the previous release was at commit {}", short(from)));
     }
-    if entry.gate != "unasked" {
+    if entry.gate != Known(Gate::Unasked) {
         lines.push(format!("  gate {}", entry.gate));
     }
     for done in &entry.actions {
@@ -256,27 +243,19 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
     let down = done.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default();
     let (action, compose_service) = (&done.action, &done.compose_service);
     lines.push(format!("  {action} {compose_service} ({}){down}", done.reason));
-    match images(done) {
-        Some(images) => {
-            let image = &done.image;
-            let ran = short_id(image.running.as_deref());
-            lines.push(match &image.tried {
-                Some(tried) => {
-                    format!("    {images} ({ran} -> {}, went back)", short_id(Some(tried)))
-                }
-                None => format!("    {images} ({ran} -> {})", short_id(image.now.as_deref())),
-            });
-            // The detail of an image change repeats that line, except for the changed keys.
-            match changed_keys_in(&done.detail) {
-                Some(keys) if done.reason == Reason::Image.name() => {
-                    lines.push(format!("    changed: {keys}"));
-                }
-                _ if done.reason == Reason::Image.name() => {}
-                _ => lines.push(format!("    {}", done.detail)),
-            }
-        }
-        None if done.detail.is_empty() => {}
-        None => lines.push(format!("    {}", done.detail)),
+    let Some(images) = images(done) else {
+        return lines.extend((!done.detail.is_empty()).then(|| format!("    {}", done.detail)));
+    };
+    let ran = short_id(done.image.running.as_deref());
+    lines.push(match &done.image.tried {
+        Some(tried) => format!("    {images} ({ran} -> {}, went back)", short_id(Some(tried))),
+        None => format!("    {images} ({ran} -> {})", short_id(done.image.now.as_deref())),
+    });
+    if done.reason == Known(Reason::Image) {
+        // The detail of an image change repeats that line, except for the changed keys.
+        lines.extend(changed_keys_in(&done.detail).map(|keys| format!("    changed: {keys}")));
+    } else {
+        lines.push(format!("    {}", done.detail));
     }
 }
 

@@ -116,11 +116,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Option<(RequestLine, usize, usize)>,
     }
     let target = parsed.path.unwrap_or_default();
     let path = target.split('?').next().unwrap_or_default().to_owned();
-    Ok(Some((
-        RequestLine { method: parsed.method.unwrap_or_default().to_owned(), path },
-        head,
-        length,
-    )))
+    let method = parsed.method.unwrap_or_default().to_owned();
+    Ok(Some((RequestLine { method, path }, head, length)))
 }
 
 /// Parses digits only; `str::parse` alone would accept `+1`.

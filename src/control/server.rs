@@ -90,7 +90,7 @@ impl Drop for Slot {
 
 fn serve_connection(mut stream: UnixStream, handler: &ControlHandler) {
     let served = stream.set_nonblocking(false).and_then(|()| {
-        let caller = caller(&stream)?;
+        let caller = Caller { uid: socket_peercred(&stream)?.uid.as_raw() };
         let clock = SystemClock::default();
         let answer = match http::read(&mut stream, &clock) {
             Err(http::RequestError::Gone) => return Ok(()),
@@ -115,10 +115,6 @@ fn turn_away(mut stream: UnixStream) {
 
 fn send(stream: &mut UnixStream, answer: &wire::JsonResponse) -> io::Result<()> {
     http::answer(stream, answer.status, answer.allow, &answer.body)
-}
-
-fn caller(stream: &UnixStream) -> io::Result<Caller> {
-    Ok(Caller { uid: socket_peercred(stream)?.uid.as_raw() })
 }
 
 #[cfg(test)]

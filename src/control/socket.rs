@@ -125,11 +125,8 @@ fn taken(path: &Path, why: &str) -> Problem {
 }
 
 fn unusable(message: String) -> Problem {
-    Problem::setup(
-        Cause::ControlSocket,
-        message,
-        "name another control.socket, or make its folder usable",
-    )
+    let resolution = "name another control.socket, or make its folder usable";
+    Problem::setup(Cause::ControlSocket, message, resolution)
 }
 
 #[cfg(test)]

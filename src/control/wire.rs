@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
+use serde_json::json;
 
 use super::http::RequestLine;
 use super::protocol::{ControlCommand, Refused, Reply};
@@ -30,11 +31,6 @@ struct Health {
 struct Accepted {
     service: String,
     run: String,
-}
-
-#[derive(Serialize)]
-struct Loaded {
-    services: usize,
 }
 
 #[derive(Serialize)]
@@ -89,7 +85,7 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> JsonResponse {
         }
         Reply::Document(body) => JsonResponse { status: 200, allow: None, body },
         Reply::Accepted { service, run } => document(202, &Accepted { service, run }),
-        Reply::Loaded { services } => document(200, &Loaded { services }),
+        Reply::Loaded { services } => document(200, &json!({ "services": services })),
         Reply::Refused(why, problems) => {
             let status = match why {
                 Refused::Unknown => 404,
@@ -102,15 +98,12 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> JsonResponse {
 }
 
 fn errors(status: u16, problems: &[Problem], now: DateTime<Utc>) -> JsonResponse {
-    document(
-        status,
-        &Errors { errors: problems.iter().map(|p| ProblemSince::new(p, now)).collect() },
-    )
+    let errors = problems.iter().map(|problem| ProblemSince::new(problem, now)).collect();
+    document(status, &Errors { errors })
 }
 
 fn document(status: u16, document: &impl Serialize) -> JsonResponse {
-    let mut body = serde_json::to_string(document).unwrap_or_default();
-    body.push('\n');
+    let body = serde_json::to_string(document).unwrap_or_default() + "\n";
     JsonResponse { status, allow: None, body }
 }
 

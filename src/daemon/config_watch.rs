@@ -73,14 +73,8 @@ impl FileWatch {
     /// Starts from the present content of the file.
     #[must_use]
     pub fn begin(path: &Path) -> FileWatch {
-        let stamp = Stamp::read(path);
-        FileWatch {
-            path: path.to_owned(),
-            stamp,
-            stamp_reliable: false,
-            hash: hash(path),
-            unconfirmed: None,
-        }
+        let (stamp, hash) = (Stamp::read(path), hash(path));
+        FileWatch { path: path.to_owned(), stamp, stamp_reliable: false, hash, unconfirmed: None }
     }
 
     /// Checks the file for a change.
@@ -93,15 +87,14 @@ impl FileWatch {
         }
         self.stamp = stamp;
         let found = hash(&self.path);
+        let unconfirmed = self.unconfirmed.take();
         if found == self.hash {
-            self.unconfirmed = None;
             return FileState::Same;
         }
-        if self.unconfirmed != Some(found) {
+        if unconfirmed != Some(found) {
             self.unconfirmed = Some(found);
             return FileState::BeingWritten;
         }
-        self.unconfirmed = None;
         self.hash = found;
         if found.is_some() { FileState::Changed } else { FileState::Gone }
     }

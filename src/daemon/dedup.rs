@@ -50,10 +50,8 @@ impl ProblemLog {
 
     fn record(&mut self, service: &str, problem: Option<&Problem>, now: DateTime<Utc>) -> DueLine {
         let Some(problem) = problem else {
-            return self
-                .streaks
-                .remove(service)
-                .map_or(DueLine::Nothing, |streak| DueLine::Recovered(streak.times));
+            let ended = self.streaks.remove(service);
+            return ended.map_or(DueLine::Nothing, |streak| DueLine::Recovered(streak.times));
         };
         let gist = gist(&problem.message);
         match self.streaks.get_mut(service) {

@@ -131,10 +131,8 @@ impl Daemon<'_> {
         match self.stopping.and_then(|shutdown| shutdown.overdue(self.clock.monotonic())) {
             Some(ShutdownPhase::Draining) => self.stop(),
             Some(ShutdownPhase::Cancelled) if !self.finished => {
-                log::error!(
-                    "still running at exit: {}; the next start cleans up",
-                    self.running_services()
-                );
+                let running = self.running_services();
+                log::error!("still running at exit: {running}; the next start cleans up");
                 self.finished = true;
             }
             Some(ShutdownPhase::Cancelled) | None => {}

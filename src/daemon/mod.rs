@@ -17,17 +17,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 use chrono::{DateTime, Local, Utc};
 
 use crate::config::Config;
-use crate::control;
+use crate::control::{self, ControlHandler};
 use crate::decide::scheduler::{Event, First, Now, Scheduler, SchedulerAction, Trigger};
 use crate::decide::supervisor::Pauses;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::Restart;
+use crate::reconcile::{Outcome, Restart};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
 use crate::sys::stop::Stop;
@@ -90,7 +90,8 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
     let first = Snapshot::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-    listen(&mut supervisor, &config, &shared, &clock, &sender)?;
+    let handler = requests::handler(Arc::clone(&shared), Arc::clone(&clock), sender.clone());
+    listen(&mut supervisor, &config, handler)?;
     let rejected_since = setup.rejected.then_some(since);
     let mut daemon = Daemon {
         reloader: Reloader::new(setup.path, setup.load, Arc::clone(&clock), rejected_since),
@@ -113,10 +114,9 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     };
     daemon.begin()?;
     while !daemon.finished {
-        match inbox.recv_timeout(daemon.idle_time()) {
-            Ok(message) => daemon.handle(message),
-            // The daemon holds a sender itself, so the channel never disconnects.
-            Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {}
+        // The daemon holds a sender itself, so the only error is the timeout.
+        if let Ok(message) = inbox.recv_timeout(daemon.idle_time()) {
+            daemon.handle(message);
         }
         daemon.poll_config();
         daemon.on(Event::Woken);
@@ -133,11 +133,8 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
 fn listen(
     supervisor: &mut Supervisor,
     config: &Config,
-    shared: &Arc<SharedStatus>,
-    clock: &Arc<dyn Clock>,
-    inbox: &SyncSender<Message>,
+    handler: Arc<ControlHandler>,
 ) -> Result<(), Problem> {
-    let handler = requests::handler(Arc::clone(shared), Arc::clone(clock), inbox.clone());
     let path = config.control_socket.clone();
     let serve = move |ending: &_, ready: &dyn Fn()| control::serve(&path, &handler, ending, ready);
     match supervisor.start("control", Box::new(serve)) {
@@ -182,12 +179,8 @@ impl Daemon<'_> {
             let message = "the system has no thread for a worker";
             return Err(Problem::setup(Cause::Threads, message, "see the limits of renew's unit"));
         }
-        log::info!(
-            "renew {} runs: {}, at most {} at once",
-            env!("CARGO_PKG_VERSION"),
-            count_services(&self.config),
-            self.config.workers
-        );
+        let (version, services) = (env!("CARGO_PKG_VERSION"), count_services(&self.config));
+        log::info!("renew {version} runs: {services}, at most {} at once", self.config.workers);
         self.publish();
         self.systemd.ready();
         Ok(())
@@ -249,8 +242,7 @@ impl Daemon<'_> {
         self.pool.run(RunJob { service, config, trigger, restart, moved, stop });
     }
 
-    fn ended(&mut self, ended: Ended) {
-        let Ended { service, outcome } = ended;
+    fn ended(&mut self, Ended { service, outcome }: Ended) {
         let active = self.jobs.remove(&service);
         let (result, error) = match outcome {
             JobResult::Done(report) => {
@@ -263,14 +255,14 @@ impl Daemon<'_> {
                 if self.stopping.is_none() && !is_busy {
                     self.log_problem(&service, error);
                 }
-                (result.map_or("failed", |result| result.name()), error.cloned())
+                (result.unwrap_or(Outcome::Failed), error.cloned())
             }
             JobResult::Panicked(panic) => {
                 let message = format!("{service}: a bug in renew ended its run: {panic}");
                 let resolution = "it is tried again at its next time; please report it";
                 let problem = Problem::engine(Cause::Panic, message, resolution);
                 self.log_problem(&service, Some(&problem));
-                ("panicked", Some(problem))
+                (Outcome::Panicked, Some(problem))
             }
             JobResult::ConfigMoved => {
                 log::info!("{}: the fetch brought a new {}", service, self.reloader.path.display());

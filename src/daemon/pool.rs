@@ -83,10 +83,8 @@ impl WorkerPool {
         while self.size < size {
             let (queue, work, results) =
                 (Arc::clone(&self.queue), Arc::clone(&self.work), results.clone());
-            let name = format!("worker {}", self.size + 1);
-            thread::Builder::new()
-                .name(name)
-                .spawn(move || serve(&queue, work.as_ref(), &results))?;
+            let builder = thread::Builder::new().name(format!("worker {}", self.size + 1));
+            builder.spawn(move || serve(&queue, work.as_ref(), &results))?;
             self.size += 1;
         }
         Ok(())

@@ -69,9 +69,7 @@ pub fn handler(
         ControlCommand::Status => {
             let config = shared.read().config;
             let status = HostStatus::read(&config, clock.now(), Some(shared.live()));
-            let mut text = serde_json::to_string(&status.document()).unwrap_or_default();
-            text.push('\n');
-            Reply::Document(text)
+            Reply::Document(serde_json::to_string(&status.document()).unwrap_or_default() + "\n")
         }
         ControlCommand::Reload | ControlCommand::Sync(_) => {
             let (reply, answer) = sync_channel(1);
@@ -93,7 +91,7 @@ fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<ProblemSince> 
     let overdue = config.here().filter_map(|service| {
         skipped::overdue(&state, service.name.as_str(), service.longest_wait(), now)
     });
-    overdue.min_by_key(|complaint| complaint.since)
+    overdue.min_by_key(|problem| problem.since)
 }
 
 /// The reply to a command that cannot be carried out now.

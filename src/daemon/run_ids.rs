@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
+use crate::decide::outcome::Outcome;
 use crate::problem::Problem;
+use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
 use crate::status::{LiveEnd, LiveRun, LiveService};
 
@@ -14,15 +16,8 @@ pub struct RunTracker {
     /// The prefix of all ids.
     start: String,
     count: u64,
-    services: BTreeMap<String, ServiceRuns>,
-}
-
-#[derive(Debug, Default)]
-struct ServiceRuns {
-    wanted: Option<String>,
-    running: Option<LiveRun>,
-    skipped: u64,
-    last: Option<LiveEnd>,
+    /// The runs of each service. [`RunTracker::live`] adds the name and the next tick.
+    services: BTreeMap<String, LiveService>,
 }
 
 impl RunTracker {
@@ -45,18 +40,14 @@ impl RunTracker {
     /// Records a request for a run and returns the run's id. All requests before it begins share
     /// it.
     pub fn wanted(&mut self, service: &str) -> String {
-        if let Some(id) = self.services.get(service).and_then(|entry| entry.wanted.clone()) {
-            return id;
-        }
-        let id = self.id();
+        let id = self.take_id(service);
         self.services.entry(service.to_owned()).or_default().wanted = Some(id.clone());
         id
     }
 
     /// Records the start of a run and returns its id.
     pub fn begins(&mut self, service: &str, trigger: &str, at: DateTime<Utc>) -> String {
-        let wanted = self.services.get_mut(service).and_then(|entry| entry.wanted.take());
-        let id = wanted.unwrap_or_else(|| self.id());
+        let id = self.take_id(service);
         let run = LiveRun { run: id.clone(), trigger: trigger.to_owned(), since: at };
         self.services.entry(service.to_owned()).or_default().running = Some(run);
         id
@@ -71,7 +62,7 @@ impl RunTracker {
     pub fn ended(
         &mut self,
         service: &str,
-        result: &str,
+        result: Outcome,
         problem: Option<&Problem>,
         at: DateTime<Utc>,
     ) {
@@ -80,7 +71,7 @@ impl RunTracker {
             let known = entry.last.take().and_then(|last| last.error);
             let error =
                 problem.map(|problem| ProblemSince::continuing(known.as_slice(), problem, at));
-            entry.last = Some(LiveEnd { run: run.run, result: result.to_owned(), at, error });
+            entry.last = Some(LiveEnd { run: run.run, result: Known(result), at, error });
         }
     }
 
@@ -95,18 +86,15 @@ impl RunTracker {
     /// The live status of a service whose next tick is `next`.
     #[must_use]
     pub fn live(&self, name: &str, next: Option<DateTime<Utc>>) -> LiveService {
-        let entry = self.services.get(name);
-        LiveService {
-            name: name.to_owned(),
-            next,
-            running: entry.and_then(|entry| entry.running.clone()),
-            wanted: entry.and_then(|entry| entry.wanted.clone()),
-            skipped: entry.map_or(0, |entry| entry.skipped),
-            last: entry.and_then(|entry| entry.last.clone()),
-        }
+        let runs = self.services.get(name).cloned().unwrap_or_default();
+        LiveService { name: name.to_owned(), next, ..runs }
     }
 
-    fn id(&mut self) -> String {
+    /// Takes the id of the requested run of a service, or else a new one.
+    fn take_id(&mut self, service: &str) -> String {
+        if let Some(id) = self.services.get_mut(service).and_then(|entry| entry.wanted.take()) {
+            return id;
+        }
         self.count += 1;
         format!("{}-{}", self.start, self.count)
     }
@@ -133,7 +121,7 @@ mod tests {
         ] {
             let at = DateTime::from_timestamp(second, 0).unwrap();
             runs.begins("app", "schedule", at);
-            runs.ended("app", "failed", problem, at);
+            runs.ended("app", super::Outcome::Failed, problem, at);
             let error = runs.live("app", None).last.and_then(|last| last.error);
             assert_eq!(error.map(|error| error.since.timestamp()), since, "{second}");
         }
@@ -151,7 +139,7 @@ mod tests {
         let second = runs.wanted("app");
         assert_ne!(second, first);
         runs.skipped("app");
-        runs.ended("app", "changed", None, at);
+        runs.ended("app", super::Outcome::Changed, None, at);
         let live = runs.live("app", None);
         assert_eq!(live.last.map(|end| (end.run, end.result)), Some((first, "changed".into())));
         assert_eq!((live.wanted.as_ref(), live.skipped), (Some(&second), 1));
@@ -162,7 +150,7 @@ mod tests {
         // It leaves the configuration while it runs.
         runs.keep(["side"].into_iter());
         assert!(runs.live("app", None).running.is_some());
-        runs.ended("app", "changed", None, at);
+        runs.ended("app", super::Outcome::Changed, None, at);
         runs.keep(["side"].into_iter());
         assert!(runs.live("app", None).last.is_none());
     }

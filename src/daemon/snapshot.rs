@@ -2,7 +2,6 @@
 //! after each turn of its loop, so readers never wait for its work.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,7 +10,9 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::supervisor::Components;
 use crate::config::{Config, Service};
 use crate::decide::scheduler::Trigger;
+use crate::decide::supervisor::SupervisedState;
 use crate::problem::{Cause, Problem};
+use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
 use crate::status::{Live, LiveComponent};
 use crate::sys::clock::Clock;
@@ -75,7 +76,8 @@ pub struct SharedStatus {
     clock: Arc<dyn Clock>,
     components: Components,
     latest: Mutex<Snapshot>,
-    beat_ms: AtomicU64,
+    /// The time of the last heartbeat, on the monotonic clock.
+    beat_at: Mutex<Duration>,
     healthy_since: Mutex<DateTime<Utc>>,
 }
 
@@ -84,13 +86,8 @@ impl SharedStatus {
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, components: Components, first: Snapshot) -> SharedStatus {
         let healthy_since = Mutex::new(first.live.since);
-        let shared = SharedStatus {
-            clock,
-            components,
-            latest: Mutex::new(first),
-            beat_ms: AtomicU64::new(0),
-            healthy_since,
-        };
+        let (latest, beat_at) = (Mutex::new(first), Mutex::default());
+        let shared = SharedStatus { clock, components, latest, beat_at, healthy_since };
         shared.beat();
         shared
     }
@@ -100,7 +97,7 @@ impl SharedStatus {
         if self.silence() > SILENT {
             *locked(&self.healthy_since) = self.clock.now();
         }
-        self.beat_ms.store(self.age_ms(), Ordering::SeqCst);
+        *locked(&self.beat_at) = self.clock.monotonic();
     }
 
     /// Replaces the snapshot.
@@ -133,13 +130,12 @@ impl SharedStatus {
             return (since, Some(why));
         }
         let jobs = self.read().jobs;
-        match (self.all_stuck(), stuck(&jobs)) {
-            (true, names) => {
-                (self.stuck_since(&jobs), Some(format!("all workers are stuck: {names}")))
-            }
-            (false, names) if names.is_empty() => (*locked(&self.healthy_since), None),
-            (false, names) => (self.stuck_since(&jobs), Some(format!("no sign of life: {names}"))),
+        let names = stuck(&jobs);
+        if names.is_empty() {
+            return (*locked(&self.healthy_since), None);
         }
+        let why = if self.all_stuck() { "all workers are stuck" } else { "no sign of life" };
+        (self.stuck_since(&jobs), Some(format!("{why}: {names}")))
     }
 
     /// Returns true if every worker is stuck.
@@ -160,12 +156,8 @@ impl SharedStatus {
             let fix = "see what it waits for with `cat /proc/PID/task/*/stack`, or restart renew";
             ProblemSince::new(&Problem::engine(Cause::WorkerStuck, message, fix), since)
         });
-        LiveComponent {
-            name: "workers".to_owned(),
-            state: if bad { "degraded" } else { "running" }.to_owned(),
-            since,
-            error,
-        }
+        let state = if bad { SupervisedState::Degraded } else { SupervisedState::Running };
+        LiveComponent { name: "workers".to_owned(), state: Known(state), since, error }
     }
 
     /// The last sign of life of the run that has been stuck the longest.
@@ -176,12 +168,7 @@ impl SharedStatus {
     }
 
     fn silence(&self) -> Duration {
-        let beat = self.beat_ms.load(Ordering::SeqCst);
-        Duration::from_millis(self.age_ms().saturating_sub(beat))
-    }
-
-    fn age_ms(&self) -> u64 {
-        u64::try_from(self.clock.monotonic().as_millis()).unwrap_or(u64::MAX)
+        self.clock.monotonic().saturating_sub(*locked(&self.beat_at))
     }
 }
 
@@ -256,7 +243,7 @@ mod tests {
             let shared = shared(&clock, runs);
             let live = shared.live();
             let workers = live.components.last().unwrap();
-            assert_eq!((workers.name.as_str(), workers.state.as_str()), ("workers", state));
+            assert_eq!((workers.name.as_str(), &*workers.state.to_string()), ("workers", state));
             assert_eq!(workers.error.is_some(), state == "degraded");
             assert_eq!(shared.all_stuck(), all, "{runs:?}");
             let why = shared.health().1;

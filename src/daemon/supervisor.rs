@@ -12,6 +12,7 @@ use chrono::{DateTime, Utc};
 use super::pool::panic_message;
 use crate::decide::supervisor::{Pauses, Supervision};
 use crate::problem::{Cause, Problem};
+use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
 use crate::status::LiveComponent;
 use crate::sys::clock::Clock;
@@ -29,9 +30,8 @@ const LAST_WAIT: Duration = Duration::from_secs(2);
 
 /// The owner of the components. Dropping it stops them and waits briefly for each.
 pub struct Supervisor {
-    clock: Arc<dyn Clock>,
+    components: Components,
     pauses: Pauses,
-    known: Arc<Mutex<Vec<Supervised>>>,
     /// For each component, the handle that stops it and a channel that closes once it has ended.
     threads: Vec<(WaitStopper, Receiver<()>)>,
 }
@@ -54,13 +54,14 @@ impl Supervisor {
     /// Creates a supervisor without components.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, pauses: Pauses) -> Supervisor {
-        Supervisor { clock, pauses, known: Arc::default(), threads: Vec::new() }
+        let components = Components { clock, known: Arc::default() };
+        Supervisor { components, pauses, threads: Vec::new() }
     }
 
     /// A view of the components for other threads.
     #[must_use]
     pub fn components(&self) -> Components {
-        Components { clock: Arc::clone(&self.clock), known: Arc::clone(&self.known) }
+        self.components.clone()
     }
 
     /// Starts a component and waits briefly for it to become ready.
@@ -72,12 +73,10 @@ impl Supervisor {
             let message = format!("cannot start {name}: {cause}");
             Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
         };
-        let supervision = Supervision::begin(self.pauses, self.clock.monotonic());
-        let index = {
-            let mut known = locked(&self.known);
-            known.push(Supervised { name, supervision, since: self.clock.now(), error: None });
-            known.len() - 1
-        };
+        let Components { clock, known } = &self.components;
+        let supervision = Supervision::begin(self.pauses, clock.monotonic());
+        let index = locked(known).len();
+        locked(known).push(Supervised { name, supervision, since: clock.now(), error: None });
         let (end, ending) = ending().map_err(fail)?;
         let (first_try, first_result) = channel();
         let components = self.components();
@@ -111,7 +110,7 @@ impl Components {
             .iter()
             .map(|known| LiveComponent {
                 name: known.name.to_owned(),
-                state: known.supervision.state(now).name(),
+                state: Known(known.supervision.state(now)),
                 since: known.since,
                 error: known.error.clone(),
             })
@@ -145,13 +144,9 @@ fn supervise(
 ) {
     let name = locked(&components.known).get(index).map_or("", |known| known.name);
     loop {
-        let problem = match catch_unwind(AssertUnwindSafe(|| {
-            serve(ending, &|| drop(first_try.send(None)))
-        })) {
-            Ok(Ok(())) => {
-                components.update(index, None, Supervision::stopped);
-                return;
-            }
+        let ready = || drop(first_try.send(None));
+        let problem = match catch_unwind(AssertUnwindSafe(|| serve(ending, &ready))) {
+            Ok(Ok(())) => break,
             Ok(Err(problem)) => problem,
             Err(panic) => {
                 Problem::setup(Cause::Panic, panic_message(panic.as_ref()), "please report it")
@@ -170,14 +165,12 @@ fn supervise(
         }
         match ending.wait(None, Some(crash.pause)) {
             Ok(Woken::Time) => {}
-            Ok(Woken::End | Woken::Ready) | Err(_) => {
-                components.update(index, None, Supervision::stopped);
-                return;
-            }
+            Ok(Woken::End | Woken::Ready) | Err(_) => break,
         }
         let now = components.clock.monotonic();
         components.update(index, None, |supervision| supervision.restarted(now));
     }
+    components.update(index, None, Supervision::stopped);
 }
 
 #[cfg(test)]
@@ -229,13 +222,16 @@ mod tests {
             clock.sleep(Duration::from_millis(2));
         }
         let [component] = &components.live()[..] else { panic!("one") };
-        assert_eq!((component.name.as_str(), component.state.as_str()), ("fragile", "degraded"));
+        assert_eq!(
+            (component.name.as_str(), &*component.state.to_string()),
+            ("fragile", "degraded")
+        );
         assert_eq!(
             component.error.as_ref().map(|error| error.problem.message.as_str()),
             Some("no luck")
         );
         drop(supervisor);
-        assert_eq!(components.live()[0].state, "stopped");
+        assert_eq!(components.live()[0].state.to_string(), "stopped");
         assert_eq!(tries.load(Ordering::SeqCst), 5);
     }
 

@@ -23,12 +23,8 @@ impl Systemd {
     /// Finds systemd through the environment.
     pub fn find() -> Systemd {
         let notifier = SystemdNotifier::find();
-        Systemd {
-            interval: notifier.watchdog(),
-            notifier,
-            status: String::new(),
-            ping_at: Duration::ZERO,
-        }
+        let interval = notifier.watchdog();
+        Systemd { notifier, status: String::new(), interval, ping_at: Duration::ZERO }
     }
 
     /// Reports that the daemon has started.

@@ -5,6 +5,8 @@ pub mod backoff;
 pub mod duration;
 pub mod gate;
 pub mod handover;
+mod named;
+pub mod outcome;
 pub mod plan;
 pub mod quarantine;
 pub mod repeat;

@@ -1,6 +1,8 @@
 //! Decides when a crashed internal service of the daemon is restarted. Starts no thread and reads
 //! no clock.
 
+use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
 use super::backoff::{Backoff, RESTART};
@@ -35,16 +37,26 @@ pub enum SupervisedState {
     Stopped,
 }
 
-impl SupervisedState {
-    /// Its public name: `running`, `degraded`, `backoff:20s`, `stopped`.
-    #[must_use]
-    pub fn name(self) -> String {
+/// Writes the public name: `running`, `degraded`, `backoff:20s`, `stopped`.
+impl fmt::Display for SupervisedState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SupervisedState::Running => "running".to_owned(),
-            SupervisedState::Degraded => "degraded".to_owned(),
-            SupervisedState::Backoff(pause) => format!("backoff:{}s", pause.as_secs()),
-            SupervisedState::Stopped => "stopped".to_owned(),
+            SupervisedState::Running => f.write_str("running"),
+            SupervisedState::Degraded => f.write_str("degraded"),
+            SupervisedState::Backoff(pause) => write!(f, "backoff:{}s", pause.as_secs()),
+            SupervisedState::Stopped => f.write_str("stopped"),
         }
+    }
+}
+
+impl FromStr for SupervisedState {
+    type Err = ();
+
+    fn from_str(name: &str) -> Result<Self, ()> {
+        let seconds = name.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or(0);
+        let backoff = Self::Backoff(Duration::from_secs(seconds));
+        let states = [Self::Running, Self::Degraded, backoff, Self::Stopped];
+        states.into_iter().find(|state| state.to_string() == name).ok_or(())
     }
 }
 
@@ -165,7 +177,7 @@ mod tests {
         supervision.restarted(s(100));
         assert_eq!(supervision.crashed(s(159)).pause, s(10), "not quite a minute");
         supervision.stopped();
-        assert_eq!(supervision.state(s(1_000)).name(), "stopped");
-        assert_eq!(SupervisedState::Backoff(s(20)).name(), "backoff:20s");
+        assert_eq!(supervision.state(s(1_000)).to_string(), "stopped");
+        assert_eq!(SupervisedState::Backoff(s(20)).to_string(), "backoff:20s");
     }
 }

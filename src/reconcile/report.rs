@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+pub use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Action, ImagePair, ServiceKey};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
@@ -90,83 +91,6 @@ pub struct Remarks {
     pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
     pub exposures: Vec<String>,
-}
-
-/// The result of a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
-    /// Nothing had to be done.
-    Ok,
-    /// Something was changed and is good.
-    Changed,
-    /// Something could not be done or is not good.
-    Failed,
-    /// Changed; its health is not yet known.
-    Unverified,
-    /// Not done, because that would not be safe.
-    Refused,
-    /// A change waits for its window.
-    Deferred,
-    /// There is drift, and the mode is `observe`.
-    Observed,
-    /// An operator paused the service, so it was not examined.
-    Paused,
-    /// The change failed, and the previous release runs again.
-    RolledBack,
-    /// The target has failed before and is not tried again.
-    Quarantined,
-    /// An operator rolled the service back and holds it there.
-    Held,
-    /// Another run works on it.
-    Skipped,
-}
-
-impl Outcome {
-    /// The public name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Outcome::Ok => "ok",
-            Outcome::Changed => "changed",
-            Outcome::Failed => "failed",
-            Outcome::Unverified => "unverified",
-            Outcome::Refused => "refused",
-            Outcome::Deferred => "deferred",
-            Outcome::Observed => "observed",
-            Outcome::Paused => "paused",
-            Outcome::RolledBack => "rolled_back",
-            Outcome::Quarantined => "quarantined",
-            Outcome::Held => "held",
-            Outcome::Skipped => "skipped",
-        }
-    }
-}
-
-/// The decision of the quorum gate on stopping a running container.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Gate {
-    /// It was not asked: nothing would stop, or none is configured.
-    #[default]
-    Unasked,
-    /// Enough peers are healthy.
-    Open,
-    /// The service is down here, so that stopping it takes nothing away.
-    Bypassed,
-    /// Too few peers are healthy, so the containers keep running.
-    Refused,
-}
-
-impl Gate {
-    /// The public name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Gate::Unasked => "unasked",
-            Gate::Open => "open",
-            Gate::Bypassed => "bypassed",
-            Gate::Refused => "refused",
-        }
-    }
 }
 
 impl ServiceReport {

@@ -21,6 +21,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
         "state/known_services.rs",
         "state/commits.rs",
         "state/history.rs",
+        "decide/named.rs",
         "state/file.rs",
         "state/pause.rs",
         "state/local_work.rs",

@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::dir::StateDir;
 use super::file::{FileFormat, StateFile};
 use super::locks::ServiceLock;
+use super::stored_key::StoredKey;
 pub use super::unchecked_images::UncheckedImage;
-use crate::decide::plan::ServiceKey;
+use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::secrets::hide;
 
@@ -52,11 +54,11 @@ pub struct History {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RunStatus {
     /// The result of the run.
-    pub result: String,
+    pub result: StoredKey<Outcome>,
     /// The problem, if the runs failed.
     pub error: Option<StoredProblem>,
     /// The answer of the quorum gate.
-    pub gate: String,
+    pub gate: StoredKey<Gate>,
     /// Compose services with a pending change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<PendingService>,
@@ -75,7 +77,7 @@ pub struct PendingService {
     /// Its name.
     pub compose_service: String,
     /// The reason key of the planned action.
-    pub reason: String,
+    pub reason: StoredKey<Reason>,
     /// The reason as a sentence.
     pub detail: String,
 }
@@ -153,9 +155,9 @@ pub struct HistoryEntry {
     /// The event that started the run.
     pub trigger: String,
     /// The result of the run.
-    pub result: String,
+    pub result: StoredKey<Outcome>,
     /// The answer of the quorum gate.
-    pub gate: String,
+    pub gate: StoredKey<Gate>,
     /// The problem, if the run failed.
     pub error: Option<StoredProblem>,
     /// The actions that were applied or tried.
@@ -198,10 +200,10 @@ pub struct PastAction {
     pub project: String,
     /// Its name.
     pub compose_service: String,
-    /// The name of the step.
-    pub action: String,
+    /// The step.
+    pub action: StoredKey<Step>,
     /// The reason key.
-    pub reason: String,
+    pub reason: StoredKey<Reason>,
     /// The reason as a sentence.
     pub detail: String,
     /// Its image.

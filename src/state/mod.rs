@@ -29,6 +29,7 @@ mod service_key;
 pub mod silent_registries;
 pub mod skipped;
 mod store;
+mod stored_key;
 mod unchecked_images;
 
 pub use attempt::Attempt;
@@ -46,3 +47,4 @@ pub use quarantine::{Hold, Probation, Quarantine, Quarantines};
 pub use record::Record;
 pub use releases::Release;
 pub use silent_registries::{Silence, Silences};
+pub use stored_key::StoredKey;

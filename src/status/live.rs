@@ -3,10 +3,13 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use crate::decide::outcome::Outcome;
+use crate::decide::supervisor::SupervisedState;
+use crate::state::StoredKey;
 use crate::state::history::ProblemSince;
 
 /// A running daemon.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Live {
     /// Its version.
     pub version: String,
@@ -30,21 +33,13 @@ impl Live {
     /// This process, in which nothing has happened yet.
     #[must_use]
     pub fn of_this_process(since: DateTime<Utc>) -> Live {
-        Live {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            pid: std::process::id(),
-            since,
-            stopping: false,
-            config: LiveConfig { path: String::new(), rejected_since: None },
-            workers: LiveWorkers { size: 0, busy: 0, waiting: 0 },
-            components: Vec::new(),
-            services: Vec::new(),
-        }
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        Live { version, pid: std::process::id(), since, ..Live::default() }
     }
 }
 
 /// The configuration of a daemon.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveConfig {
     /// The file.
     pub path: String,
@@ -53,7 +48,7 @@ pub struct LiveConfig {
 }
 
 /// The worker pool.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveWorkers {
     /// Number of services that may run at once.
     pub size: usize,
@@ -68,8 +63,8 @@ pub struct LiveWorkers {
 pub struct LiveComponent {
     /// Its name.
     pub name: String,
-    /// `running`, `degraded`, `backoff:<duration>` or `stopped`.
-    pub state: String,
+    /// Its state.
+    pub state: StoredKey<SupervisedState>,
     /// Time at which it entered that state.
     pub since: DateTime<Utc>,
     /// Its current or most recent problem.
@@ -77,7 +72,7 @@ pub struct LiveComponent {
 }
 
 /// A service in the daemon.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveService {
     /// Its name.
     pub name: String,
@@ -109,8 +104,8 @@ pub struct LiveRun {
 pub struct LiveEnd {
     /// Its id.
     pub run: String,
-    /// The result of the service, or `panicked`.
-    pub result: String,
+    /// Its result.
+    pub result: StoredKey<Outcome>,
     /// Its end time.
     pub at: DateTime<Utc>,
     /// The problem, if it failed.

@@ -60,18 +60,14 @@ impl HostStatus {
         }
         status.needs_human.extend(live.iter().flat_map(needs_human::of_daemon));
         status.live = live;
-        status
-            .warnings
-            .extend(risks::list(config).into_iter().map(|(_, risk)| Attention::from(risk)));
+        status.warnings.extend(risks::list(config).into_iter().map(|(_, risk)| risk.into()));
         let state = StateDir::at(&config.state_dir);
         if let Err(problem) = state.check() {
             status.problems.push(problem);
             return status;
         }
         match pass_problems::load(&state) {
-            Ok(troubles) => status
-                .needs_human
-                .extend(troubles.into_iter().map(|error| Attention::from_stored(None, error))),
+            Ok(stored) => status.add_stored(None, stored),
             Err(problem) => status.problems.push(problem),
         }
         status.put_aside =
@@ -86,26 +82,24 @@ impl HostStatus {
         for service in config.here() {
             let name = service.name.as_str();
             let overdue = skipped::overdue(&state, name, service.longest_wait(), now);
-            status
-                .needs_human
-                .extend(overdue.map(|error| Attention::from_stored(Some(name), error)));
+            status.add_stored(Some(name), overdue);
             match ServiceStatus::read(&state, service, now) {
                 Ok(stored) => {
                     status.needs_human.extend(needs_human::of_service(&stored));
-                    for warning in &stored.history.exposures {
-                        status.warnings.push(Attention::new(
-                            Some(name),
-                            "exposes_repository",
-                            warning,
-                            risks::MOUNT_LESS,
-                        ));
-                    }
+                    status.warnings.extend(stored.history.exposures.iter().map(|warning| {
+                        Attention::new(Some(name), "exposes_repository", warning, risks::MOUNT_LESS)
+                    }));
                     status.services.push(stored);
                 }
                 Err(problem) => status.problems.push(problem),
             }
         }
         status
+    }
+
+    fn add_stored(&mut self, name: Option<&str>, stored: impl IntoIterator<Item = ProblemSince>) {
+        let conditions = stored.into_iter().map(|error| Attention::from_stored(name, error));
+        self.needs_human.extend(conditions);
     }
 
     /// Finds the daemon's status of a service.
@@ -117,30 +111,20 @@ impl HostStatus {
     /// Returns the next tick of a service: the daemon's if one runs, else the schedule's.
     #[must_use]
     pub fn next_of(&self, stored: &ServiceStatus) -> Option<DateTime<Utc>> {
-        match self.live_of(&stored.name) {
-            Some(live) => live.next,
-            None => stored.next,
-        }
+        self.live_of(&stored.name).map_or(stored.next, |live| live.next)
     }
 
     /// Returns the JSON form.
     #[must_use]
     pub fn document(&self) -> Document<'_> {
+        let services = self.services.iter().map(|stored| stored.part(self.next_of(stored)));
         Document {
             daemon: self.live.as_ref(),
-            services: self
-                .services
-                .iter()
-                .map(|stored| stored.part(self.next_of(stored)))
-                .collect(),
+            services: services.collect(),
             needs_human: &self.needs_human,
             warnings: &self.warnings,
             put_aside: &self.put_aside,
-            errors: self
-                .problems
-                .iter()
-                .map(|problem| ProblemSince::new(problem, self.at))
-                .collect(),
+            errors: self.problems.iter().map(|error| ProblemSince::new(error, self.at)).collect(),
         }
     }
 }

@@ -5,8 +5,11 @@ use serde::Serialize;
 
 use super::live::Live;
 use super::service::ServiceStatus;
+use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::supervisor::SupervisedState::Running;
 use crate::problem::{Cause, Parts, Problem};
 use crate::state::Record;
+use crate::state::StoredKey::Known;
 use crate::state::history::{ProblemSince, RunStatus, UncheckedImage};
 
 /// A condition that an operator should look at.
@@ -66,10 +69,10 @@ pub fn of_daemon(live: &Live) -> impl Iterator<Item = Attention> {
         Attention { since: Some(since), ..part }
     });
     let broken = live.services.iter().filter_map(|service| {
-        let end = service.last.as_ref().filter(|end| end.result == "panicked")?;
+        let end = service.last.as_ref().filter(|end| end.result == Known(Outcome::Panicked))?;
         Some(Attention::from_stored(Some(&service.name), end.error.clone()?))
     });
-    let unwell = live.components.iter().filter(|component| component.state != "running");
+    let unwell = live.components.iter().filter(|component| component.state != Known(Running));
     let unwell = unwell.filter_map(|component| {
         let part = Attention::from_stored(None, component.error.clone()?);
         let message = format!("{} is {}: {}", component.name, component.state, part.message);
@@ -118,15 +121,14 @@ pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
     let troubled = status.history.last.as_ref().and_then(|last| trouble(name, last));
     parts.extend(troubled.map(|part| Attention { since: status.since(), ..part }));
     parts.extend(unasked(name, &status.history.unasked));
-    let unlike = status.record.unlike().map(|(compose_service, how)| {
+    for (compose_service, how) in status.record.unlike() {
         let message = format!("{compose_service} was made {how}: not as git declares");
         let resolution = format!(
             "commit the settings that you want to keep; `renew accept {name}` recreates it as git \
              declares"
         );
-        Attention::new(Some(name), "made_otherwise", message, resolution)
-    });
-    parts.extend(unlike);
+        parts.push(Attention::new(Some(name), "made_otherwise", message, resolution));
+    }
     parts
 }
 
@@ -156,31 +158,22 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
 
 /// Describes the failure or refusal of the last run.
 fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
-    let part = |reason: &str, message: &str, resolution: String| {
-        Some(Attention::new(Some(name), reason, message, resolution))
-    };
     if let Some(error) = &last.error {
-        let resolution = match last.result.as_str() {
-            // The failure is over: the previous release runs again.
-            "rolled_back" => format!(
-                "{}; push a fix, or `renew retry {name}` tries it once more",
-                error.resolution
-            ),
-            _ => error.resolution.clone(),
-        };
-        return part(&error.reason, &error.message, resolution);
+        let mut resolution = error.resolution.clone();
+        if last.result == Known(Outcome::RolledBack) {
+            resolution += &format!("; push a fix, or `renew retry {name}` tries it once more");
+        }
+        return Some(Attention::new(Some(name), &error.reason, &error.message, resolution));
     }
-    match (last.result.as_str(), last.gate.as_str()) {
-        ("refused", "refused") => part(
-            "gate",
-            "too few of health.peer_urls answer for a change",
-            "check the other hosts; the next run asks again".to_owned(),
-        ),
-        ("refused", _) => part(
-            "refused",
-            "a change is refused",
-            format!("`renew plan` says why; `renew accept {name}` lets the next run make it"),
-        ),
-        _ => None,
+    if last.result != Known(Outcome::Refused) {
+        return None;
     }
+    if last.gate == Known(Gate::Refused) {
+        let message = "too few of health.peer_urls answer for a change";
+        let resolution = "check the other hosts; the next run asks again";
+        return Some(Attention::new(Some(name), "gate", message, resolution));
+    }
+    let resolution =
+        format!("`renew plan` says why; `renew accept {name}` lets the next run make it");
+    Some(Attention::new(Some(name), "refused", "a change is refused", resolution))
 }

@@ -4,11 +4,12 @@ use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
 use crate::config::Service;
+use crate::decide::outcome::{Gate, Outcome};
 use crate::problem::Problem;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use crate::state::{History, Hold, Pause, Record, StateDir, anchors, pause};
+use crate::state::{History, Hold, Pause, Record, StateDir, StoredKey, anchors, pause};
 
 /// The stored status of one service.
 #[derive(Debug)]
@@ -30,10 +31,10 @@ pub struct ServiceStatus {
 #[derive(Debug, Serialize)]
 pub struct ServicePart<'s> {
     name: &'s str,
-    state: &'s str,
+    state: String,
     since: Option<DateTime<Utc>>,
     error: Option<ProblemSince>,
-    gate: Option<&'s str>,
+    gate: Option<&'s StoredKey<Gate>>,
     waits: &'s [PendingService],
     unasked: &'s [UncheckedImage],
     inactive: Vec<InactivePart<'s>>,
@@ -68,14 +69,14 @@ struct ChangePart<'s> {
     id: u64,
     at: DateTime<Utc>,
     commit: &'s str,
-    result: &'s str,
+    result: &'s StoredKey<Outcome>,
 }
 
 #[derive(Debug, Serialize)]
 struct FailurePart<'s> {
-    result: &'s str,
+    result: &'s StoredKey<Outcome>,
     error: Option<ProblemSince>,
-    gate: &'s str,
+    gate: &'s StoredKey<Gate>,
     waits: &'s [PendingService],
     since: DateTime<Utc>,
     until: Option<DateTime<Utc>>,
@@ -121,11 +122,11 @@ impl ServiceStatus {
 
     /// Returns `paused`, `never_run`, or the result of the last run.
     #[must_use]
-    pub fn state(&self) -> &str {
+    pub fn state(&self) -> String {
         match (&self.paused, &self.history.last) {
-            (Some(_), _) => "paused",
-            (None, Some(last)) => &last.result,
-            (None, None) => "never_run",
+            (Some(_), _) => Outcome::Paused.to_string(),
+            (None, Some(last)) => last.result.to_string(),
+            (None, None) => "never_run".to_owned(),
         }
     }
 
@@ -165,7 +166,7 @@ impl ServiceStatus {
             state: self.state(),
             since: self.since(),
             error: self.error().zip(self.since()).map(with_since),
-            gate: self.history.last.as_ref().map(|last| last.gate.as_str()),
+            gate: self.history.last.as_ref().map(|last| &last.gate),
             waits: self.history.last.as_ref().map_or(&[], |last| &last.waits),
             unasked: &self.history.unasked,
             inactive: inactive.collect(),

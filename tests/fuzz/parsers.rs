@@ -86,7 +86,12 @@ const OTHERS: &[(&str, &[&str])] = &[
     ("looks for words in a text, to tell them", &["docker/compose/unresolved.rs"]),
     (
         "reads what renew itself says",
-        &["config/field_type.rs", "control/client.rs", "sys/child_record.rs"],
+        &[
+            "config/field_type.rs",
+            "control/client.rs",
+            "decide/supervisor.rs",
+            "sys/child_record.rs",
+        ],
     ),
     (
         "reads files of the host that only their owner writes",

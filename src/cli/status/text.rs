@@ -7,21 +7,14 @@ use crate::cli::time::{ago, ahead, minute};
 use crate::cli::untrusted_text::{self, fold_lines, one_line};
 use crate::reconcile::short;
 use crate::state::SavedWorkEntry;
-use crate::state::history::PendingService;
-use crate::status::{Attention, HostStatus, Live, ServiceStatus};
+use crate::status::{Attention, HostStatus, Live, LiveWorkers, ServiceStatus};
 
 /// Renders the whole status.
 #[must_use]
 pub fn text(status: &HostStatus, now: DateTime<Utc>) -> String {
     let mut text = status.live.as_ref().map(|live| daemon(live, now)).unwrap_or_default();
     if !status.services.is_empty() {
-        text.push_str(&table(status, now));
-        text.push('\n');
-        let images = images(&status.services);
-        if !images.is_empty() {
-            text.push_str(&images);
-            text.push('\n');
-        }
+        text.push_str(&format!("{}\n{}", table(status, now), images(&status.services)));
     }
     for service in &status.services {
         for key in &service.history.inactive {
@@ -48,20 +41,15 @@ pub fn text(status: &HostStatus, now: DateTime<Utc>) -> String {
 
 /// A line about the daemon.
 fn daemon(live: &Live, now: DateTime<Utc>) -> String {
-    let doing = match (live.stopping, live.workers.busy, live.workers.waiting) {
+    let Live { version, pid, workers: LiveWorkers { size, busy, waiting }, .. } = live;
+    let doing = match (live.stopping, busy, waiting) {
         (true, ..) => "stopping".to_owned(),
         (false, 0, 0) => "idle".to_owned(),
-        (false, busy, 0) => format!("{busy} of {} workers busy", live.workers.size),
-        (false, busy, waiting) => {
-            format!("{busy} of {} workers busy, {waiting} waiting", live.workers.size)
-        }
+        (false, _, 0) => format!("{busy} of {size} workers busy"),
+        (false, ..) => format!("{busy} of {size} workers busy, {waiting} waiting"),
     };
-    format!(
-        "The daemon runs (renew {}, pid {}, started {}): {doing}.\n\n",
-        live.version,
-        live.pid,
-        ago(live.since, now)
-    )
+    let started = ago(live.since, now);
+    format!("The daemon runs (renew {version}, pid {pid}, started {started}): {doing}.\n\n")
 }
 
 /// The NEXT column: the time of the next run, or the run in progress.
@@ -101,28 +89,22 @@ fn table(status: &HostStatus, now: DateTime<Utc>) -> String {
     table.render(WIDTH)
 }
 
-/// A table of the images of the current releases.
+/// A table of the images of the current releases, and a blank line; nothing without an image.
 fn images(services: &[ServiceStatus]) -> String {
     let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "RUNNING IMAGE", "PENDING"]);
     for service in services {
-        let last = service.history.last.iter().flat_map(|last| &last.waits);
-        let waits: Vec<&PendingService> = last.collect();
         for (project, past) in &service.record.projects {
             for (name, known) in &past.services {
-                let pending = waits
-                    .iter()
-                    .find(|wait| wait.project == *project && wait.compose_service == *name);
-                let why = pending.map_or("", |wait| wait.reason.as_str());
-                table.row(&[
-                    service.name.as_str(),
-                    name,
-                    &one_line(&service.record.hide_secrets(&known.image)),
-                    why,
-                ]);
+                let mut waits = service.history.last.iter().flat_map(|last| &last.waits);
+                let pending =
+                    waits.find(|wait| wait.project == *project && wait.compose_service == *name);
+                let why = pending.map(|wait| wait.reason.to_string()).unwrap_or_default();
+                let image = one_line(&service.record.hide_secrets(&known.image));
+                table.row(&[&service.name, name, &image, &why]);
             }
         }
     }
-    if table.is_empty() { String::new() } else { table.render(WIDTH) }
+    if table.is_empty() { String::new() } else { table.render(WIDTH) + "\n" }
 }
 
 /// Number of entries of saved local work that are listed; the rest is counted.

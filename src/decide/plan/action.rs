@@ -1,6 +1,7 @@
 //! The output of the planner: one action per compose service, with its reason. Plain values.
 
 use super::key::ServiceKey;
+use crate::decide::named::named_enum;
 
 /// One decision about one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,80 +96,68 @@ pub struct ImagePair {
     pub declared: Option<String>,
 }
 
-/// The operation on a compose service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
-    /// Its containers are replaced.
-    Recreate,
-    /// A container that should run is started or made.
-    Start,
-    /// Its containers are removed.
-    Remove,
-    /// It gets a signal.
-    Signal,
-    /// Nothing.
-    Nothing,
-}
-
-impl Step {
-    /// The public name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Step::Recreate => "recreate",
-            Step::Start => "start",
-            Step::Remove => "remove",
-            Step::Signal => "signal",
-            Step::Nothing => "none",
-        }
+named_enum! {
+    /// The operation on a compose service.
+    pub enum Step {
+        /// Its containers are replaced.
+        Recreate = "recreate",
+        /// A container that should run is started or made.
+        Start = "start",
+        /// Its containers are removed.
+        Remove = "remove",
+        /// It gets a signal.
+        Signal = "signal",
+        /// Nothing.
+        Nothing = "none",
     }
 }
 
-/// The reason for a step, or for taking none.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
-    /// The container runs another image than the reference resolves to.
-    Image,
-    /// The secret env file changed.
-    Env,
-    /// The definition changed.
-    Config,
-    /// A mounted file of the repository changed.
-    Files,
-    /// It shares something with a container that is replaced, gone or restarted.
-    Dependent,
-    /// No container, or too few.
-    Missing,
-    /// A container that should run does not.
-    Stopped,
-    /// A container's health check fails.
-    Unhealthy,
-    /// The compose service left the stack.
-    Orphan,
-    /// Everything is as declared.
-    Settled,
-    /// Taken over: recorded without a change.
-    Adopted,
-    /// The registry could not be asked.
-    Unknown,
-    /// A one-shot that exited 0.
-    Completed,
-    /// The image must be built, which renew never does.
-    NeedsBuild,
-    /// An operator ran `docker pause` or `renew rollback`.
-    Held,
-    /// Not done by renew itself; the detail says what to do.
-    Refused,
-    /// Not done, because the mode is `observe`.
-    Observed,
-    /// Not done before a window opens, or before it is tried again.
-    Deferred,
-    /// Not examined, because an operator paused the service.
-    Paused,
-    /// Not done, because the same target failed before.
-    Quarantined,
-    /// Planned, but impossible now.
-    Blocked,
+named_enum! {
+    /// The reason for a step, or for taking none.
+    pub enum Reason {
+        /// The container runs another image than the reference resolves to.
+        Image = "image",
+        /// The secret env file changed.
+        Env = "env",
+        /// The definition changed.
+        Config = "config",
+        /// A mounted file of the repository changed.
+        Files = "files",
+        /// It shares something with a container that is replaced, gone or restarted.
+        Dependent = "dependent",
+        /// No container, or too few.
+        Missing = "missing",
+        /// A container that should run does not.
+        Stopped = "stopped",
+        /// A container's health check fails.
+        Unhealthy = "unhealthy",
+        /// The compose service left the stack.
+        Orphan = "orphan",
+        /// Everything is as declared.
+        Settled = "settled",
+        /// Taken over: recorded without a change.
+        Adopted = "adopted",
+        /// The registry could not be asked.
+        Unknown = "unknown",
+        /// A one-shot that exited 0.
+        Completed = "completed",
+        /// The image must be built, which renew never does.
+        NeedsBuild = "needs_build",
+        /// An operator ran `docker pause` or `renew rollback`.
+        Held = "held",
+        /// Not done by renew itself; the detail says what to do.
+        Refused = "refused",
+        /// Not done, because the mode is `observe`.
+        Observed = "observed",
+        /// Not done before a window opens, or before it is tried again.
+        Deferred = "deferred",
+        /// Not examined, because an operator paused the service.
+        Paused = "paused",
+        /// Not done, because the same target failed before.
+        Quarantined = "quarantined",
+        /// Planned, but impossible now.
+        Blocked = "blocked",
+    }
 }
 
 /// The groups of reasons that are treated alike.
@@ -280,34 +269,6 @@ impl Reason {
             Reason::Deferred => Group::Deferred,
             Reason::Observed => Group::Observed,
             Reason::Paused => Group::Paused,
-        }
-    }
-
-    /// The public name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Reason::Image => "image",
-            Reason::Env => "env",
-            Reason::Config => "config",
-            Reason::Files => "files",
-            Reason::Dependent => "dependent",
-            Reason::Missing => "missing",
-            Reason::Stopped => "stopped",
-            Reason::Unhealthy => "unhealthy",
-            Reason::Orphan => "orphan",
-            Reason::Settled => "settled",
-            Reason::Adopted => "adopted",
-            Reason::Unknown => "unknown",
-            Reason::Completed => "completed",
-            Reason::NeedsBuild => "needs_build",
-            Reason::Held => "held",
-            Reason::Refused => "refused",
-            Reason::Observed => "observed",
-            Reason::Deferred => "deferred",
-            Reason::Paused => "paused",
-            Reason::Quarantined => "quarantined",
-            Reason::Blocked => "blocked",
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Baseline, Outcome, ServiceReport};
 use crate::secrets::hide;
+use crate::state::StoredKey::Known;
 use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunEnding, RunStatus,
     StoredProblem, UncheckedImage,
@@ -36,9 +37,9 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     let (mut history, now) = (before.clone(), cx.clients.clock.now());
     let ending = ending(result);
     let status = RunStatus {
-        result: at_rest(result).name().to_owned(),
+        result: Known(at_rest(result)),
         error: report.error.as_ref().map(StoredProblem::from),
-        gate: report.gate.name().to_owned(),
+        gate: Known(report.gate),
         waits: report.actions.iter().filter_map(pending).collect(),
         since: now,
         until: None,
@@ -84,7 +85,7 @@ fn pending(action: &Action) -> Option<PendingService> {
     waits.then(|| PendingService {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
-        reason: action.reason.name().to_owned(),
+        reason: Known(action.reason),
         detail: action.detail.clone(),
     })
 }
@@ -115,7 +116,9 @@ fn at_rest(result: Outcome) -> Outcome {
 
 fn ending(result: Outcome) -> RunEnding {
     match result {
-        Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined => RunEnding::Failure,
+        Outcome::Failed | Outcome::Panicked | Outcome::RolledBack | Outcome::Quarantined => {
+            RunEnding::Failure
+        }
         Outcome::Ok
         | Outcome::Changed
         | Outcome::Unverified
@@ -145,8 +148,8 @@ fn entry(
     let actions = report.tried.iter().map(|action| PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
-        action: action.step.name().to_owned(),
-        reason: action.reason.name().to_owned(),
+        action: Known(action.step),
+        reason: Known(action.reason),
         detail: action.detail.clone(),
         image: ImageChange {
             before: baseline.images.get(&action.key()).cloned(),
@@ -167,7 +170,7 @@ fn entry(
         author,
         subject,
         trigger: cx.clients.trigger.to_owned(),
-        result: result.name().to_owned(),
+        result: Known(result),
         gate: status.gate.clone(),
         error: status.error.clone(),
         actions: actions.collect(),

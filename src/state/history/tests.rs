@@ -21,7 +21,7 @@ fn standing(result: &str, message: &str, minutes: i64) -> RunStatus {
         message: message.to_owned(),
         resolution: "look".to_owned(),
     });
-    let (result, gate) = (result.to_owned(), "unasked".to_owned());
+    let (result, gate) = (result.into(), "unasked".into());
     RunStatus { result, error, gate, waits: Vec::new(), since: at(minutes), until: None }
 }
 
@@ -29,8 +29,8 @@ fn entry(commit: &str, result: &str, minutes: i64) -> HistoryEntry {
     let done = PastAction {
         project: "shop".to_owned(),
         compose_service: "web".to_owned(),
-        action: "start".to_owned(),
-        reason: "stopped".to_owned(),
+        action: "start".into(),
+        reason: "stopped".into(),
         detail: "exited with code 1".to_owned(),
         image: ImageChange::default(),
         down_ms: Some(minutes.unsigned_abs()),
@@ -45,8 +45,8 @@ fn entry(commit: &str, result: &str, minutes: i64) -> HistoryEntry {
         author: None,
         subject: None,
         trigger: "sync".to_owned(),
-        result: result.to_owned(),
-        gate: "unasked".to_owned(),
+        result: result.into(),
+        gate: "unasked".into(),
         error: None,
         actions: vec![done],
         quarantined: Vec::new(),
