@@ -47,4 +47,4 @@ pub use quarantine::{Hold, Probation, Quarantine, Quarantines};
 pub use record::Record;
 pub use releases::Release;
 pub use silent_registries::{Silence, Silences};
-pub use stored_key::{Gate, Outcome, StoredKey, SupervisedState};
+pub use stored_key::StoredKey;

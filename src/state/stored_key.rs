@@ -5,10 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-// The keys that the status document shows.
-pub use crate::decide::outcome::{Gate, Outcome};
-pub use crate::decide::supervisor::SupervisedState;
-
 /// A value of `T`, possibly written by another version of renew.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoredKey<T> {

@@ -3,8 +3,10 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use crate::decide::outcome::Outcome;
+use crate::decide::supervisor::SupervisedState;
+use crate::state::StoredKey;
 use crate::state::history::ProblemSince;
-use crate::state::{Outcome, StoredKey, SupervisedState};
 
 /// A running daemon.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -5,11 +5,12 @@ use serde::Serialize;
 
 use super::live::Live;
 use super::service::ServiceStatus;
+use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::supervisor::SupervisedState::Running;
 use crate::problem::{Cause, Parts, Problem};
+use crate::state::Record;
 use crate::state::StoredKey::Known;
-use crate::state::SupervisedState::Running;
 use crate::state::history::{ProblemSince, RunStatus, UncheckedImage};
-use crate::state::{Gate, Outcome, Record};
 
 /// A condition that an operator should look at.
 #[derive(Debug, Serialize)]

@@ -4,13 +4,12 @@ use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
 use crate::config::Service;
+use crate::decide::outcome::{Gate, Outcome};
 use crate::problem::Problem;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use crate::state::{
-    Gate, History, Hold, Outcome, Pause, Record, StateDir, StoredKey, anchors, pause,
-};
+use crate::state::{History, Hold, Pause, Record, StateDir, StoredKey, anchors, pause};
 
 /// The stored status of one service.
 #[derive(Debug)]

@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("daemon", &["control", "status", "reconcile", "state", "config", "decide", "problem", "sys"]),
     ("control", &["status", "state", "problem", "sys"]),
-    ("status", &["state", "config", "problem", "sys"]),
+    ("status", &["state", "config", "decide", "problem", "sys"]),
     ("reconcile", &["docker", "git", "health", "state", "config", "decide", "problem", "sys"]),
     ("docker", &["decide", "problem", "sys"]),
     ("git", &["problem", "sys"]),
