@@ -84,6 +84,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     ),
     ("reads what whoever runs it says", &["cli/args.rs", "config/value/privilege.rs"]),
     ("looks for words in a text, to tell them", &["docker/compose/unresolved.rs"]),
+    ("reads one period in a single pass, with checked arithmetic", &["reconcile/stack/policy.rs"]),
     (
         "reads what renew itself says",
         &[
