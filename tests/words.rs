@@ -56,7 +56,8 @@ fn json_keys(source: &str) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     for part in text.split("#[derive(Serialize)]\nstruct ").skip(1) {
         let body = part.split('}').next().unwrap_or_default();
-        let names = body.lines().skip(1).filter_map(|line| line.split_once(':'));
+        let fields = body.lines().skip(1).filter(|line| !line.trim().starts_with(['#', '/']));
+        let names = fields.filter_map(|line| line.split_once(':'));
         keys.extend(names.map(|(name, _)| name.trim().to_owned()));
     }
     keys

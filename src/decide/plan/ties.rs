@@ -50,11 +50,7 @@ pub fn is_name_of(container: &str, key: &ServiceKey, own: Option<&str>) -> bool 
     if let Some(own) = own {
         return container == own;
     }
-    let number = container
-        .strip_prefix(&key.project)
-        .and_then(|rest| rest.strip_prefix('-'))
-        .and_then(|rest| rest.strip_prefix(&key.service))
-        .and_then(|rest| rest.strip_prefix('-'));
+    let number = container.strip_prefix(&format!("{}-{}-", key.project, key.service));
     number.is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
