@@ -13,7 +13,7 @@ use crate::support::Sandbox;
 use crate::table::{Figure, Table, middle};
 
 const ROUNDS: usize = 9;
-const BUDGET: f64 = 1.3;
+const BUDGET: f64 = 1.1;
 const BY_HAND: &str = "set -e
 git pull --quiet origin main
 docker compose pull --quiet

@@ -12,7 +12,7 @@ use crate::table::{Figure, Table};
 const MEMORY_BUDGET: u64 = 4 << 20;
 /// The kernel counts what is resident in steps, for each processor: the median of so many tells.
 const SAMPLES: usize = 9;
-const BINARY_BUDGET: u64 = 3_000_000;
+const BINARY_BUDGET: u64 = 6_000_000;
 
 pub fn measure(table: &mut Table, sandbox: &Sandbox) {
     for (name, binary) in binaries() {

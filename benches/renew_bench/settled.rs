@@ -17,8 +17,8 @@ const SAMPLES: u32 = 5;
 /// The script takes long; its few runs are enough to tell.
 const SCRIPT_RUNS: u32 = 10;
 /// At most so many times the fetch, and this part of the script.
-const OF_FETCH: f64 = 3.0;
-const OF_SCRIPT: f64 = 1.0 / 20.0;
+const OF_FETCH: f64 = 1.0;
+const OF_SCRIPT: f64 = 1.0 / 40.0;
 
 const STACK: &str =
     "services:\n  web:\n    image: IMAGES/web:1\n  worker:\n    image: IMAGES/web:1\n";
