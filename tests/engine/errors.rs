@@ -137,7 +137,7 @@ fn a_broken_compose_file_in_composes_own_words() {
     let real = sandbox.host.join("compose.yaml").display().to_string();
     sandbox.complains(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
     sandbox.commit(&[("compose.yaml", &THREE.replace("image: IMAGES/db:1", "imgae: x"))], "A typo");
-    sandbox.complains(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "mend");
+    sandbox.complains(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "fix");
     sandbox.only_changed(&before, &[]);
     sandbox.commit(&[("compose.yaml", THREE)], "As it was");
     sandbox.renew(["sync"]).expect(0);

@@ -43,7 +43,7 @@ fn what_is_down_comes_back_as_it_was_while_its_target_cannot_be_made() {
         let action = synced("it stands still");
         assert_eq!((&action["action"], &action["reason"]), (&"start".into(), &"stopped".into()));
         assert!(
-            action["detail"].to_string().contains("deferred until it can be made: "),
+            action["detail"].to_string().contains("deferred until it is no longer blocked: "),
             "{action}"
         );
         sandbox.only_changed(&before, &[]);

@@ -12,8 +12,8 @@ use super::types::{Desired, Memory, Observed};
 /// The reason why a compose service does not follow git, with a description for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
-    /// It waits until the described time. Running containers are left as they are.
-    Window(String),
+    /// It waits until the described time or event. Running containers are left as they are.
+    Deferred(String),
     /// Its target failed for a cause that may pass.
     Retry(String),
     /// Its target failed.
@@ -28,7 +28,7 @@ impl Wait {
     /// The reason that the plan shows.
     fn reason(&self) -> Reason {
         match self {
-            Wait::Window(_) | Wait::Retry(_) => Reason::Deferred,
+            Wait::Deferred(_) | Wait::Retry(_) => Reason::Deferred,
             Wait::Quarantine(_) | Wait::Companion(_) => Reason::Quarantined,
             Wait::Hold(_) => Reason::Held,
         }
@@ -38,7 +38,7 @@ impl Wait {
     #[must_use]
     pub fn description(&self) -> &str {
         match self {
-            Wait::Window(description)
+            Wait::Deferred(description)
             | Wait::Retry(description)
             | Wait::Quarantine(description)
             | Wait::Companion(description)
@@ -49,7 +49,7 @@ impl Wait {
     /// Returns true if containers are rolled back to the current release, not only kept running.
     #[must_use]
     pub fn restores(&self) -> bool {
-        !matches!(self, Wait::Window(_))
+        !matches!(self, Wait::Deferred(_))
     }
 }
 
@@ -79,7 +79,10 @@ impl Waits {
 /// A copy of the current release that ignores all drift, so that its plan only heals.
 #[must_use]
 pub fn at_rest(current: &Desired) -> Desired {
-    resting(current, &Waits { all: Some(Wait::Window(String::new())), by_service: BTreeMap::new() })
+    resting(
+        current,
+        &Waits { all: Some(Wait::Deferred(String::new())), by_service: BTreeMap::new() },
+    )
 }
 
 /// A copy of the current release in which compose services that wait for a window ignore all drift.
@@ -132,7 +135,7 @@ pub fn put_off(
         let key = action.key();
         let healing = healed.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
         merged.push(match (waits.get(&key), healing) {
-            (Some(Wait::Window(until)), _) => {
+            (Some(Wait::Deferred(until)), _) => {
                 let healing = healing.filter(|healing| !is_change(healing, healed.current, memory));
                 let changes = is_change(&action, desired, memory);
                 await_window(action, changes, healing, until)

@@ -139,14 +139,14 @@ impl Target {
         images: Option<&BTreeMap<String, ImageFact>>,
     ) -> Result<(), Problem> {
         let mut waits = Waits {
-            all: self.deferred_until.clone().map(Wait::Window),
+            all: self.deferred_until.clone().map(Wait::Deferred),
             by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
         };
         for key in &self.down_and_blocked {
             waits
                 .by_service
                 .entry(key.clone())
-                .or_insert(Wait::Window("it can be made".to_owned()));
+                .or_insert(Wait::Deferred("it is no longer blocked".to_owned()));
         }
         if waits.is_empty() {
             self.fallback = None;

@@ -46,7 +46,7 @@ pub(super) fn from_record(
         if scope.is_rollback || record.accepted.contains(&renamed.fingerprint()) {
             continue;
         }
-        let wait = Wait::Window(format!("project {} may take its place", renamed.to));
+        let wait = Wait::Deferred(format!("project {} may take its place", renamed.to));
         for name in &renamed.services {
             waits.entry(ServiceKey::new(&renamed.from, name)).or_insert(wait.clone());
         }

@@ -123,5 +123,5 @@ fn outside_a_window_a_repair_goes_on_and_a_change_waits() {
 
 /// All wait for a window that opens at noon.
 fn noon() -> Waits {
-    Waits { all: Some(Wait::Window("noon".into())), ..Waits::default() }
+    Waits { all: Some(Wait::Deferred("noon".into())), ..Waits::default() }
 }

@@ -242,7 +242,7 @@ fn outside(change: impl FnOnce(&mut World)) -> Vec<Action> {
     let (memory, observed) = (&world.memory, &world.observed);
     let healed = plan(&at_rest(&in_force), memory, observed);
     let actions = plan(&world.desired, memory, observed);
-    let noon = Waits { all: Some(Wait::Window("noon".into())), ..Waits::default() };
+    let noon = Waits { all: Some(Wait::Deferred("noon".into())), ..Waits::default() };
     put_off(
         actions,
         &HealingPlan { actions: &healed, current: &in_force },
