@@ -4,7 +4,7 @@ use chrono::DateTime;
 use serde_json::Value;
 
 use super::ControlCommand;
-use super::http::parse;
+use super::http::read_head;
 use super::wire::command;
 use crate::fuzz::{Parser, seen};
 
@@ -26,9 +26,9 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
 
 /// Checks that a partial head never parses, and that an unknown request gets a JSON error.
 fn request(input: &[u8]) -> Option<u64> {
-    let (request, head, length) = parse(input).ok()??;
-    for cut in [head / 2, head - 1] {
-        assert_eq!(parse(&input[..cut]), Ok(None), "more is to come after {cut} bytes");
+    let request = read_head(&mut &*input).ok()?;
+    if let Ok(half) = read_head(&mut &input[..input.len() / 2]) {
+        assert_eq!((&half.path, half.length), (&request.path, request.length));
     }
     let answer = command(&request, DateTime::UNIX_EPOCH);
     match &answer {
@@ -41,5 +41,5 @@ fn request(input: &[u8]) -> Option<u64> {
             serde_json::from_str::<Value>(&answer.body).expect("JSON");
         }
     }
-    seen(&(request, head, length, answer))
+    seen(&(request, answer))
 }

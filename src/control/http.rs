@@ -1,35 +1,30 @@
-//! One request and one answer of HTTP/1.1 (RFC 9112), with a bound for everything a caller can
-//! send: the size of the head, the number of its fields, the body, and the time for all of it.
+//! One request and one answer of HTTP/1.1 (RFC 9112) on any stream, with bounds on the head and the
+//! body. The stream itself bounds the time.
 
 use std::io::{self, Read, Write};
-use std::net::Shutdown;
-use std::os::unix::net::UnixStream;
-use std::time::Duration;
 
-use crate::sys::clock::Clock;
+use serde::Serialize;
 
-/// Time that a caller gets to send its request, and to receive the answer.
-const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest head.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// The most fields of a head.
 const FIELDS_MAX: usize = 64;
-/// The longest body. No command has one, so a body is read and discarded.
-const BODY_BYTES_MAX: usize = 64 * 1024;
-/// Time that a caller gets to hang up after the answer.
-const LINGER: Duration = Duration::from_secs(1);
-/// The most reads that discard input after the answer.
-const LINGER_READS_MAX: usize = 64;
-/// The allowed values of `Host`, which is optional.
-const HOSTS: [&[u8]; 2] = [b"renew", b"localhost"];
 
-/// The method and path of a request.
+const LONG: RequestError = RequestError::Bad(431, "the head of the request is too long");
+
+/// The head of a request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct RequestLine {
+pub struct RequestHead {
     /// Such as `GET`.
     pub method: String,
     /// The path, without a query.
     pub path: String,
+    /// The announced length of the body, in bytes.
+    pub length: u64,
+    query: String,
+    fields: Vec<(String, String)>,
+    /// The bytes that arrived together with the head.
+    rest: Vec<u8>,
 }
 
 /// A failure to read a request.
@@ -41,33 +36,29 @@ pub enum RequestError {
     Bad(u16, &'static str),
 }
 
-const SLOW: RequestError = RequestError::Bad(408, "the request did not come within 5 s");
-const LONG: RequestError = RequestError::Bad(431, "the head of the request is too long");
+impl From<io::Error> for RequestError {
+    fn from(cause: io::Error) -> RequestError {
+        match cause.kind() {
+            io::ErrorKind::TimedOut => RequestError::Bad(408, "the request did not arrive in time"),
+            io::ErrorKind::UnexpectedEof => RequestError::Bad(400, "the request is cut off"),
+            _ => RequestError::Gone,
+        }
+    }
+}
 
-/// Reads one request.
+/// Reads the head of one request.
 ///
 /// # Errors
-/// Fails if the request is missing, late, malformed or not allowed.
-pub fn read(stream: &mut UnixStream, clock: &dyn Clock) -> Result<RequestLine, RequestError> {
-    let mut reader = DeadlineReader { stream, clock, end: clock.monotonic() + TIMEOUT };
-    let mut bytes = Vec::new();
+/// Fails if the head is missing, late, too long or malformed.
+pub fn read_head(stream: &mut dyn Read) -> Result<RequestHead, RequestError> {
+    let (mut bytes, mut piece) = (Vec::new(), [0_u8; 4096]);
     loop {
-        let more = reader.more(&mut bytes)?;
+        let count = stream.read(&mut piece)?;
+        bytes.extend_from_slice(&piece[..count]);
         match parse(&bytes)? {
-            Some((request, head, length)) => {
-                let mut left = length.saturating_sub(bytes.len() - head);
-                while left > 0 {
-                    bytes.clear();
-                    let count = reader.more(&mut bytes)?;
-                    if count == 0 {
-                        return Err(RequestError::Bad(400, "the body is shorter than it says"));
-                    }
-                    left = left.saturating_sub(count);
-                }
-                return Ok(request);
-            }
+            Some(head) => return Ok(head),
             None if bytes.is_empty() => return Err(RequestError::Gone),
-            None if more == 0 => {
+            None if count == 0 => {
                 return Err(RequestError::Bad(400, "the request ends inside its headers"));
             }
             None if bytes.len() > HEAD_BYTES_MAX => return Err(LONG),
@@ -76,174 +67,196 @@ pub fn read(stream: &mut UnixStream, clock: &dyn Clock) -> Result<RequestLine, R
     }
 }
 
-/// Returns the request and the lengths of its head and body; `None` if the head is incomplete.
-pub(super) fn parse(bytes: &[u8]) -> Result<Option<(RequestLine, usize, usize)>, RequestError> {
+/// Returns `None` if the head is incomplete.
+fn parse(bytes: &[u8]) -> Result<Option<RequestHead>, RequestError> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut parsed = httparse::Request::new(&mut fields);
-    let head = match parsed.parse(bytes) {
-        Ok(httparse::Status::Complete(head)) => head,
+    let end = match parsed.parse(bytes) {
+        Ok(httparse::Status::Complete(end)) if end <= HEAD_BYTES_MAX => end,
         Ok(httparse::Status::Partial) => return Ok(None),
-        Err(httparse::Error::TooManyHeaders) => return Err(LONG),
+        Ok(httparse::Status::Complete(_)) | Err(httparse::Error::TooManyHeaders) => {
+            return Err(LONG);
+        }
         Err(_) => return Err(RequestError::Bad(400, "this is not HTTP/1.1")),
     };
-    if head > HEAD_BYTES_MAX {
-        return Err(LONG);
-    }
-    let values = |name: &str| {
-        let named =
-            parsed.headers.iter().filter(move |field| field.name.eq_ignore_ascii_case(name));
-        named.map(|field| field.value).collect::<Vec<_>>()
-    };
-    // If a proxy exposes the socket, a web page must not be able to use it.
-    if !values("origin").is_empty() {
-        return Err(RequestError::Bad(403, "a request with an Origin is not allowed"));
-    }
-    match values("host").as_slice() {
-        [] => {}
-        [value] if HOSTS.iter().any(|host| host.eq_ignore_ascii_case(value)) => {}
-        _ => return Err(RequestError::Bad(403, "the Host has to be `renew` or `localhost`")),
-    }
-    if !values("transfer-encoding").is_empty() {
-        return Err(RequestError::Bad(501, "send the body with a Content-Length"));
-    }
-    let length = match values("content-length").as_slice() {
-        [] => 0,
-        [value] => length(value).ok_or(RequestError::Bad(400, "Content-Length is not a number"))?,
-        _ => return Err(RequestError::Bad(400, "Content-Length is there more than once")),
-    };
-    if length > BODY_BYTES_MAX {
-        return Err(RequestError::Bad(413, "the body is too long"));
-    }
     let target = parsed.path.unwrap_or_default();
-    let path = target.split('?').next().unwrap_or_default().to_owned();
-    let method = parsed.method.unwrap_or_default().to_owned();
-    Ok(Some((RequestLine { method, path }, head, length)))
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let fields = parsed
+        .headers
+        .iter()
+        .map(|field| (field.name.to_owned(), String::from_utf8_lossy(field.value).into_owned()));
+    let head = RequestHead {
+        method: parsed.method.unwrap_or_default().to_owned(),
+        path: path.to_owned(),
+        length: 0,
+        query: query.to_owned(),
+        fields: fields.collect(),
+        rest: bytes[end..].to_vec(),
+    };
+    Ok(Some(RequestHead { length: head.content_length()?, ..head }))
 }
 
-/// Parses digits only; `str::parse` alone would accept `+1`.
-fn length(value: &[u8]) -> Option<usize> {
-    let text = std::str::from_utf8(value).ok()?;
-    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
+impl RequestHead {
+    /// All values of a field.
+    #[must_use]
+    pub fn headers(&self, name: &str) -> Vec<&str> {
+        let named = self.fields.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
+        named.map(|(_, value)| value.as_str()).collect()
     }
-    Some(text.parse().unwrap_or(usize::MAX))
-}
 
-/// Sends an answer and ends the connection.
-///
-/// # Errors
-/// Fails if the caller has hung up or does not read in time.
-pub fn answer(
-    stream: &mut UnixStream,
-    status: u16,
-    allow: Option<&str>,
-    body: &str,
-) -> io::Result<()> {
-    let allow = allow.map(|methods| format!("Allow: {methods}\r\n")).unwrap_or_default();
-    let head = format!(
-        "HTTP/1.1 {status} {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n{allow}\
-         Connection: close\r\n\r\n",
-        phrase(status),
-        body.len(),
-    );
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    stream.write_all(head.as_bytes())?;
-    stream.write_all(body.as_bytes())?;
-    linger(stream)
-}
-
-/// Discards remaining input. Closing a socket with unread data would make the caller lose the
-/// answer (unix(7), `ECONNRESET`).
-fn linger(stream: &mut UnixStream) -> io::Result<()> {
-    stream.shutdown(Shutdown::Write)?;
-    stream.set_read_timeout(Some(LINGER))?;
-    let mut piece = [0_u8; 4096];
-    for _ in 0..LINGER_READS_MAX {
-        match stream.read(&mut piece) {
-            Ok(0) => break,
-            Ok(_) => {}
-            Err(cause) if is_timeout(&cause) => break,
-            Err(cause) => return Err(cause),
+    /// The value of a field; `None` if it is absent or repeated.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        match self.headers(name)[..] {
+            [value] => Some(value),
+            _ => None,
         }
     }
-    Ok(())
+
+    /// The first value of a query parameter, as it was sent.
+    #[must_use]
+    pub fn query(&self, name: &str) -> Option<&str> {
+        self.query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// The body as a stream, which fails with `UnexpectedEof` if it is shorter than announced.
+    ///
+    /// # Errors
+    /// Fails with 413 if more than `bytes_max` are announced.
+    pub fn body<'s, S: Read + Write>(
+        &'s self,
+        stream: &'s mut S,
+        bytes_max: u64,
+    ) -> Result<impl Read + 's, RequestError> {
+        if self.length > bytes_max {
+            return Err(RequestError::Bad(413, "the body is too long"));
+        }
+        if self.header("expect").is_some_and(|value| value.eq_ignore_ascii_case("100-continue")) {
+            stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
+            stream.flush()?;
+        }
+        Ok(ExactBody(self.rest.as_slice().chain(stream).take(self.length)))
+    }
+
+    /// Reads the body into memory.
+    ///
+    /// # Errors
+    /// Fails if the body is longer than `bytes_max`, late or cut off.
+    pub fn whole_body<S: Read + Write>(
+        &self,
+        stream: &mut S,
+        bytes_max: u64,
+    ) -> Result<Vec<u8>, RequestError> {
+        let mut bytes = Vec::new();
+        self.body(stream, bytes_max)?.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn content_length(&self) -> Result<u64, RequestError> {
+        if !self.headers("transfer-encoding").is_empty() {
+            return Err(RequestError::Bad(501, "send the body with a Content-Length"));
+        }
+        match self.headers("content-length")[..] {
+            [] => Ok(0),
+            // `str::parse` alone would accept `+1`.
+            [text] if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => {
+                Ok(text.parse().unwrap_or(u64::MAX))
+            }
+            [_] => Err(RequestError::Bad(400, "Content-Length is not a number")),
+            _ => Err(RequestError::Bad(400, "Content-Length is there more than once")),
+        }
+    }
+}
+
+/// A reader for which an end before the limit is an error.
+struct ExactBody<R>(io::Take<R>);
+
+impl<R: Read> Read for ExactBody<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.0.read(buffer)? {
+            0 if self.0.limit() > 0 && !buffer.is_empty() => {
+                Err(io::ErrorKind::UnexpectedEof.into())
+            }
+            count => Ok(count),
+        }
+    }
+}
+
+/// The answer to a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServerResponse {
+    /// The status code.
+    pub status: u16,
+    /// The content.
+    pub body: String,
+    /// Header lines, each with its line end.
+    fields: String,
+}
+
+impl ServerResponse {
+    /// A response with a body of the given type.
+    #[must_use]
+    pub fn new(status: u16, content_type: &str, body: String) -> ServerResponse {
+        ServerResponse { status, body, fields: String::new() }.with("Content-Type", content_type)
+    }
+
+    /// A response with a JSON document, ended with a line feed.
+    #[must_use]
+    pub fn json(status: u16, document: &impl Serialize) -> ServerResponse {
+        let body = serde_json::to_string(document).unwrap_or_default() + "\n";
+        ServerResponse::new(status, "application/json", body)
+    }
+
+    /// Adds a header field. The value must not come from a caller.
+    #[must_use]
+    pub fn with(mut self, name: &str, value: &str) -> ServerResponse {
+        self.fields += &format!("{name}: {value}\r\n");
+        self
+    }
+
+    /// Writes the response, as the last one of its connection.
+    ///
+    /// # Errors
+    /// Fails if the caller has hung up or does not read in time.
+    pub fn send(&self, stream: &mut dyn Write) -> io::Result<()> {
+        let ServerResponse { status, body, fields } = self;
+        let head = format!(
+            "HTTP/1.1 {status} {}\r\n{fields}Content-Length: {}\r\nConnection: close\r\n\r\n",
+            phrase(*status),
+            body.len(),
+        );
+        stream.write_all(head.as_bytes())?;
+        stream.write_all(body.as_bytes())?;
+        stream.flush()
+    }
 }
 
 /// The reason phrase of a status (RFC 9110, section 15).
 fn phrase(status: u16) -> &'static str {
     match status {
-        200 => "OK",
-        202 => "Accepted",
-        403 => "Forbidden",
-        404 => "Not Found",
-        405 => "Method Not Allowed",
-        408 => "Request Timeout",
+        // RFC 9110 renamed these two.
         413 => "Content Too Large",
         422 => "Unprocessable Content",
-        431 => "Request Header Fields Too Large",
-        501 => "Not Implemented",
-        503 => "Service Unavailable",
-        _ => "Bad Request",
-    }
-}
-
-/// A stream with one deadline for all reads, so that sending slowly gains a caller no time.
-struct DeadlineReader<'s> {
-    stream: &'s mut UnixStream,
-    clock: &'s dyn Clock,
-    end: Duration,
-}
-
-impl DeadlineReader<'_> {
-    /// Appends the next bytes and returns their number: 0 at the end of the stream.
-    fn more(&mut self, bytes: &mut Vec<u8>) -> Result<usize, RequestError> {
-        let left = self.end.saturating_sub(self.clock.monotonic());
-        if left.is_zero() {
-            return Err(SLOW);
-        }
-        self.stream.set_read_timeout(Some(left)).map_err(|_| RequestError::Gone)?;
-        let mut piece = [0_u8; 4096];
-        loop {
-            match self.stream.read(&mut piece) {
-                Ok(count) => {
-                    bytes.extend_from_slice(piece.get(..count).unwrap_or_default());
-                    return Ok(count);
-                }
-                Err(cause) if cause.kind() == io::ErrorKind::Interrupted => {}
-                Err(cause) if is_timeout(&cause) => return Err(SLOW),
-                Err(_) => return Err(RequestError::Gone),
-            }
+        _ => {
+            let known = ureq::http::StatusCode::from_u16(status).ok();
+            known.and_then(|code| code.canonical_reason()).unwrap_or_default()
         }
     }
-}
-
-fn is_timeout(cause: &io::Error) -> bool {
-    matches!(cause.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
+    use std::io::{self, Read, Write};
     use std::os::unix::net::UnixStream;
-    use std::sync::atomic::{AtomicU64, Ordering};
-    use std::time::Duration;
 
-    use chrono::{DateTime, Utc};
+    use super::{RequestError, read_head};
+    use crate::control::wire::check_origin;
 
-    use super::{RequestError, read};
-    use crate::sys::clock::{Clock, SystemClock};
-
-    fn asked(text: &[u8]) -> Result<(String, String), RequestError> {
-        let (mut there, mut here) = UnixStream::pair().unwrap();
-        let text = text.to_owned();
-        let sender = std::thread::spawn(move || {
-            // Whoever has heard enough hangs up.
-            let _ = there.write_all(&text);
-        });
-        let read = read(&mut here, &SystemClock::default());
-        drop(here);
-        sender.join().unwrap();
-        read.map(|request| (request.method, request.path))
+    fn asked(mut text: &[u8]) -> Result<(String, String), RequestError> {
+        let head = read_head(&mut text)?;
+        check_origin(&head)?;
+        head.whole_body(&mut io::empty(), 100)?;
+        Ok((head.method, head.path))
     }
 
     #[test]
@@ -300,26 +313,17 @@ mod tests {
         }
     }
 
-    /// A clock that gains three seconds with every look.
-    #[derive(Default)]
-    struct Fast(AtomicU64);
-
-    impl Clock for Fast {
-        fn now(&self) -> DateTime<Utc> {
-            DateTime::UNIX_EPOCH
-        }
-
-        fn monotonic(&self) -> Duration {
-            Duration::from_secs(self.0.fetch_add(3, Ordering::SeqCst))
-        }
-
-        fn sleep(&self, _: Duration) {}
-    }
-
     #[test]
-    fn who_drips_gains_nothing() {
+    fn a_body_is_asked_for_and_read_up_to_its_length() {
         let (mut there, mut here) = UnixStream::pair().unwrap();
-        there.write_all(b"GET / HT").unwrap();
-        assert!(matches!(read(&mut here, &Fast::default()), Err(RequestError::Bad(408, _))));
+        let text =
+            "POST /?ab=1&a=2 HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\nab";
+        let head = read_head(&mut text.as_bytes()).unwrap();
+        assert_eq!((head.query("a"), head.query("b")), (Some("2"), None));
+        there.write_all(b"cdef").unwrap();
+        assert_eq!(head.whole_body(&mut here, 4).unwrap(), b"abcd");
+        let mut answer = [0; 12];
+        there.read_exact(&mut answer).unwrap();
+        assert_eq!(&answer, b"HTTP/1.1 100");
     }
 }

@@ -2,21 +2,41 @@
 //! and the daemon's handler returns a [`Reply`]. This module knows nothing about runs.
 
 mod client;
+pub mod connection;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod http;
+pub mod http;
 mod protocol;
-mod server;
+pub mod server;
 mod socket;
-mod wire;
+pub mod wire;
 
+use std::io;
+use std::os::fd::AsFd;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use crate::problem::Problem;
+use rustix::net::sockopt::socket_peercred;
+
+use self::connection::Connection;
+use self::http::RequestError;
+use self::server::Limits;
+use crate::problem::{Cause, Problem};
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stoppable_wait::StoppableWait;
 
 pub use client::live;
 pub use protocol::{Caller, ControlCommand, ControlHandler, Refused, Reply};
+
+const LIMITS: Limits = Limits {
+    name: "control",
+    at_once: 16,
+    timeout: Duration::from_secs(5),
+    patience: Duration::from_secs(1),
+};
+/// The longest body of a request.
+const BODY_BYTES_MAX: u64 = 64 * 1024;
 
 /// Listens at `path` and answers until `ending`; `listening` is called once it listens.
 ///
@@ -24,11 +44,38 @@ pub use protocol::{Caller, ControlCommand, ControlHandler, Refused, Reply};
 /// Fails if another process listens there, or if the socket cannot be set up.
 pub fn serve(
     path: &Path,
-    handler: &std::sync::Arc<ControlHandler>,
+    handler: &Arc<ControlHandler>,
     ending: &StoppableWait,
     listening: &dyn Fn(),
 ) -> Result<(), Problem> {
     let socket = socket::Socket::listen(path)?;
     listening();
-    server::accept(&socket, handler, ending)
+    let handler = Arc::clone(handler);
+    let serve = Arc::new(move |connection: &mut Connection| {
+        if let Err(cause) = answer(connection, handler.as_ref()) {
+            log::debug!("control socket: {cause}");
+        }
+    });
+    server::accept(socket.listener.as_fd(), &LIMITS, ending, serve).map_err(|cause| {
+        let message = format!("the control socket takes no connections: {cause}");
+        Problem::setup(Cause::ControlSocket, message, "it is tried again by itself")
+    })
+}
+
+fn answer(connection: &mut Connection, handler: &ControlHandler) -> io::Result<()> {
+    let caller = Caller { uid: socket_peercred(&*connection)?.uid.as_raw() };
+    let request = http::read_head(connection).and_then(|head| {
+        wire::check_origin(&head)?;
+        head.whole_body(connection, BODY_BYTES_MAX)?;
+        Ok(head)
+    });
+    let now = SystemClock::default().now();
+    let response = match request.map(|head| wire::command(&head, now)) {
+        Err(RequestError::Gone) => return Ok(()),
+        Err(RequestError::Bad(status, why)) => wire::bad(status, why, now),
+        Ok(Ok(command)) => wire::answer(handler(command, caller), now),
+        Ok(Err(refusal)) => refusal,
+    };
+    connection.allow(LIMITS.timeout);
+    response.send(connection)
 }

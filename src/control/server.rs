@@ -1,184 +1,126 @@
 //! Serves a limited number of connections, each on its own thread so that a slow one delays no
-//! other.
+//! other. Further callers wait in the kernel's backlog, where they cost renew nothing.
 
-use std::os::fd::AsFd;
-use std::os::unix::net::UnixStream;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::BorrowedFd;
+use std::sync::mpsc::sync_channel;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 use std::{io, thread};
 
-use rustix::net::sockopt::socket_peercred;
+use rustix::io::Errno;
+use rustix::net::{self, SocketFlags};
 
-use super::protocol::{Caller, ControlHandler};
-use super::socket::Socket;
-use super::{http, wire};
-use crate::problem::{Cause, Problem};
-use crate::sys::clock::{Clock, SystemClock};
+use super::connection::{Connection, SharedSocket};
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
-/// Connections that are served at once; more are turned away.
-const AT_ONCE_MAX: usize = 8;
-/// Connections that are turned away at once; more are closed without an answer.
-const AWAY_MAX: usize = 8;
-/// Stack size of a connection's thread, which needs little.
-const STACK_BYTES: usize = 256 * 1024;
+/// Interval at which a full server looks for connections to displace.
+const FULL_POLL: Duration = Duration::from_millis(50);
 
-/// Serves until `ending`.
+/// The limits of one listener.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// The name of its threads.
+    pub name: &'static str,
+    /// The number of connections that are served at once.
+    pub at_once: usize,
+    /// The first deadline of a connection.
+    pub timeout: Duration,
+    /// The time that a caller gets for its request while others wait for a slot.
+    pub patience: Duration,
+}
+
+/// Opens a non-blocking TCP listener.
 ///
 /// # Errors
-/// Fails if the socket accepts no more connections.
+/// Fails if the address is in use, not permitted, or not one of this host.
+pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind(address)?;
+    listener.set_nonblocking(true)?;
+    // Accepted sockets inherit this. Without it a body waits until its head is acknowledged.
+    net::sockopt::set_tcp_nodelay(&listener, true)?;
+    Ok(listener)
+}
+
+/// Calls `serve` for each connection to the non-blocking `listener`, until `ending`.
+///
+/// # Errors
+/// Fails if the listener accepts no more connections, or no thread can be started.
 pub fn accept(
-    socket: &Socket,
-    handler: &Arc<ControlHandler>,
+    listener: BorrowedFd<'_>,
+    limits: &Limits,
     ending: &StoppableWait,
-) -> Result<(), Problem> {
-    let fail = |cause: io::Error| {
-        let message = format!("the control socket takes no connections: {cause}");
-        Problem::setup(Cause::ControlSocket, message, "it is tried again by itself")
-    };
-    let busy = Arc::new(AtomicUsize::new(0));
-    loop {
-        if ending.wait(Some(socket.listener.as_fd()), None).map_err(fail)? == Woken::End {
-            return Ok(());
-        }
-        let stream = match socket.listener.accept() {
-            Ok((stream, _)) => stream,
-            // The caller has hung up already.
-            Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => continue,
-            Err(cause) if cause.kind() == io::ErrorKind::ConnectionAborted => continue,
-            Err(cause) => return Err(fail(cause)),
-        };
-        let slot = Slot::take(&busy);
-        if slot.before >= AT_ONCE_MAX + AWAY_MAX {
+    serve: Arc<dyn Fn(&mut Connection) + Send + Sync>,
+) -> io::Result<()> {
+    let mut open: Vec<Weak<SharedSocket>> = Vec::new();
+    let (closed, any_closed) = sync_channel(1);
+    while ending.wait(Some(listener), None)? != Woken::End {
+        open.retain(|socket| socket.strong_count() > 0);
+        if open.len() >= limits.at_once {
+            for socket in open.iter().filter_map(Weak::upgrade) {
+                socket.displace(limits.patience);
+            }
+            let _ = any_closed.recv_timeout(FULL_POLL);
             continue;
         }
-        let handler = Arc::clone(handler);
-        let builder = thread::Builder::new().name("control".to_owned()).stack_size(STACK_BYTES);
-        let spawned = builder.spawn(move || {
-            // Capture the whole slot, not just its field, so that it is freed when the thread ends.
-            let slot = slot;
-            match slot.before < AT_ONCE_MAX {
-                true => serve_connection(stream, handler.as_ref()),
-                false => turn_away(stream),
-            }
-        });
-        // Without a thread the connection is closed, and the caller sees that.
-        if let Err(cause) = spawned {
-            log::warn!("control socket: {cause}");
-        }
-    }
-}
-
-/// A connection slot, freed on drop.
-struct Slot {
-    busy: Arc<AtomicUsize>,
-    /// The number of slots that were in use when this one was taken.
-    before: usize,
-}
-
-impl Slot {
-    fn take(busy: &Arc<AtomicUsize>) -> Slot {
-        Slot { before: busy.fetch_add(1, Ordering::SeqCst), busy: Arc::clone(busy) }
-    }
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        self.busy.fetch_sub(1, Ordering::SeqCst);
-    }
-}
-
-fn serve_connection(mut stream: UnixStream, handler: &ControlHandler) {
-    let served = stream.set_nonblocking(false).and_then(|()| {
-        let caller = Caller { uid: socket_peercred(&stream)?.uid.as_raw() };
-        let clock = SystemClock::default();
-        let answer = match http::read(&mut stream, &clock) {
-            Err(http::RequestError::Gone) => return Ok(()),
-            Err(http::RequestError::Bad(status, why)) => wire::bad(status, why, clock.now()),
-            Ok(request) => match wire::command(&request, clock.now()) {
-                Ok(command) => wire::answer(handler(command, caller), clock.now()),
-                Err(answer) => answer,
-            },
+        let socket = match net::accept_with(listener, SocketFlags::CLOEXEC) {
+            Ok(fd) => SharedSocket::new(fd),
+            // These concern one caller, not the listener (accept(2)).
+            Err(Errno::AGAIN | Errno::INTR | Errno::CONNABORTED | Errno::PROTO) => continue,
+            Err(Errno::HOSTUNREACH | Errno::NETUNREACH) => continue,
+            Err(cause) => return Err(cause.into()),
         };
-        send(&mut stream, &answer)
-    });
-    if let Err(cause) = served {
-        log::debug!("control socket: {cause}");
+        open.push(Arc::downgrade(&socket));
+        let mut connection = Connection::new(socket, limits.timeout);
+        let (serve, closed) = (Arc::clone(&serve), closed.clone());
+        thread::Builder::new().name(limits.name.to_owned()).spawn(move || {
+            serve(&mut connection);
+            connection.close();
+            // One pending wake-up is enough.
+            let _ = closed.try_send(());
+        })?;
     }
-}
-
-fn turn_away(mut stream: UnixStream) {
-    let problem = Problem::setup(Cause::Busy, "too many callers at once", "ask again");
-    let answer = wire::refusal(503, &problem, SystemClock::default().now());
-    let _ = stream.set_nonblocking(false).and_then(|()| send(&mut stream, &answer));
-}
-
-fn send(stream: &mut UnixStream, answer: &wire::JsonResponse) -> io::Result<()> {
-    http::answer(stream, answer.status, answer.allow, &answer.body)
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
-    use std::os::unix::net::UnixStream;
-    use std::path::Path;
+    use std::net::TcpStream;
+    use std::os::fd::AsFd;
     use std::sync::Arc;
-    use std::sync::mpsc::channel;
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
     use std::thread;
     use std::time::Duration;
 
-    use crate::control::{ControlCommand, ControlHandler, Reply, serve};
+    use super::{Connection, Limits, accept, bind};
     use crate::sys::stoppable_wait::ending;
 
-    fn ask(path: &Path, text: &str) -> String {
-        let mut stream = UnixStream::connect(path).unwrap();
-        stream.write_all(text.as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
-    }
-
     #[test]
-    fn callers_are_answered_while_others_dawdle_and_turned_away_when_they_are_too_many() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("renew.sock");
-        let (end, ending) = ending().unwrap();
-        let (sender, receiver) = channel();
-        let handler: Arc<ControlHandler> = Arc::new(|command, caller| {
-            assert_eq!(caller.uid, rustix::process::geteuid().as_raw());
-            match command {
-                ControlCommand::Sync(service) => Reply::Accepted { service, run: "1".to_owned() },
-                ControlCommand::Reload => Reply::Loaded { services: 1 },
-                ControlCommand::Health | ControlCommand::Status => {
-                    Reply::Document("{}\n".to_owned())
-                }
+    fn silent_callers_neither_exceed_the_limit_nor_keep_another_out() {
+        static BUSY: AtomicUsize = AtomicUsize::new(0);
+        static PEAK: AtomicUsize = AtomicUsize::new(0);
+        let listener = bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let connect = |_| TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let mut callers: Vec<TcpStream> = (0..20).map(connect).collect();
+        callers[10].write_all(b"?").unwrap();
+        let serve = Arc::new(|connection: &mut Connection| {
+            PEAK.fetch_max(BUSY.fetch_add(1, SeqCst) + 1, SeqCst);
+            if connection.read_exact(&mut [0]).is_ok() {
+                write!(connection, "{}", connection.peer().unwrap().ip()).unwrap();
             }
+            BUSY.fetch_sub(1, SeqCst);
         });
-        let at = path.clone();
-        let server =
-            thread::spawn(move || serve(&at, &handler, &ending, &|| sender.send(()).unwrap()));
-        receiver.recv_timeout(Duration::from_secs(30)).unwrap();
-        let dawdle = |_| {
-            let mut stream = UnixStream::connect(&path).unwrap();
-            // One that was turned away has hung up already.
-            let _ = stream.write_all(b"GET /hea");
-            stream
-        };
-        let mut dawdling: Vec<UnixStream> = (0..5).map(dawdle).collect();
-        let response = ask(&path, "POST /services/app/sync HTTP/1.1\r\n\r\n");
-        assert!(response.starts_with("HTTP/1.1 202 Accepted\r\n"), "{response}");
-        assert!(response.ends_with("{\"service\":\"app\",\"run\":\"1\"}\n"), "{response}");
-        let response = ask(&path, "POST /health HTTP/1.1\r\n\r\n");
-        assert!(
-            response.contains("405 Method") && response.contains("Allow: GET\r\n"),
-            "{response}"
-        );
-        dawdling.extend((0..6).map(dawdle));
-        let response = ask(&path, "GET /health HTTP/1.1\r\n\r\n");
-        assert!(response.contains("503 Service") && response.contains("too many"), "{response}");
-        drop(dawdling);
+        let patience = Duration::from_millis(10);
+        let limits = Limits { name: "test", at_once: 3, timeout: Duration::MAX, patience };
+        let (end, ending) = ending().unwrap();
+        let server = thread::spawn(move || accept(listener.as_fd(), &limits, &ending, serve));
+        let mut answer = String::new();
+        callers[10].set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        callers[10].read_to_string(&mut answer).unwrap();
+        assert_eq!(answer, "127.0.0.1");
+        assert!(PEAK.load(SeqCst) <= 3);
         drop(end);
         server.join().unwrap().unwrap();
-        assert!(!path.exists());
     }
 }

@@ -4,21 +4,10 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 use serde_json::json;
 
-use super::http::RequestLine;
+use super::http::{RequestError, RequestHead, ServerResponse};
 use super::protocol::{ControlCommand, Refused, Reply};
 use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
-
-/// An HTTP response.
-#[derive(Debug, PartialEq, Eq)]
-pub struct JsonResponse {
-    /// The status code.
-    pub status: u16,
-    /// The `Allow` header of a 405 response.
-    pub allow: Option<&'static str>,
-    /// A JSON document, ended with a line feed.
-    pub body: String,
-}
 
 #[derive(Serialize)]
 struct Health {
@@ -40,11 +29,26 @@ struct Errors {
 
 const ROUTES: &str = "GET /health, GET /status, POST /services/NAME/sync, POST /reload";
 
+/// Refuses requests of browsers: if a proxy exposes the socket, a web page must not get to use it.
+pub(super) fn check_origin(head: &RequestHead) -> Result<(), RequestError> {
+    if !head.headers("origin").is_empty() {
+        return Err(RequestError::Bad(403, "a request with an Origin is not allowed"));
+    }
+    match head.headers("host")[..] {
+        [] => Ok(()),
+        [host] if ["renew", "localhost"].contains(&host.to_ascii_lowercase().as_str()) => Ok(()),
+        _ => Err(RequestError::Bad(403, "the Host has to be `renew` or `localhost`")),
+    }
+}
+
 /// Maps a request to its command.
 ///
 /// # Errors
 /// The response for an unknown path or a wrong method.
-pub fn command(request: &RequestLine, now: DateTime<Utc>) -> Result<ControlCommand, JsonResponse> {
+pub fn command(
+    request: &RequestHead,
+    now: DateTime<Utc>,
+) -> Result<ControlCommand, ServerResponse> {
     let parts: Vec<&str> = request.path.split('/').skip(1).collect();
     let (method, command) = match parts.as_slice() {
         ["health"] => ("GET", ControlCommand::Health),
@@ -61,31 +65,31 @@ pub fn command(request: &RequestLine, now: DateTime<Utc>) -> Result<ControlComma
     if request.method != method {
         let message = format!("{} is not for {}", request.path, request.method);
         let problem = Problem::setup(Cause::Method, message, format!("use {method}"));
-        return Err(JsonResponse { allow: Some(method), ..refusal(405, &problem, now) });
+        return Err(refusal(405, &problem, now).with("Allow", method));
     }
     Ok(command)
 }
 
 /// The response to a malformed request.
-pub fn bad(status: u16, why: &str, now: DateTime<Utc>) -> JsonResponse {
+pub fn bad(status: u16, why: &str, now: DateTime<Utc>) -> ServerResponse {
     refusal(status, &Problem::setup(Cause::BadRequest, why, ROUTES), now)
 }
 
 /// An error response with one problem that arose `now`.
-pub fn refusal(status: u16, problem: &Problem, now: DateTime<Utc>) -> JsonResponse {
+pub fn refusal(status: u16, problem: &Problem, now: DateTime<Utc>) -> ServerResponse {
     errors(status, std::slice::from_ref(problem), now)
 }
 
 /// Maps a reply to its response.
-pub fn answer(reply: Reply, now: DateTime<Utc>) -> JsonResponse {
+pub fn answer(reply: Reply, now: DateTime<Utc>) -> ServerResponse {
     match reply {
         Reply::Health { since, why } => {
             let status = if why.is_none() { 200 } else { 503 };
-            document(status, &Health { ok: why.is_none(), since, why })
+            ServerResponse::json(status, &Health { ok: why.is_none(), since, why })
         }
-        Reply::Document(body) => JsonResponse { status: 200, allow: None, body },
-        Reply::Accepted { service, run } => document(202, &Accepted { service, run }),
-        Reply::Loaded { services } => document(200, &json!({ "services": services })),
+        Reply::Document(body) => ServerResponse::new(200, "application/json", body),
+        Reply::Accepted { service, run } => ServerResponse::json(202, &Accepted { service, run }),
+        Reply::Loaded { services } => ServerResponse::json(200, &json!({ "services": services })),
         Reply::Refused(why, problems) => {
             let status = match why {
                 Refused::Unknown => 404,
@@ -97,27 +101,24 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> JsonResponse {
     }
 }
 
-fn errors(status: u16, problems: &[Problem], now: DateTime<Utc>) -> JsonResponse {
+/// An error response with problems that arose `now`.
+pub fn errors(status: u16, problems: &[Problem], now: DateTime<Utc>) -> ServerResponse {
     let errors = problems.iter().map(|problem| ProblemSince::new(problem, now)).collect();
-    document(status, &Errors { errors })
-}
-
-fn document(status: u16, document: &impl Serialize) -> JsonResponse {
-    let body = serde_json::to_string(document).unwrap_or_default() + "\n";
-    JsonResponse { status, allow: None, body }
+    ServerResponse::json(status, &Errors { errors })
 }
 
 #[cfg(test)]
 mod tests {
     use chrono::DateTime;
 
-    use super::{JsonResponse, answer, command};
-    use crate::control::http::RequestLine;
+    use super::{ServerResponse, answer, command};
+    use crate::control::http::read_head;
     use crate::control::{ControlCommand, Refused, Reply};
     use crate::problem::{Cause, Problem};
 
-    fn asked(method: &str, path: &str) -> Result<ControlCommand, JsonResponse> {
-        let request = RequestLine { method: method.to_owned(), path: path.to_owned() };
+    fn asked(method: &str, path: &str) -> Result<ControlCommand, ServerResponse> {
+        let request =
+            read_head(&mut format!("{method} {path} HTTP/1.1\r\n\r\n").as_bytes()).unwrap();
         command(&request, DateTime::UNIX_EPOCH)
     }
 
@@ -145,7 +146,7 @@ mod tests {
         ] {
             assert_eq!(asked(method, path).unwrap_err().status, status, "{method} {path}");
         }
-        assert_eq!(asked("GET", "/reload").unwrap_err().allow, Some("POST"));
+        assert!(format!("{:?}", asked("GET", "/reload")).contains("Allow: POST"));
     }
 
     #[test]
