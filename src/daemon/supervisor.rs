@@ -1,6 +1,7 @@
 //! Runs each component of the daemon on its own thread, and restarts it after a failure or a panic.
 //! The runs of services depend on no component.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -32,15 +33,33 @@ const LAST_WAIT: Duration = Duration::from_secs(2);
 pub struct Supervisor {
     components: Components,
     pauses: Pauses,
-    /// For each component, the handle that stops it and a channel that closes once it has ended.
-    threads: Vec<(WaitStopper, Receiver<()>)>,
+    threads: Vec<ComponentThread>,
+    /// The setting with which each optional component was started.
+    settings: BTreeMap<&'static str, String>,
+    /// The number of components started so far.
+    started: usize,
+}
+
+struct ComponentThread {
+    name: &'static str,
+    end: WaitStopper,
+    /// Closes once the thread has ended.
+    gone: Receiver<()>,
+}
+
+impl ComponentThread {
+    fn stop(self) {
+        drop(self.end);
+        // A component that does not end in time ends later, or with the process.
+        let _ = self.gone.recv_timeout(LAST_WAIT);
+    }
 }
 
 /// A shared view of the components' states.
 #[derive(Clone)]
 pub struct Components {
     clock: Arc<dyn Clock>,
-    known: Arc<Mutex<Vec<Supervised>>>,
+    known: Arc<Mutex<BTreeMap<usize, Supervised>>>,
 }
 
 struct Supervised {
@@ -55,7 +74,13 @@ impl Supervisor {
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, pauses: Pauses) -> Supervisor {
         let components = Components { clock, known: Arc::default() };
-        Supervisor { components, pauses, threads: Vec::new() }
+        Supervisor {
+            components,
+            pauses,
+            threads: Vec::new(),
+            settings: BTreeMap::new(),
+            started: 0,
+        }
     }
 
     /// A view of the components for other threads.
@@ -75,8 +100,10 @@ impl Supervisor {
         };
         let Components { clock, known } = &self.components;
         let supervision = Supervision::begin(self.pauses, clock.monotonic());
-        let index = locked(known).len();
-        locked(known).push(Supervised { name, supervision, since: clock.now(), error: None });
+        let index = self.started;
+        self.started += 1;
+        locked(known)
+            .insert(index, Supervised { name, supervision, since: clock.now(), error: None });
         let (end, ending) = ending().map_err(fail)?;
         let (first_try, first_result) = channel();
         let components = self.components();
@@ -86,18 +113,35 @@ impl Supervisor {
             supervise(&components, index, serve.as_ref(), &ending, &first_try);
         });
         spawned.map_err(fail)?;
-        self.threads.push((end, gone));
+        self.threads.push(ComponentThread { name, end, gone });
         first_result.recv_timeout(FIRST_TRY).ok().flatten().map_or(Ok(()), Err)
+    }
+
+    /// Keeps an optional component in step with the configuration: it runs while there is a
+    /// `setting`, and is created anew when that changes. A failed start is logged and retried.
+    pub fn ensure(
+        &mut self,
+        name: &'static str,
+        setting: Option<String>,
+        create: impl FnOnce() -> Box<Component>,
+    ) {
+        if self.settings.get(name) == setting.as_ref() {
+            return;
+        }
+        self.settings.remove(name);
+        self.threads.extract_if(.., |thread| thread.name == name).for_each(ComponentThread::stop);
+        locked(&self.components.known).retain(|_, known| known.name != name);
+        let Some(setting) = setting else { return };
+        self.settings.insert(name, setting);
+        if let Err(problem) = self.start(name, create()) {
+            log::warn!("{name}: {problem}; going on without it, and retrying");
+        }
     }
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        for (end, gone) in self.threads.drain(..) {
-            drop(end);
-            // A component that does not end in time ends with the process.
-            let _ = gone.recv_timeout(LAST_WAIT);
-        }
+        self.threads.drain(..).for_each(ComponentThread::stop);
     }
 }
 
@@ -107,7 +151,7 @@ impl Components {
     pub fn live(&self) -> Vec<LiveComponent> {
         let now = self.clock.monotonic();
         locked(&self.known)
-            .iter()
+            .values()
             .map(|known| LiveComponent {
                 name: known.name.to_owned(),
                 state: Known(known.supervision.state(now)),
@@ -125,7 +169,7 @@ impl Components {
         transition: impl FnOnce(&mut Supervision) -> T,
     ) -> Option<T> {
         let mut known = locked(&self.known);
-        let component = known.get_mut(index)?;
+        let component = known.get_mut(&index)?;
         component.since = self.clock.now();
         let error = problem.map(|problem| ProblemSince::new(problem, component.since));
         component.error = error.or(component.error.take());
@@ -142,7 +186,7 @@ fn supervise(
     ending: &StoppableWait,
     first_try: &Sender<Option<Problem>>,
 ) {
-    let name = locked(&components.known).get(index).map_or("", |known| known.name);
+    let name = locked(&components.known).get(&index).map_or("", |known| known.name);
     loop {
         let ready = || drop(first_try.send(None));
         let problem = match catch_unwind(AssertUnwindSafe(|| serve(ending, &ready))) {
