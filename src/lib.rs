@@ -7,6 +7,7 @@
 //! - [`control`]: the socket on which a running daemon answers and is asked.
 //! - [`status`]: how everything stands, as one document.
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
+//! - [`events`]: the one stream of events, and its readers.
 //! - [`docker`]: the engine's socket, the compose plugin, registries and their credentials.
 //! - [`git`]: the working tree and its remote, driven through the git command.
 //! - [`health`]: asks this host and its peers whether the service works there.
@@ -29,6 +30,7 @@ pub mod control;
 pub mod daemon;
 pub mod decide;
 pub mod docker;
+pub mod events;
 #[cfg(test)]
 #[path = "../tests/fuzz/mod.rs"]
 mod fuzz;

@@ -4,7 +4,7 @@ use super::clients::clients;
 use super::command::{Args, Command, Usage};
 use super::signals::Signals;
 use super::sync::{SyncArgs, incoming, load_config, pass_request};
-use super::{load, output};
+use super::{audit, load, output};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
 use crate::problem::Problem;
@@ -56,7 +56,12 @@ fn accept(file: &ConfigFile, name: &str, signals: &Signals) -> Result<Accepted, 
     let usable = incoming(&clients, first, &args);
     let service = usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
     let request = pass_request(&usable.config, &args, Restart::Done);
-    reconcile::accept(&clients, &request, service).map_err(|problem| vec![problem])
+    let accepted =
+        reconcile::accept(&clients, &request, service).map_err(|problem| vec![problem])?;
+    for danger in &accepted.now {
+        audit::record(&usable.config, "accept", name, &describe(danger));
+    }
+    Ok(accepted)
 }
 
 fn summary(service: &str, accepted: &Accepted) -> String {

@@ -3,6 +3,7 @@
 
 mod accept;
 mod args;
+mod audit;
 mod clients;
 mod command;
 mod help;

@@ -6,8 +6,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::command::{ALL, Args, Command, Flag, ServiceChoice, Usage};
 use super::load::{self, UsableConfig};
-use super::output;
 use super::untrusted_text::one_line;
+use super::{audit, output};
 use crate::config::ConfigFile;
 use crate::config::value::duration;
 use crate::problem::{Cause, Problem, Trouble};
@@ -114,6 +114,7 @@ fn pause_all(
     let mut lines = Vec::new();
     for name in names {
         pause::begin(&state, name, pause, clock)?;
+        audit::record(&usable.config, "pause", name, &pause_in_words(pause));
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         // The lock is taken for an instant, only to detect a run in progress.
         if let Some(busy) = state.lock(name).err().filter(|error| error.trouble == Trouble::Busy) {

@@ -10,10 +10,10 @@ use super::render::is_news;
 use super::time::ago;
 use super::untrusted_text::one_line;
 use crate::decide::plan::Reason;
-use crate::decide::repeat::{gist, goes_on, is_due};
+use crate::decide::repeat::is_due;
+use crate::events::Lasting;
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
-use crate::secrets::hide;
 use crate::state::reported::{ReportedProblem, ReportedProblems};
 use crate::state::{StateDir, reported};
 
@@ -100,55 +100,22 @@ fn current_problems(
     before: &ReportedProblems,
     now: DateTime<Utc>,
 ) -> ReportedProblems {
-    let mut found = ReportedProblems::new();
+    let mut found = Vec::new();
     for problem in report.problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted)
     {
-        let entry = new_entry(problem.cause.key(), &problem.message, None, now);
-        found.insert(format!("~{}", problem.cause), entry);
+        found.push((format!("~{}", problem.cause), Lasting::of(problem, Outcome::Failed)));
     }
     for service in &report.services {
-        found.extend(service_problem(service, now).map(|entry| (service.name.clone(), entry)));
+        found.extend(service.lasting().map(|lasting| (service.name.clone(), lasting)));
     }
-    for (key, entry) in &mut found {
-        let Some(known) = before.get(key) else { continue };
-        let other_target = entry.undone.is_some() && entry.undone != known.undone;
+    let mut current = ReportedProblems::new();
+    for (key, lasting) in found {
         // A locked service was not examined, so its known problem remains.
-        let is_busy = Cause::from_key(&entry.reason) == Cause::Busy;
-        if is_busy || !other_target && goes_on(&known.gist, &entry.gist) {
-            *entry = known.clone();
-        }
+        let is_busy = Cause::from_key(&lasting.reason) == Cause::Busy;
+        let known = before.get(&key).filter(|known| is_busy || lasting.continues(known));
+        current.insert(key, known.cloned().unwrap_or_else(|| lasting.reported(now)));
     }
-    found
-}
-
-fn service_problem(service: &ServiceReport, now: DateTime<Utc>) -> Option<ReportedProblem> {
-    let undone =
-        (service.result == Some(Outcome::RolledBack)).then(|| service.baseline.commit.clone());
-    if let Some(problem) = &service.error {
-        let busy = problem.trouble == Trouble::Busy;
-        let reason = if busy { &Cause::Busy } else { &problem.cause }.key();
-        return Some(new_entry(reason, &problem.message, undone, now));
-    }
-    let mut left = Vec::new();
-    for action in &service.actions {
-        if action.reason.needs_operator() {
-            left.push(format!("{}: {}", action.compose_service, action.detail));
-        }
-    }
-    if !left.is_empty() {
-        return Some(new_entry("left", &left.join("; "), None, now));
-    }
-    (service.result == Some(Outcome::Refused)).then(|| new_entry("refused", "refused", None, now))
-}
-
-fn new_entry(
-    reason: &str,
-    message: &str,
-    undone: Option<String>,
-    now: DateTime<Utc>,
-) -> ReportedProblem {
-    let (reason, message) = (reason.to_owned(), hide(message));
-    ReportedProblem { reason, gist: gist(&message), message, undone, since: now, reported_at: now }
+    current
 }
 
 /// Returns true if a run changed or adopted something successfully.

@@ -1,5 +1,6 @@
 //! `renew resume`: ends the pause of services. Touches no container.
 
+use super::audit;
 use super::command::{ALL, Args, Command, ServiceChoice, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
@@ -55,6 +56,9 @@ fn resume(
     let mut lines = Vec::new();
     for name in names {
         let before = pause::end(&state, &name, clock)?;
+        if before.is_some() {
+            audit::record(&usable.config, "resume", &name, "");
+        }
         lines.push(match before.filter(|pause| pause.is_active(clock.now())) {
             Some(_) => format!("{name}: resumed; the next `renew sync` looks after it"),
             None => format!("{name}: was not paused"),

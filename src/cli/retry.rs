@@ -1,5 +1,6 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
+use super::audit;
 use super::command::{Args, Command, Usage};
 use super::rollback::record_and_sync;
 use crate::config::ConfigFile;
@@ -30,7 +31,9 @@ Example:
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let name = args.service()?;
     Ok(record_and_sync(file, name, |config| {
-        Ok(match reconcile::retry(config, name)? {
+        let lifted = reconcile::retry(config, name)?;
+        audit::record(config, "retry", name, "");
+        Ok(match lifted {
             true => format!("{name}: follows git again\n"),
             false => format!("{name}: nothing kept it from following git\n"),
         })

@@ -1,5 +1,6 @@
 //! `renew rollback`: puts a hold on an earlier release, then syncs the service to that release.
 
+use super::audit;
 use super::command::{Args, Command, Flag, Usage};
 use super::load::{self, UsableConfig};
 use super::output;
@@ -48,6 +49,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     Ok(record_and_sync(file, name, |config| {
         let release = reconcile::rollback(config, name, to, now)?;
         let (id, commit) = (release.id, short(&release.commit));
+        audit::record(config, "rollback", name, &format!("to release {id} ({commit})"));
         Ok(format!(
             "{name}: back to release {id} ({commit}), and held there until `renew retry {name}`\n"
         ))

@@ -10,9 +10,10 @@ use super::sync::{self, SyncArgs};
 use super::{load, logging, output};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, RunJob, Setup};
+use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, PassRequest, ProcessCache, Synced};
-use crate::sys::clock::SystemClock;
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::temp::sweep_shared;
 use crate::sys::zone;
 
@@ -72,6 +73,9 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     for problem in &usable.file_errors {
         log::error!("{problem}");
     }
+    daemon::log_events();
+    let loaded = Event::Config(&usable.file_errors);
+    events::publish(&usable.config, SystemClock::default().now(), None, loaded);
     sweep_shared();
     // A panic in a run is logged like any other error.
     std::panic::set_hook(Box::new(|fault| log::error!("a bug in renew: {fault}")));
@@ -103,7 +107,8 @@ fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 
 /// One run of one service.
 fn work(job: &RunJob, clock: &SystemClock, cache: &Arc<ProcessCache>) -> JobResult {
-    let clients = clients(clock, &job.config, job.stop.clone());
+    let mut clients = clients(clock, &job.config, job.stop.clone());
+    clients.run.clone_from(&job.run);
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
     let services = job.config.service(&job.service).into_iter().collect();
     let moved = Arc::clone(&job.moved);

@@ -13,6 +13,7 @@ use super::signals::Signals;
 use super::{logging, render};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
+use crate::events::{self, Event};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::{self, Clients, PassRequest, Report, Restart, Synced};
 use crate::state::StateDir;
@@ -132,6 +133,10 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
 fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassReport {
     if shows_warnings(args) {
         warn_of_other_hosts(&usable.config, args);
+    }
+    if !args.dry_run {
+        let event = Event::Config(&usable.file_errors);
+        events::publish(&usable.config, SystemClock::default().now(), None, event);
     }
     report.problems.splice(0..0, usable.file_errors);
     PassReport { report, state_dir: Some(usable.config.state_dir) }

@@ -13,6 +13,7 @@ use super::systemd::count_services;
 use crate::config::Loaded;
 use crate::control::{Caller, ControlCommand, Refused, Reply};
 use crate::decide::scheduler::{Event, First, Task};
+use crate::events;
 use crate::problem::{Cause, Problem};
 use crate::state::{StateDir, anchors};
 
@@ -33,7 +34,6 @@ impl Daemon<'_> {
             };
             tasks.push(Task { service: name.to_owned(), schedule, anchor });
         }
-        self.problems.retain(|service| tasks.iter().any(|task| task.service == service));
         self.runs.keep(tasks.iter().map(|task| task.service.as_str()));
         let workers = self.config.workers;
         if let Err(cause) = self.pool.grow(workers, &self.sender) {
@@ -48,11 +48,10 @@ impl Daemon<'_> {
     pub(super) fn poll_config(&mut self) {
         match self.reloader.poll() {
             ConfigStep::Reload => drop(self.reload()),
-            ConfigStep::Retry if self.stopping.is_none() => {
-                if let Some(loaded) = self.reloader.retry() {
-                    self.switch_to(loaded);
-                }
-            }
+            ConfigStep::Retry if self.stopping.is_none() => match self.reloader.retry() {
+                Some(loaded) => self.switch_to(loaded),
+                None => self.announce(None, events::Event::Config(&self.reloader.problems)),
+            },
             ConfigStep::Retry | ConfigStep::Wait => {}
         }
     }
@@ -63,7 +62,9 @@ impl Daemon<'_> {
     /// The errors of the file. They are logged already, and the configuration stays as it is.
     pub(super) fn reload(&mut self) -> Result<(), Vec<Problem>> {
         if self.stopping.is_none() {
-            let loaded = self.reloader.load()?;
+            let loaded = self.reloader.load();
+            let loaded =
+                loaded.inspect_err(|errors| self.announce(None, events::Event::Config(errors)))?;
             self.switch_to(loaded);
         }
         Ok(())
@@ -73,7 +74,9 @@ impl Daemon<'_> {
         self.config = Arc::new(keep_fixed_paths(loaded.config, &self.config));
         (self.keep)(&self.config, &loaded.text);
         self.reloader.rejected_since = None;
-        log::info!("{} is loaded: {}", self.reloader.path.display(), count_services(&self.config));
+        let (path, services) = (self.reloader.path.display(), count_services(&self.config));
+        self.note("config_loaded", &format!("{path} is loaded: {services}"));
+        self.announce(None, events::Event::Config(&[]));
         self.configure(First::Scheduled);
     }
 
@@ -86,7 +89,11 @@ impl Daemon<'_> {
             }
             ControlCommand::Sync(service) => self.request_run(service, caller),
             ControlCommand::Reload => {
-                log::info!("reloading the configuration, asked by uid {}", caller.uid);
+                let (action, uid) = ("reload", caller.uid);
+                self.announce(
+                    None,
+                    events::Event::Operator { action, service: None, uid, detail: "" },
+                );
                 match self.reload() {
                     Ok(()) => Reply::Loaded { services: self.config.here().count() },
                     Err(problems) => Reply::Refused(Refused::Invalid, problems),
@@ -107,7 +114,11 @@ impl Daemon<'_> {
             return Reply::Refused(Refused::Unknown, vec![problem]);
         }
         let run = self.runs.wanted(&service);
-        log::info!("{service}: run {run} is queued, asked by uid {}", caller.uid);
+        let (action, uid, detail) = ("sync", caller.uid, &format!("run {run} is queued"));
+        self.announce(
+            Some(&run),
+            events::Event::Operator { action, service: Some(&service), uid, detail },
+        );
         self.on(Event::Wanted(service.clone()));
         Reply::Accepted { service, run }
     }

@@ -2,8 +2,8 @@
 //! that carry out the runs. It never accesses a repository or an engine itself.
 
 mod config_watch;
-mod dedup;
 mod handlers;
+mod log_lines;
 mod pool;
 mod reload;
 mod requests;
@@ -26,12 +26,12 @@ use crate::config::Config;
 use crate::control::{self, ControlHandler};
 use crate::decide::scheduler::{Event, First, Now, Scheduler, SchedulerAction, Trigger};
 use crate::decide::supervisor::Pauses;
-use crate::problem::{Cause, Problem, Trouble};
+use crate::events::{self, RunEvent};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::{Outcome, Restart};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
 use crate::sys::stop::Stop;
-use dedup::ProblemLog;
 use pool::WorkerPool;
 use reload::Reloader;
 use run_ids::RunTracker;
@@ -40,6 +40,7 @@ use snapshot::{ActiveRun, SharedStatus, Snapshot};
 use supervisor::Supervisor;
 use systemd::{Systemd, count_services};
 
+pub use log_lines::log_events;
 pub use pool::{Ended, JobResult, JobRunner, RunJob};
 pub use reload::LoadConfig;
 pub use requests::Message;
@@ -105,7 +106,6 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         jobs: BTreeMap::new(),
         runs: RunTracker::begin(since),
         shared,
-        problems: ProblemLog::default(),
         systemd: Systemd::find(),
         restarted: BTreeMap::new(),
         moved: Arc::default(),
@@ -124,7 +124,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         daemon.publish();
     }
     daemon.systemd.stopped();
-    log::info!("stopped");
+    daemon.note("daemon_stopped", "stopped");
     Ok(())
 }
 
@@ -161,7 +161,6 @@ struct Daemon<'a> {
     jobs: BTreeMap<String, ActiveRun>,
     runs: RunTracker,
     shared: Arc<SharedStatus>,
-    problems: ProblemLog,
     systemd: Systemd,
     /// The original triggers of runs that restart because they fetched a new configuration.
     restarted: BTreeMap<String, Trigger>,
@@ -180,7 +179,11 @@ impl Daemon<'_> {
             return Err(Problem::setup(Cause::Threads, message, "see the limits of renew's unit"));
         }
         let (version, services) = (env!("CARGO_PKG_VERSION"), count_services(&self.config));
-        log::info!("renew {version} runs: {services}, at most {} at once", self.config.workers);
+        let workers = self.config.workers;
+        self.note(
+            "daemon_started",
+            &format!("renew {version} runs: {services}, at most {workers} at once"),
+        );
         self.publish();
         self.systemd.ready();
         Ok(())
@@ -239,29 +242,26 @@ impl Daemon<'_> {
         self.jobs.insert(service.clone(), active);
         let config = Arc::clone(&self.config);
         let moved = Arc::clone(&self.moved);
-        self.pool.run(RunJob { service, config, trigger, restart, moved, stop });
+        self.pool.run(RunJob { service, run: id, config, trigger, restart, moved, stop });
     }
 
     fn ended(&mut self, Ended { service, outcome }: Ended) {
         let active = self.jobs.remove(&service);
+        let run = self.runs.current(&service);
         let (result, error) = match outcome {
             JobResult::Done(report) => {
                 let own = report.services.iter().find(|entry| entry.name == service);
                 let result = own.and_then(|entry| entry.result);
                 let error = report.services.iter().find_map(|entry| entry.error.as_ref());
                 let error = error.or(report.problems.first());
-                // A locked service is no problem. One that stays locked too long has its own cause.
-                let is_busy = error.is_some_and(|problem| problem.trouble == Trouble::Busy);
-                if self.stopping.is_none() && !is_busy {
-                    self.log_problem(&service, error);
-                }
                 (result.unwrap_or(Outcome::Failed), error.cloned())
             }
             JobResult::Panicked(panic) => {
                 let message = format!("{service}: a bug in renew ended its run: {panic}");
                 let resolution = "it is tried again at its next time; please report it";
                 let problem = Problem::engine(Cause::Panic, message, resolution);
-                self.log_problem(&service, Some(&problem));
+                let event = RunEvent::stopped(&service, Outcome::Panicked, &problem);
+                self.announce(run.as_deref(), events::Event::Run(&event));
                 (Outcome::Panicked, Some(problem))
             }
             JobResult::ConfigMoved => {
@@ -275,15 +275,20 @@ impl Daemon<'_> {
                 return self.on(Event::Ended(service));
             }
         };
+        if let Some(id) = run.filter(|id| self.runs.take_request(id)) {
+            self.announce(Some(&id), events::Event::RunEnded { service: &service, result });
+        }
         self.runs.ended(&service, result, error.as_ref(), self.clock.now());
         self.on(Event::Ended(service));
     }
 
-    /// Logs the problem of a run or its end, unless the service left the configuration meanwhile.
-    fn log_problem(&mut self, service: &str, problem: Option<&Problem>) {
-        if self.config.here().any(|known| known.name.as_str() == service) {
-            self.problems.log(service, problem, self.clock.now());
-        }
+    /// Publishes an event, which also logs it.
+    fn announce(&self, run: Option<&str>, event: events::Event<'_>) {
+        events::publish(&self.config, self.clock.now(), run, event);
+    }
+
+    fn note(&self, reason: &str, message: &str) {
+        self.announce(None, events::Event::Note { reason, service: None, message });
     }
 
     /// Publishes the daemon's state to the other threads and to systemd.
@@ -310,7 +315,7 @@ impl Daemon<'_> {
         };
         let jobs = self.jobs.values().cloned().collect();
         self.shared.publish(Snapshot { config: Arc::clone(&self.config), live, jobs });
-        let failing: Vec<&str> = self.problems.failing().collect();
+        let failing: Vec<&str> = self.runs.failing().collect();
         self.systemd.set_status(&self.config, &failing, self.reloader.rejected_since.is_some());
         // One stuck worker delays only its service. If all are stuck, systemd should restart renew.
         let now = self.clock.monotonic();

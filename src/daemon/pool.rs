@@ -17,6 +17,8 @@ use crate::sys::stop::Stop;
 pub struct RunJob {
     /// The name of the service.
     pub service: String,
+    /// The id of the run.
+    pub run: String,
     /// The configuration of the run.
     pub config: Arc<Config>,
     /// The event that caused the run.

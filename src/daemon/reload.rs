@@ -34,7 +34,7 @@ pub struct Reloader<'a> {
     /// The time of the last check, on the monotonic clock.
     polled_at: Duration,
     /// The errors of the last failed load.
-    problems: Vec<Problem>,
+    pub problems: Vec<Problem>,
     /// The time of the last failed load or retry, on the monotonic clock.
     tried_at: Duration,
 }

@@ -1,6 +1,6 @@
 //! Assigns ids to runs, and tracks the requested, current and last run of each service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
@@ -18,6 +18,8 @@ pub struct RunTracker {
     count: u64,
     /// The runs of each service. [`RunTracker::live`] adds the name and the next tick.
     services: BTreeMap<String, LiveService>,
+    /// The ids that were given to callers, until those runs end.
+    requested: BTreeSet<String>,
 }
 
 impl RunTracker {
@@ -25,7 +27,7 @@ impl RunTracker {
     #[must_use]
     pub fn begin(at: DateTime<Utc>) -> RunTracker {
         let start = at.format("%Y%m%dT%H%M%SZ").to_string();
-        RunTracker { start, count: 0, services: BTreeMap::new() }
+        RunTracker { start, count: 0, services: BTreeMap::new(), requested: BTreeSet::new() }
     }
 
     /// Tracks these services and forgets all others.
@@ -42,6 +44,7 @@ impl RunTracker {
     pub fn wanted(&mut self, service: &str) -> String {
         let id = self.take_id(service);
         self.services.entry(service.to_owned()).or_default().wanted = Some(id.clone());
+        self.requested.insert(id.clone());
         id
     }
 
@@ -51,6 +54,25 @@ impl RunTracker {
         let run = LiveRun { run: id.clone(), trigger: trigger.to_owned(), since: at };
         self.services.entry(service.to_owned()).or_default().running = Some(run);
         id
+    }
+
+    /// The id of the run of a service that is in progress.
+    pub fn current(&self, service: &str) -> Option<String> {
+        Some(self.services.get(service)?.running.as_ref()?.run.clone())
+    }
+
+    /// Returns true, once, if a caller was given this id.
+    pub fn take_request(&mut self, id: &str) -> bool {
+        self.requested.remove(id)
+    }
+
+    /// The services whose last run had a problem, other than being locked out.
+    pub fn failing(&self) -> impl Iterator<Item = &str> {
+        self.services.iter().filter_map(|(name, runs)| {
+            let last = runs.last.as_ref()?;
+            (last.error.is_some() && last.result != Known(Outcome::Skipped))
+                .then_some(name.as_str())
+        })
     }
 
     /// Counts a skipped tick.

@@ -5,7 +5,7 @@ pub mod backoff;
 pub mod duration;
 pub mod gate;
 pub mod handover;
-mod named;
+pub(crate) mod named;
 pub mod outcome;
 pub mod plan;
 pub mod quarantine;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, TimeZone, Utc};
 
+pub use self::SchedulerEvent as Event;
 use super::schedule::agenda::Agenda;
 use super::schedule::{Moment, Schedule};
 
@@ -44,7 +45,7 @@ pub enum First {
 
 /// An input of the scheduler.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Event {
+pub enum SchedulerEvent {
     /// These services, in their order, are the configuration from now on.
     Configured {
         /// The services.

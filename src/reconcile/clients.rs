@@ -106,6 +106,8 @@ pub struct Clients<'a> {
     pub stop: Stop,
     /// The public name of the trigger of this pass.
     pub trigger: &'static str,
+    /// The id under which this pass publishes its events.
+    pub run: String,
     /// The cache shared with other passes of this process, and the monotonic start time of this
     /// pass.
     shared: Option<(Arc<ProcessCache>, Duration)>,
@@ -134,6 +136,7 @@ impl<'a> Clients<'a> {
             cancel: stop.cancel().clone(),
             stop,
             trigger: "sync",
+            run: format!("{}-p{}", clock.now().format("%Y%m%dT%H%M%SZ"), std::process::id()),
             shared: None,
             place,
             engine: OnceCell::new(),

@@ -10,11 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::config::{Config, Service};
+use crate::events::Event;
 use crate::git::{self, Git};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::record::history;
+use crate::reconcile::record::{history, publish};
 use crate::reconcile::report::{Commits, Report, ServiceReport};
 use crate::reconcile::run;
 use crate::reconcile::source::open::{open_for_plan, open_or_clone};
@@ -57,9 +58,15 @@ pub enum Synced {
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
     let synced = try_sync(clients, request);
     let problems: &[Problem] = match &synced {
-        Ok(Synced::Done(report)) => &report.problems,
+        Ok(Synced::Done(report)) => {
+            publish::pass(clients, request.config, report);
+            &report.problems
+        }
         Ok(Synced::ConfigMoved(_)) => &[],
-        Err(problem) => std::slice::from_ref(problem),
+        Err(problem) => {
+            publish::event(clients, request.config, Event::PassFailed(problem));
+            std::slice::from_ref(problem)
+        }
     };
     history::write_pass_problems(clients, request.config, problems);
     synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem)))

@@ -4,6 +4,7 @@
 pub mod attempt;
 pub mod explanation;
 pub mod history;
+pub mod publish;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 pub use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Action, ImagePair, ServiceKey};
+use crate::events::{EventName, Lasting};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
@@ -114,6 +115,26 @@ impl ServiceReport {
             Trouble::Setup | Trouble::Engine | Trouble::Interrupted => Outcome::Failed,
         };
         ServiceReport { result: Some(result), error: Some(problem), ..ServiceReport::new(name) }
+    }
+
+    /// The problem that an operator should hear of: the error, or else the refused changes.
+    #[must_use]
+    pub fn lasting(&self) -> Option<Lasting> {
+        let result = self.result.unwrap_or(Outcome::Failed);
+        if let Some(problem) = &self.error {
+            let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
+            return Some(Lasting { undone, ..Lasting::of(problem, result) });
+        }
+        let mut stuck = Vec::new();
+        for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {
+            stuck.push(format!("{}: {}", action.compose_service, action.detail));
+        }
+        if stuck.is_empty() && result == Outcome::Refused {
+            stuck.push("a change is refused".to_owned());
+        }
+        let advice = format!("see `renew plan --service {}`", self.name);
+        (!stuck.is_empty())
+            .then(|| Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice))
     }
 
     /// Hides secrets, so that the report can be stored, printed and logged. Every field is named,

@@ -131,7 +131,8 @@ pub fn unreadable(path: &Path, cause: &io::Error) -> Problem {
     Problem::setup(Cause::StateUnreadable, message, "check the state directory")
 }
 
-fn not_written(path: &Path, cause: &io::Error) -> Problem {
+/// The problem of a file that cannot be written.
+pub fn not_written(path: &Path, cause: &io::Error) -> Problem {
     Problem::setup(
         Cause::StateWrite,
         format!("cannot write {}: {cause}", path.display()),

@@ -8,6 +8,8 @@ mod checksum;
 pub mod commits;
 mod delays;
 mod dir;
+pub mod event_log;
+pub mod event_summary;
 mod file;
 #[cfg(test)]
 pub(crate) mod fuzz;

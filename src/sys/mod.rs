@@ -12,6 +12,7 @@ pub mod files;
 pub mod fs;
 pub mod http;
 pub mod identity;
+pub mod in_place;
 pub mod interfaces;
 pub mod lock;
 pub mod mutex;

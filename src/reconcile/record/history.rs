@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
+use super::publish;
 use crate::config::Config;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
@@ -20,8 +21,8 @@ use crate::state::history::{
 };
 use crate::state::{History, Record, ServiceLock, StateDir, pass_problems};
 
-/// Stores the result and the actions of a run. Writes nothing if only the time differs from the
-/// previous run.
+/// Publishes and stores the result and the actions of a run. Writes nothing if only the time
+/// differs from the previous run.
 pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let Some(result) = report.result else { return };
     let interrupted =
@@ -30,11 +31,9 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         // An interruption says nothing about the service.
         return;
     }
-    let before = match History::read(&cx.state, lock.service()) {
-        Ok(history) => history,
-        Err(problem) => return log::debug!("{problem}"),
-    };
-    let (mut history, now) = (before.clone(), cx.clients.clock.now());
+    let stored = History::read(&cx.state, lock.service());
+    let before = stored.inspect_err(|problem| log::debug!("{problem}")).ok();
+    let (mut history, now) = (before.clone().unwrap_or_default(), cx.clients.clock.now());
     let ending = ending(result);
     let status = RunStatus {
         result: Known(at_rest(result)),
@@ -44,9 +43,15 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         since: now,
         until: None,
     };
+    let mut change = None;
     if !report.tried.is_empty() {
-        history.add(entry(cx, report, &status, result, began), ending);
+        let entry = entry(cx, report, &status, result, began);
+        history.add(entry.clone(), ending);
+        // A run that fails exactly like the one before writes nothing.
+        let is_new = before.as_ref().is_some_and(|before| before.entries != history.entries);
+        change = (is_new || result != Outcome::Failed).then_some(entry);
     }
+    publish::run(cx.clients, cx.config, report, &status.waits, change.as_ref());
     history.end(status, ending);
     if let Some(remarks) = &report.remarks {
         let unasked = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
@@ -59,7 +64,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         history.inactive.clone_from(&remarks.inactive);
         history.exposures.clone_from(&remarks.exposures);
     }
-    if history == before {
+    if before.is_none_or(|before| before == history) {
         return;
     }
     if let Err(problem) = history.write(&cx.state, lock) {

@@ -1,0 +1,15 @@
+//! Publishes the commands that an operator gives on the command line.
+
+use crate::config::Config;
+use crate::events::{self, Event};
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::env;
+
+/// Records that the caller applied `action` to a service. Under sudo the caller is the user who
+/// typed the command; anybody but root could forge that variable.
+pub fn record(config: &Config, action: &str, service: &str, detail: &str) {
+    let own = env::effective_uid();
+    let uid = env::sudo_user().filter(|_| own == 0).unwrap_or(own);
+    let event = Event::Operator { action, service: Some(service), uid, detail };
+    events::publish(config, SystemClock::default().now(), None, event);
+}

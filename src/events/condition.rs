@@ -1,0 +1,79 @@
+//! A state that lasts over runs, and the rule for recognising it again. The stream and the output
+//! of an unattended sync share both.
+
+use chrono::{DateTime, Utc};
+
+use super::line::EventName;
+use crate::decide::outcome::Outcome;
+use crate::decide::repeat::{gist, goes_on};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::secrets::hide;
+use crate::state::reported::ReportedProblem;
+
+/// A problem or a pending change, as one run found it. Free of secrets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lasting {
+    /// The event that announces it.
+    pub name: EventName,
+    /// Its stable key.
+    pub reason: String,
+    /// Its description.
+    pub message: String,
+    /// Advice for the operator; may be empty.
+    pub resolution: String,
+    /// The target that this run rolled back. Another target that fails in the same way is news.
+    pub undone: Option<String>,
+}
+
+impl Lasting {
+    /// Describes a state that is no [`Problem`].
+    #[must_use]
+    pub fn new(name: EventName, reason: &str, message: &str, resolution: &str) -> Lasting {
+        let (message, resolution) = (hide(message), hide(resolution));
+        Lasting { name, reason: reason.to_owned(), message, resolution, undone: None }
+    }
+
+    /// Describes the problem of a run or pass that had this result.
+    #[must_use]
+    pub fn of(problem: &Problem, result: Outcome) -> Lasting {
+        let name = if result == Outcome::RolledBack {
+            EventName::RolledBack
+        } else if result == Outcome::Quarantined {
+            EventName::Quarantined
+        } else if matches!(problem.cause, Cause::DiskLow | Cause::DiskFull) {
+            EventName::DiskLow
+        } else if problem.trouble == Trouble::Refused {
+            EventName::Refused
+        } else {
+            EventName::Failed
+        };
+        let cause = if problem.trouble == Trouble::Busy { &Cause::Busy } else { &problem.cause };
+        Lasting::new(name, cause.key(), &problem.message, &problem.resolution)
+    }
+
+    /// Returns true if the run was locked out or stopped, and so learned nothing.
+    #[must_use]
+    pub fn is_inconclusive(&self) -> bool {
+        matches!(Cause::from_key(&self.reason), Cause::Busy | Cause::Interrupted)
+    }
+
+    /// Returns true if this is still the state that was reported as `known`.
+    #[must_use]
+    pub fn continues(&self, known: &ReportedProblem) -> bool {
+        let other_target = self.undone.is_some() && self.undone != known.undone;
+        !other_target && goes_on(&known.gist, &gist(&self.message))
+    }
+
+    /// The record of its first report.
+    #[must_use]
+    pub fn reported(&self, now: DateTime<Utc>) -> ReportedProblem {
+        ReportedProblem {
+            reason: self.reason.clone(),
+            gist: gist(&self.message),
+            message: self.message.clone(),
+            undone: self.undone.clone(),
+            since: now,
+            reported_at: now,
+        }
+    }
+}

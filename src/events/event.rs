@@ -1,0 +1,88 @@
+//! The events that can be published. Plain values.
+
+use super::condition::Lasting;
+use crate::decide::outcome::Outcome;
+use crate::problem::Problem;
+use crate::state::history::{HistoryEntry, PendingService};
+
+/// Something that happened. Publish it every time: the stream drops repetitions.
+#[derive(Debug, Clone, Copy)]
+pub enum Event<'a> {
+    /// A run of a service has ended.
+    Run(&'a RunEvent<'a>),
+    /// A pass has ended with these problems, which belong to no single service.
+    Pass(&'a [Problem]),
+    /// A pass could not begin its runs, so it says nothing about other problems.
+    PassFailed(&'a Problem),
+    /// The configuration file was read, with these errors.
+    Config(&'a [Problem]),
+    /// A run that somebody asked for has ended. Written even if it had nothing to do.
+    RunEnded {
+        /// The service.
+        service: &'a str,
+        /// The result.
+        result: Outcome,
+    },
+    /// An operator gave a command.
+    Operator {
+        /// The verb, such as `pause`.
+        action: &'a str,
+        /// The service, unless the command is for the host.
+        service: Option<&'a str>,
+        /// The user id of the caller.
+        uid: u32,
+        /// The arguments in words; may be empty.
+        detail: &'a str,
+    },
+    /// A fact for the record, which causes no notice.
+    Note {
+        /// Its stable key.
+        reason: &'a str,
+        /// The service, unless it is about the host.
+        service: Option<&'a str>,
+        /// The fact in words.
+        message: &'a str,
+    },
+    /// A change of renew itself, which is notified as `changed`.
+    Announcement {
+        /// Its stable key.
+        reason: &'a str,
+        /// The change in words.
+        message: &'a str,
+    },
+    /// The state of a part of renew that works outside of runs.
+    Component {
+        /// Its name.
+        name: &'a str,
+        /// Its problem; `None` if it works.
+        problem: Option<&'a Problem>,
+    },
+    /// A notice was given up, for the reason in this text.
+    NoticeFailed(&'a str),
+}
+
+/// The end of one run.
+#[derive(Debug, Clone)]
+pub struct RunEvent<'a> {
+    /// The service.
+    pub service: &'a str,
+    /// The result.
+    pub result: Outcome,
+    /// The target commit; empty if the run did not get that far.
+    pub commit: &'a str,
+    /// The problem that the service has now.
+    pub problem: Option<Lasting>,
+    /// Compose services with a change that is not applied.
+    pub pending: &'a [PendingService],
+    /// The actions of the run, unless it had none or repeated a known failure.
+    pub change: Option<&'a HistoryEntry>,
+}
+
+impl<'a> RunEvent<'a> {
+    /// A run that `problem` ended before it did anything.
+    #[must_use]
+    pub fn stopped(service: &'a str, result: Outcome, problem: &Problem) -> RunEvent<'a> {
+        let problem = Some(Lasting::of(problem, result));
+        RunEvent { service, result, commit: "", problem, pending: &[], change: None }
+    }
+}

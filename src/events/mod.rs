@@ -1,0 +1,21 @@
+//! The one stream of events. Runs, passes and operators publish here; `events.jsonl`, the counters,
+//! the daemon's log and the notices read it. Publishing never fails a run.
+//!
+//! In reading order: `event` is the input and `line` the output; `condition` describes a lasting
+//! problem; `news` decides which events are worth a line; `stream` stores and distributes them.
+
+mod condition;
+mod event;
+mod line;
+mod news;
+mod stream;
+
+pub use crate::state::event_summary::{ServiceTotals, Totals};
+pub use condition::Lasting;
+pub use event::{Event, RunEvent};
+pub use line::{EventLevel, EventLine, EventName};
+pub use news::Novelty;
+pub use stream::{publish, read_after, subscribe, totals};
+
+#[cfg(test)]
+mod tests;

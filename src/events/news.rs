@@ -1,0 +1,253 @@
+//! Turns an event into lines: a problem gets one when it begins, changes or ends. Uses no file and
+//! no clock.
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::condition::Lasting;
+use super::event::{Event, RunEvent};
+use super::line::{EventLine, EventName};
+use crate::config::Config;
+use crate::decide::outcome::Outcome;
+use crate::problem::{Cause, Owner, Problem};
+use crate::secrets::hide;
+use crate::state::StoredKey::Known;
+use crate::state::event_summary::{Concern, OpenProblem};
+use crate::state::history::HistoryEntry;
+
+/// Time for which the repository may be unusable before the host counts as stale. Most outages of
+/// a forge are shorter.
+const STALE_AFTER: TimeDelta = TimeDelta::hours(1);
+
+/// The standing of a line in the stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Novelty {
+    /// It is written.
+    New,
+    /// It repeats an open problem. It is not written, and its `seq` is 0.
+    Repeated,
+}
+
+/// The circumstances of an event.
+#[derive(Clone, Copy)]
+pub(super) struct Occasion<'a> {
+    pub config: &'a Config,
+    pub host: &'a str,
+    pub now: DateTime<Utc>,
+    pub run: Option<&'a str>,
+}
+
+/// The lines of one event, and the problems that are open after it.
+pub(super) struct News<'a> {
+    at: Occasion<'a>,
+    pub open: Vec<OpenProblem>,
+    pub lines: Vec<EventLine>,
+    pub repeated: Vec<EventLine>,
+}
+
+impl<'a> News<'a> {
+    /// Compares an event with the problems that were `open` before it.
+    pub fn of(event: Event<'_>, open: &[OpenProblem], at: Occasion<'a>) -> News<'a> {
+        let mut news = News { at, open: open.to_vec(), lines: Vec::new(), repeated: Vec::new() };
+        match event {
+            Event::Run(run) => news.run(run),
+            Event::Pass(problems) => {
+                news.close_absent(problems);
+                news.pass(problems);
+            }
+            Event::PassFailed(problem) => news.pass(std::slice::from_ref(problem)),
+            Event::Config(errors) => news.set(Concern::Config, rejection(errors).as_ref()),
+            Event::RunEnded { service, result } => {
+                let message = format!("the requested run has ended: {result}");
+                news.add(EventName::RunEnded, Some(service), &message).result = Some(Known(result));
+            }
+            Event::Operator { action, service, uid, detail } => {
+                let colon = if detail.is_empty() { "" } else { ": " };
+                let message = format!("{action}, asked by uid {uid}{colon}{detail}");
+                let line = news.add(EventName::Operator, service, &message);
+                (line.reason, line.uid) = (action.to_owned(), Some(uid));
+            }
+            Event::Note { reason, service, message } => {
+                news.add(EventName::Note, service, message).reason = reason.to_owned();
+            }
+            Event::Announcement { reason, message } => {
+                news.add(EventName::Changed, None, message).reason = reason.to_owned();
+            }
+            Event::Component { name, problem } => {
+                let found = problem.map(|problem| Lasting::of(problem, Outcome::Failed));
+                news.set(Concern::Component(name.to_owned()), found.as_ref());
+            }
+            Event::NoticeFailed(message) => {
+                news.add(EventName::NoticeFailed, None, message);
+            }
+        }
+        news
+    }
+
+    fn run(&mut self, run: &RunEvent<'_>) {
+        let failed = matches!(run.result, Outcome::Failed | Outcome::RolledBack);
+        if let Some(change) = run.change.filter(|_| !failed) {
+            self.add(EventName::Changed, Some(run.service), &describe(run.result, change));
+        }
+        // A container that is still starting does not prove a recovery.
+        let undecided =
+            matches!(run.result, Outcome::Paused | Outcome::Skipped | Outcome::Unverified);
+        if run.problem.is_some() || !undecided {
+            self.set(Concern::Service(run.service.to_owned()), run.problem.as_ref());
+        }
+        if run.problem.is_none() && !undecided {
+            self.set(Concern::Pending(run.service.to_owned()), deferral(run).as_ref());
+        }
+        if let Some(change) = run.change {
+            if self.lines.is_empty() {
+                self.add(EventName::Attempted, Some(run.service), &describe(run.result, change));
+            }
+            self.lines[0].change = Some(change.clone());
+        }
+        for line in &mut self.lines {
+            line.result = Some(Known(run.result));
+            line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
+        }
+    }
+
+    /// Closes the problems that a complete pass no longer has, and those of removed services.
+    fn close_absent(&mut self, problems: &[Problem]) {
+        for OpenProblem { concern, .. } in self.open.clone() {
+            match &concern {
+                Concern::Pass(reason) => {
+                    let cause = Cause::from_key(reason);
+                    if !problems.iter().any(|problem| problem.cause == cause) {
+                        self.close(&concern, "recovered from");
+                    }
+                }
+                Concern::Service(name) | Concern::Pending(name) => {
+                    if !self.at.config.here().any(|service| service.name.as_str() == name) {
+                        self.close(&concern, "no longer configured; its last problem");
+                    }
+                }
+                Concern::Config | Concern::Stale | Concern::Component(_) => {}
+            }
+        }
+    }
+
+    fn pass(&mut self, problems: &[Problem]) {
+        for (index, problem) in problems.iter().enumerate() {
+            // Two messages under one concern would replace each other in every pass.
+            if !problems[..index].iter().any(|earlier| earlier.cause == problem.cause) {
+                let found = Lasting::of(problem, Outcome::Failed);
+                self.set(Concern::Pass(found.reason.clone()), Some(&found));
+            }
+        }
+        let of_repository = self.open.iter().filter(|open| blocks_repository(open));
+        match of_repository.map(|open| open.problem.since).min() {
+            None => self.set(Concern::Stale, None),
+            Some(since) if self.at.now - since < STALE_AFTER => {}
+            Some(_) => {
+                let message =
+                    "this host has not been able to follow the repository for over an hour";
+                let stale = Lasting::new(EventName::Stale, "stale", message, "see `renew status`");
+                self.set(Concern::Stale, Some(&stale));
+            }
+        }
+    }
+
+    /// Takes note of the present state of a concern.
+    fn set(&mut self, concern: Concern, found: Option<&Lasting>) {
+        let Some(found) = found else { return self.close(&concern, "recovered from") };
+        if found.is_inconclusive() {
+            return;
+        }
+        let mut line = self.line(found.name, concern.service(), &found.message);
+        (line.reason, line.resolution) = (found.reason.clone(), found.resolution.clone());
+        let mut problem = found.reported(self.at.now);
+        let mut topics: Vec<String> = line.topics().iter().map(|on| on.word().to_owned()).collect();
+        if let Some(index) = self.open.iter().position(|open| open.concern == concern) {
+            let known = &self.open[index];
+            problem.since = known.problem.since;
+            topics.retain(|topic| !known.topics.contains(topic));
+            if topics.is_empty() && found.continues(&known.problem) {
+                return self.repeated.push(EventLine { since: Some(problem.since), ..line });
+            }
+            let known = self.open.remove(index);
+            topics.extend_from_slice(&known.topics);
+            if found.name != EventName::Deferred {
+                (line.closes, line.opened_as) = (Some(known.problem.reason), known.topics);
+            }
+        }
+        self.lines.push(EventLine { since: Some(problem.since), ..line });
+        self.open.push(OpenProblem { concern, topics, problem });
+    }
+
+    fn close(&mut self, concern: &Concern, words: &str) {
+        let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
+            return;
+        };
+        let OpenProblem { topics, problem, .. } = self.open.remove(index);
+        // The end of a wait is the change itself, which has its own line.
+        if matches!(concern, Concern::Pending(_)) {
+            return;
+        }
+        let message = format!("{words}: {}", problem.message.lines().next().unwrap_or_default());
+        let line = self.add(EventName::Recovered, concern.service(), &message);
+        (line.since, line.closes, line.opened_as) =
+            (Some(problem.since), Some(problem.reason), topics);
+    }
+
+    fn add(&mut self, name: EventName, service: Option<&str>, message: &str) -> &mut EventLine {
+        let index = self.lines.len();
+        self.lines.push(self.line(name, service, message));
+        &mut self.lines[index]
+    }
+
+    fn line(&self, name: EventName, service: Option<&str>, message: &str) -> EventLine {
+        EventLine {
+            seq: 0,
+            ts: self.at.now,
+            level: name.level(),
+            event: Known(name),
+            reason: name.to_string(),
+            msg: hide(message),
+            run: self.at.run.map(str::to_owned),
+            host: self.at.host.to_owned(),
+            service: service.map(str::to_owned),
+            resolution: String::new(),
+            since: None,
+            closes: None,
+            opened_as: Vec::new(),
+            result: None,
+            commit: None,
+            uid: None,
+            change: None,
+        }
+    }
+}
+
+fn blocks_repository(open: &OpenProblem) -> bool {
+    let Concern::Pass(reason) = &open.concern else { return false };
+    matches!(Cause::from_key(reason).owner(), Owner::Repository | Owner::Commit)
+}
+
+fn rejection(errors: &[Problem]) -> Option<Lasting> {
+    let name = EventName::ConfigRejected;
+    let advice = "the last good configuration stays in use; `renew validate` lists all errors";
+    Some(Lasting::new(name, name.name(), &errors.first()?.message, advice))
+}
+
+/// The changes that a run left pending on purpose. A hold is left out: its operator knows of it.
+fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
+    if !matches!(run.result, Outcome::Deferred | Outcome::Observed) {
+        return None;
+    }
+    let waits = run.pending.iter().map(|wait| format!("{}: {}", wait.compose_service, wait.detail));
+    // The count comes first, so that a longer list does not pass for the same message.
+    let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
+    let advice = format!("see `renew plan --service {}`", run.service);
+    Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))
+}
+
+fn describe(result: Outcome, change: &HistoryEntry) -> String {
+    let mut actions = Vec::new();
+    for action in &change.actions {
+        actions.push(format!("{} ({}, {})", action.compose_service, action.action, action.reason));
+    }
+    format!("{result}: {}", actions.join(", "))
+}

@@ -1,0 +1,122 @@
+//! Numbers, stores and distributes the lines of events. Processes share a stream through a lock,
+//! which only an event with news takes.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use chrono::{DateTime, Utc};
+
+use super::event::Event;
+use super::line::{EventLevel, EventLine, EventName};
+use super::news::{News, Novelty, Occasion};
+use crate::config::{Config, Retention};
+use crate::decide::outcome::Outcome;
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::state::StoredKey::Known;
+use crate::state::event_log::{self, EventLog, LogLimits};
+use crate::state::event_summary::{EventSummary, SummaryFile, Totals};
+use crate::sys;
+use crate::sys::mutex::locked;
+
+type Subscriber = dyn Fn(&Config, &EventLine, Novelty) + Send + Sync;
+
+static SUBSCRIBERS: Mutex<Vec<Arc<Subscriber>>> = Mutex::new(Vec::new());
+
+/// The summary of each state directory that this process has published to.
+static SUMMARIES: Mutex<BTreeMap<PathBuf, SummaryFile>> = Mutex::new(BTreeMap::new());
+
+/// Adds a reader of the lines that this process publishes, also of those that cannot be stored.
+/// It is called in order, on the publishing thread, and must neither wait nor publish.
+pub fn subscribe(reader: impl Fn(&Config, &EventLine, Novelty) + Send + Sync + 'static) {
+    locked(&SUBSCRIBERS).push(Arc::new(reader));
+}
+
+/// Publishes an event of the run with the id `run`. Writes nothing if it holds no news.
+pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Event<'_>) {
+    let at = Occasion { config, host: &sys::env::hostname(), now, run };
+    let state = StateDir::at(&config.state_dir);
+    let mut summaries = locked(&SUMMARIES);
+    let file = summaries.entry(config.state_dir.clone()).or_default();
+    let open = &file.current(&state).open;
+    let mut news = News::of(event, open, at);
+    if !news.lines.is_empty() || news.open != *open {
+        news = store(&state, file, event, at);
+    }
+    let subscribers = locked(&SUBSCRIBERS).clone();
+    for reader in subscribers {
+        news.lines.iter().for_each(|line| reader(config, line, Novelty::New));
+        news.repeated.iter().for_each(|line| reader(config, line, Novelty::Repeated));
+    }
+}
+
+/// Reads at most `limit` lines, the oldest first: those that follow the number `after`, or else
+/// the newest. Takes no lock, and skips damaged lines.
+///
+/// # Errors
+/// Fails if a file of the stream exists and cannot be read.
+pub fn read_after(
+    state: &StateDir,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Vec<EventLine>, Problem> {
+    let lines = event_log::read(state, after, limit)?;
+    Ok(lines.iter().filter_map(|line| serde_json::from_slice(line).ok()).collect())
+}
+
+/// The counters over all events of a state directory. Retention does not lower them.
+#[must_use]
+pub fn totals(state: &StateDir) -> Totals {
+    SummaryFile::default().current(state).totals.clone()
+}
+
+/// Writes the lines first and the summary second, so a crash repeats a line rather than losing it.
+fn store<'a>(
+    state: &StateDir,
+    file: &mut SummaryFile,
+    event: Event<'_>,
+    at: Occasion<'a>,
+) -> News<'a> {
+    let lock = event_log::lock(state).inspect_err(|problem| log::debug!("{problem}")).ok();
+    // Another process may have reported the same in the meantime.
+    let mut summary = file.current(state).clone();
+    let mut news = News::of(event, &summary.open, at);
+    let Retention { age, count, bytes } = at.config.retention;
+    let mut log =
+        lock.as_ref().map(|lock| EventLog::open(state, lock, LogLimits { age, count, bytes }));
+    summary.seq = summary.seq.max(log.as_ref().map_or(0, EventLog::last_seq));
+    for line in &mut news.lines {
+        summary.seq = summary.seq.saturating_add(1);
+        line.seq = summary.seq;
+        count_line(&mut summary, line);
+        let text = serde_json::to_vec(line).unwrap_or_default();
+        let written = log.as_mut().map(|log| log.append(line.seq, text, at.now));
+        if let Some(Err(problem)) = &written {
+            log::warn!("event {} is not stored: {}", line.seq, problem.message);
+        }
+        add(&mut summary.totals.events_lost, written != Some(Ok(())));
+    }
+    summary.open.clone_from(&news.open);
+    summary.totals.services.retain(|name, _| at.config.service(name).is_some());
+    file.store(state, summary, lock.as_ref());
+    news
+}
+
+fn count_line(summary: &mut EventSummary, line: &EventLine) {
+    add(&mut summary.totals.events, true);
+    add(&mut summary.totals.notices_failed, line.is(EventName::NoticeFailed));
+    let Some(service) = &line.service else { return };
+    let totals = summary.totals.services.entry(service.clone()).or_default();
+    add(&mut totals.changes, line.is(EventName::Changed));
+    add(&mut totals.failures, line.level == EventLevel::Error);
+    let Some(change) = &line.change else { return };
+    add(&mut totals.rollbacks, change.result == Known(Outcome::RolledBack));
+    let longest = change.actions.iter().filter_map(|action| action.down_ms).max();
+    add(&mut totals.downtime_ms, longest.unwrap_or_default());
+}
+
+/// Saturates, since a damaged summary may hold any number.
+fn add(counter: &mut u64, amount: impl Into<u64>) {
+    *counter = counter.saturating_add(amount.into());
+}

@@ -1,0 +1,44 @@
+//! Publishes the end of runs and passes to the event stream.
+
+use crate::config::Config;
+use crate::events::{self, Event, RunEvent};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::report::{Outcome, Report, ServiceReport};
+use crate::state::history::{HistoryEntry, PendingService};
+
+/// Publishes an event of the pass that `clients` serve.
+pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
+    events::publish(config, clients.clock.now(), Some(&clients.run), event);
+}
+
+/// Publishes a run, with its entry in the history if it has a new one.
+pub fn run(
+    clients: &Clients<'_>,
+    config: &Config,
+    report: &ServiceReport,
+    pending: &[PendingService],
+    change: Option<&HistoryEntry>,
+) {
+    let mut problem = report.lasting();
+    if let (Some(undone), Some(change)) =
+        (problem.as_mut().and_then(|found| found.undone.as_mut()), change)
+    {
+        // A tag can move to another bad image without a new commit.
+        undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
+    }
+    let (result, commit) = (report.result.unwrap_or(Outcome::Failed), &report.baseline.commit);
+    let run = RunEvent { service: &report.name, result, commit, problem, pending, change };
+    event(clients, config, Event::Run(&run));
+}
+
+/// Publishes a pass, and the runs that failed so early that they may not have published themselves.
+pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
+    for service in &report.services {
+        if service.error.is_some() && service.baseline.commit.is_empty() {
+            run(clients, config, service, &[], None);
+        }
+    }
+    if !clients.cancel.is_set() {
+        event(clients, config, Event::Pass(&report.problems));
+    }
+}

@@ -1,0 +1,133 @@
+//! The summary of the event stream: its last number, its open problems and its counters. No run
+//! decides by it; if it is lost, open problems are reported once more.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::dir::StateDir;
+use super::file::{self, FileFormat, StateFile};
+use super::reported::ReportedProblem;
+use crate::sys::fs::Stamp;
+use crate::sys::in_place;
+use crate::sys::lock::Lock;
+
+const NAME: &str = "events-summary.json";
+
+/// Blank space at the end of the file. On a full disk the summary grows into it, or else every
+/// `renew sync` would send the same notice again.
+const RESERVE_BYTES: usize = 16 << 10;
+
+/// The content of the file.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EventSummary {
+    format: FileFormat<{ EventSummary::FORMAT }>,
+    /// The number of the last event.
+    pub seq: u64,
+    /// The problems that were reported and have not ended.
+    pub open: Vec<OpenProblem>,
+    /// The counters.
+    pub totals: Totals,
+}
+
+impl StateFile for EventSummary {}
+
+/// A reported problem that has not ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenProblem {
+    /// The thing that has the problem.
+    pub concern: Concern,
+    /// All values of `notify[].on` under which the concern was reported since it was last well.
+    pub topics: Vec<String>,
+    /// The last report.
+    pub problem: ReportedProblem,
+}
+
+/// A thing that has at most one open problem.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Concern {
+    /// A service.
+    Service(String),
+    /// The pending changes of a service.
+    Pending(String),
+    /// The passes, for one reason.
+    Pass(String),
+    /// The configuration file.
+    Config,
+    /// The age of the last commit that could be followed.
+    Stale,
+    /// A part of renew that works outside of runs.
+    Component(String),
+}
+
+impl Concern {
+    /// The service that it belongs to.
+    #[must_use]
+    pub fn service(&self) -> Option<&str> {
+        match self {
+            Concern::Service(name) | Concern::Pending(name) => Some(name),
+            Concern::Pass(_) | Concern::Config | Concern::Stale | Concern::Component(_) => None,
+        }
+    }
+}
+
+/// Counters over all events of a state directory.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Totals {
+    /// Events that were published.
+    pub events: u64,
+    /// Events that could not be stored.
+    pub events_lost: u64,
+    /// Notices that were given up.
+    pub notices_failed: u64,
+    /// The counters of each configured service that has had an event.
+    pub services: BTreeMap<String, ServiceTotals>,
+}
+
+/// Counters over the events of one service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServiceTotals {
+    /// Runs that applied a change.
+    pub changes: u64,
+    /// Failures that began or changed.
+    pub failures: u64,
+    /// Runs that rolled a change back.
+    pub rollbacks: u64,
+    /// The sum of the longest measured downtime of each change.
+    pub downtime_ms: u64,
+}
+
+/// A process's copy of the summary. It stands in for the file while that cannot be written.
+#[derive(Debug, Default)]
+pub struct SummaryFile {
+    summary: EventSummary,
+    /// The version of the file for which the copy holds.
+    stamp: Option<Stamp>,
+}
+
+impl SummaryFile {
+    /// The summary, read again if the file has changed.
+    pub fn current(&mut self, state: &StateDir) -> &EventSummary {
+        let path = state.root().join(NAME);
+        if self.stamp != Some(Stamp::of(&path)) && state.check().is_ok() {
+            self.stamp = Stamp::unless_racy(&path);
+            self.summary = EventSummary::load_or_default(&path);
+        }
+        &self.summary
+    }
+
+    /// Replaces the summary; in the file too if the caller has the lock of the event log.
+    pub fn store(&mut self, state: &StateDir, summary: EventSummary, lock: Option<&Lock>) {
+        let (path, text) = (state.root().join(NAME), file::render(&summary));
+        let padded = [text.clone(), vec![b' '; RESERVE_BYTES]].concat();
+        // The load fails for a newer format, which is never overwritten.
+        let saved = lock.is_some()
+            && EventSummary::load(&path).is_ok()
+            && (file::write(&path, &padded).is_ok() || in_place::overwrite(&path, text).is_ok());
+        *self = SummaryFile { summary, stamp: (!saved).then(|| Stamp::of(&path)) };
+    }
+}
