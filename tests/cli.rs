@@ -323,7 +323,6 @@ fn wrong_command_lines_end_64_and_print_nothing() {
     let world = World::with(&[ELSEWHERE]);
     for args in [
         "snyc",
-        "doctor",
         "sync --jsn",
         "plan --dry-run",
         "--json",

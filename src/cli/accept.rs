@@ -1,7 +1,7 @@
 //! `renew accept`: allows the next run to make a change that the data guard refuses.
 
 use super::clients::clients;
-use super::command::{Args, Command, Usage};
+use super::command::{Args, Command, Operands, Usage};
 use super::signals::Signals;
 use super::sync::{SyncArgs, incoming, load_config, pass_request};
 use super::{audit, load, output};
@@ -17,7 +17,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "let the next run make a change that renew refuses",
     help: HELP,
     options: &[],
-    takes_service: true,
+    operands: Operands::Service,
     run,
 };
 

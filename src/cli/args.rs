@@ -6,7 +6,9 @@ use std::path::PathBuf;
 
 use lexopt::{Arg, Parser, ValueExt};
 
-use super::command::{Args, Command, Flag, Usage};
+use super::command::{
+    self, Args, CONFIG, Command, Flag, FlagValue, GLOBAL_OPTIONS, Operands, Usage, VERSION,
+};
 use super::untrusted_text::one_line;
 use crate::nearest::nearest;
 
@@ -28,10 +30,6 @@ pub enum Invocation {
     Version,
 }
 
-/// Commands planned for a later version. They get another message than a typo.
-const PLANNED: &[&str] = &["doctor", "init", "compose", "leave", "completions", "man"];
-/// Options that are valid anywhere on the line.
-const GLOBAL_OPTIONS: [&str; 3] = ["--config", "--help", "--version"];
 /// The one command that the parser handles itself.
 const HELP: &str = "help";
 
@@ -46,18 +44,16 @@ pub fn parse(
     let mut parser = Parser::from_args(words);
     let mut config = None;
     let mut command: Option<&Command> = None;
-    let mut args = Args::default();
+    let mut args = Args { commands, ..Args::default() };
     let mut help = false;
     while let Some(arg) = parser.next().map_err(|error| error.to_string())? {
-        let takes_service = command.is_some_and(|command| command.takes_service);
+        let operands = command.map_or(Operands::None, |command| command.operands);
         match arg {
-            Arg::Short('h') | Arg::Long("help") => help = true,
-            Arg::Short('V') | Arg::Long("version") => {
+            _ if is_flag(&arg, command::HELP) => help = true,
+            _ if is_flag(&arg, VERSION) => {
                 return Ok(CommandLine { config, invocation: Invocation::Version });
             }
-            Arg::Short('c') | Arg::Long("config") => {
-                config = Some(PathBuf::from(value(&mut parser, "--config", "the path of a file")?));
-            }
+            _ if is_flag(&arg, CONFIG) => config = value(&mut parser, CONFIG)?.map(PathBuf::from),
             Arg::Value(word) if command.is_none() => {
                 command = find_command(commands, &word.to_string_lossy())?;
                 if args.command == HELP {
@@ -65,19 +61,19 @@ pub fn parse(
                 }
                 args.command = command.map_or(HELP, |command| command.name);
             }
-            Arg::Value(word) if takes_service && args.operand.is_none() && !word.is_empty() => {
-                args.operand = Some(utf8(word)?);
+            Arg::Value(word) if args.operands.len() < operands.limit() && !word.is_empty() => {
+                args.operands.push(utf8(word)?);
+            }
+            Arg::Value(word) if operands == Operands::ServiceAndArguments => {
+                args.rest.push(word);
+                args.rest.extend(parser.raw_args().map_err(|error| error.to_string())?);
             }
             other => {
                 let options = command.map(|command| command.options).unwrap_or_default();
                 let Some(flag) = find_option(options, &other) else {
                     return Err(unexpected(&other, args.command, options, commands));
                 };
-                let text = match flag.value {
-                    Some(expected) => Some(utf8(value(&mut parser, flag.name, expected)?)?),
-                    None => None,
-                };
-                args.options.push((flag, text));
+                args.options.push((flag, value(&mut parser, flag)?.map(utf8).transpose()?));
             }
         }
     }
@@ -95,25 +91,27 @@ fn find_command(commands: &'static [Command], word: &str) -> Usage<Option<&'stat
         return Ok(found);
     }
     let shown = one_line(word);
-    let mut names: Vec<&str> = commands.iter().map(|command| command.name).collect();
-    if PLANNED.contains(&word) {
-        let version = env!("CARGO_PKG_VERSION");
-        let last = names.pop().unwrap_or_default();
-        let others = names.join(", ");
-        return Err(format!("renew {version} has no `{shown}` yet; it has {others} and {last}"));
-    }
-    let near = nearest(word, names.into_iter().chain([HELP]));
+    let near = nearest(word, commands.iter().map(|command| command.name).chain([HELP]));
     Err(format!("there is no command `{shown}`{}", did_you_mean(near)))
 }
 
 fn find_option(options: &[Flag], arg: &Arg<'_>) -> Option<Flag> {
-    let Arg::Long(word) = arg else { return None };
-    options.iter().find(|flag| flag.name.strip_prefix("--") == Some(word)).copied()
+    options.iter().copied().find(|flag| is_flag(arg, *flag))
 }
 
-fn value(parser: &mut Parser, option: &str, expected: &str) -> Usage<OsString> {
+fn is_flag(arg: &Arg<'_>, flag: Flag) -> bool {
+    match arg {
+        Arg::Short(letter) => flag.short == Some(*letter),
+        Arg::Long(word) => flag.name.strip_prefix("--") == Some(word),
+        Arg::Value(_) => false,
+    }
+}
+
+/// Reads the value of an option, if it takes one.
+fn value(parser: &mut Parser, flag: Flag) -> Usage<Option<OsString>> {
+    let Some(FlagValue { expected, .. }) = flag.value else { return Ok(None) };
     let value = parser.value().map_err(|error| error.to_string())?;
-    if value.is_empty() { Err(format!("{option} needs {expected}")) } else { Ok(value) }
+    if value.is_empty() { Err(format!("{} needs {expected}", flag.name)) } else { Ok(Some(value)) }
 }
 
 fn utf8(word: OsString) -> Usage<String> {
@@ -129,7 +127,7 @@ fn unexpected(arg: &Arg<'_>, command: &str, options: &[Flag], commands: &[Comman
     };
     let shown = one_line(&typed);
     let hint =
-        did_you_mean(nearest(&typed, options.iter().map(|flag| flag.name).chain(GLOBAL_OPTIONS)));
+        did_you_mean(nearest(&typed, options.iter().chain(GLOBAL_OPTIONS).map(|flag| flag.name)));
     if !command.is_empty() {
         return format!("`{command}` takes no {shown}{hint}");
     }

@@ -1,20 +1,24 @@
 //! The description of a command and the arguments it is called with. Each command's file defines
 //! one [`Command`].
 
+use std::ffi::OsString;
+
 use crate::config::ConfigFile;
 
 /// A command of the command line.
+#[derive(Debug)]
 pub struct Command {
     /// The word that selects the command.
     pub name: &'static str,
     /// Its line in `renew --help`.
     pub summary: &'static str,
-    /// The text of `renew NAME --help`. The man page and the completions are generated from it.
+    /// The text of `renew NAME --help` and of its part of the man page. A line `{options}` stands
+    /// for the list of `options`.
     pub help: &'static str,
     /// Its options, besides the global ones.
     pub options: &'static [Flag],
-    /// True if the name of a service may follow the command.
-    pub takes_service: bool,
+    /// The words that may follow the command.
+    pub operands: Operands,
     /// Runs the command with the configuration file, if one was named or found.
     pub run: fn(Option<&ConfigFile>, &Args) -> Usage<u8>,
 }
@@ -22,29 +26,135 @@ pub struct Command {
 /// A value, or the message for a wrong command line. Commands check their arguments before acting.
 pub type Usage<T> = Result<T, String>;
 
-/// A long option.
+/// The kind and number of the words that may follow a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operands {
+    /// No word.
+    None,
+    /// At most one name of a service.
+    Service,
+    /// Any number of names of services.
+    Services,
+    /// At most one word, which no shell can complete.
+    Word,
+    /// Any number of such words.
+    Words,
+    /// Any number of words. A shell offers these for the first one; the command checks them.
+    Keyword(&'static [&'static str]),
+    /// The name of a service, then arguments for another program, which are not parsed.
+    ServiceAndArguments,
+}
+
+impl Operands {
+    /// The largest number of operands.
+    pub fn limit(self) -> usize {
+        match self {
+            Operands::None => 0,
+            Operands::Service | Operands::Word | Operands::ServiceAndArguments => 1,
+            Operands::Services | Operands::Words | Operands::Keyword(_) => usize::MAX,
+        }
+    }
+}
+
+/// An option. The parser, the help, the man page and the completions all read this description.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flag {
     /// The name, with its dashes.
     pub name: &'static str,
-    /// Description of the value for error messages; `None` if the option takes no value.
-    pub value: Option<&'static str>,
+    /// The letter of its short form. Only global options have one.
+    pub short: Option<char>,
+    /// Its value; `None` if it takes none.
+    pub value: Option<FlagValue>,
+    /// Its description. Shells show the part before the first semicolon.
+    pub help: &'static str,
 }
 
+/// The value of an option.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FlagValue {
+    /// Its name in the help. Shells complete `PATH`, `FILE` and `DIR` as files.
+    pub placeholder: &'static str,
+    /// Its description in the message for an empty value.
+    pub expected: &'static str,
+}
+
+impl Flag {
+    /// An option without a value.
+    pub const fn switch(name: &'static str, help: &'static str) -> Flag {
+        Flag { name, short: None, value: None, help }
+    }
+
+    /// An option with a value.
+    pub const fn with_value(
+        name: &'static str,
+        placeholder: &'static str,
+        expected: &'static str,
+        help: &'static str,
+    ) -> Flag {
+        Flag { name, short: None, value: Some(FlagValue { placeholder, expected }), help }
+    }
+
+    /// The same option with another description.
+    pub const fn described(self, help: &'static str) -> Flag {
+        Flag { help, ..self }
+    }
+
+    const fn or_short(self, letter: char) -> Flag {
+        Flag { short: Some(letter), ..self }
+    }
+
+    /// The short form, if there is one, and the long form.
+    pub fn spellings(&self) -> Vec<String> {
+        let short = self.short.map(|letter| format!("-{letter}"));
+        short.into_iter().chain([self.name.to_owned()]).collect()
+    }
+
+    /// The option as a list of options shows it: `-c, --config PATH`.
+    pub fn term(&self) -> String {
+        let value = self.value.map(|value| format!(" {}", value.placeholder));
+        self.spellings().join(", ") + &value.unwrap_or_default()
+    }
+}
+
+/// Names the configuration file.
+pub const CONFIG: Flag = Flag::with_value(
+    "--config",
+    "PATH",
+    "the path of a file",
+    "the configuration; else renew.json here or in a folder above, else /etc/renew/renew.json",
+)
+.or_short('c');
+/// Prints the help.
+pub const HELP: Flag =
+    Flag::switch("--help", "print help; `renew COMMAND --help` shows more").or_short('h');
+/// Prints the version.
+pub const VERSION: Flag = Flag::switch("--version", "print the version").or_short('V');
+/// The options that are valid anywhere on the line.
+pub const GLOBAL_OPTIONS: &[Flag] = &[CONFIG, HELP, VERSION];
+
 /// Selects a service; may be repeated.
-pub const SERVICE: Flag = Flag { name: "--service", value: Some("the name of a service") };
+pub const SERVICE: Flag = Flag::with_value(
+    "--service",
+    "NAME",
+    "the name of a service",
+    "only this service; the same as NAME, and may be repeated",
+);
 /// Selects all services.
-pub const ALL: Flag = Flag { name: "--all", value: None };
+pub const ALL: Flag = Flag::switch("--all", "every service of renew.json that is for this host");
 /// Prints one JSON document.
-pub const JSON: Flag = Flag { name: "--json", value: None };
+pub const JSON: Flag = Flag::switch("--json", "print one JSON document");
 
 /// The arguments that follow a command.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Args {
-    /// The name of the command, for error messages.
+    /// All commands, for those that describe the others.
+    pub commands: &'static [Command],
+    /// The name of the command, for error messages; empty if none was typed.
     pub command: &'static str,
-    /// The name of a service.
-    pub operand: Option<String>,
+    /// The words that are no options, in their order.
+    pub operands: Vec<String>,
+    /// The arguments for another program, see [`Operands::ServiceAndArguments`].
+    pub rest: Vec<OsString>,
     /// The options in their order, each with its value if it takes one.
     pub options: Vec<(Flag, Option<String>)>,
 }
@@ -61,12 +171,12 @@ pub enum ServiceChoice<'a> {
 impl Args {
     /// Returns true if the option was given.
     pub fn has(&self, flag: Flag) -> bool {
-        self.options.iter().any(|(given, _)| *given == flag)
+        self.options.iter().any(|(given, _)| given.name == flag.name)
     }
 
     /// All values of an option, in their order.
     pub fn values(&self, flag: Flag) -> Vec<String> {
-        let given = self.options.iter().filter(|(given, _)| *given == flag);
+        let given = self.options.iter().filter(|(given, _)| given.name == flag.name);
         given.filter_map(|(_, value)| value.clone()).collect()
     }
 
@@ -75,13 +185,23 @@ impl Args {
         self.values(flag).pop()
     }
 
+    /// The first operand.
+    pub fn operand(&self) -> Option<&str> {
+        self.operands.first().map(String::as_str)
+    }
+
+    /// The services named as operands or with `--service`.
+    pub fn services(&self) -> Vec<String> {
+        [self.operands.clone(), self.values(SERVICE)].concat()
+    }
+
     /// The named service.
     ///
     /// # Errors
     /// Fails if no service was named.
     pub fn service(&self) -> Usage<&str> {
         let command = self.command;
-        self.operand.as_deref().ok_or_else(|| format!("{command} needs the name of a service"))
+        self.operand().ok_or_else(|| format!("{command} needs the name of a service"))
     }
 
     /// The named service, or all services with `--all`.
@@ -90,7 +210,7 @@ impl Args {
     /// Fails if neither or both were given.
     pub fn service_or_all(&self) -> Usage<ServiceChoice<'_>> {
         let command = self.command;
-        match (&self.operand, self.has(ALL)) {
+        match (self.operand(), self.has(ALL)) {
             (Some(name), false) => Ok(ServiceChoice::Named(name)),
             (None, true) => Ok(ServiceChoice::All),
             (None, false) => Err(format!("{command} needs the name of a service, or --all")),

@@ -1,31 +1,63 @@
-//! The text of `renew --help`. The help of each command is in that command's file.
+//! The texts of `renew --help` and `renew COMMAND --help`. The prose about each command is in that
+//! command's file.
 
-use super::command::Command;
+use super::command::{Command, Flag, GLOBAL_OPTIONS};
+use super::table::{WIDTH, wrap};
+
+/// The purpose of renew, in one line.
+pub const PURPOSE: &str = "keeps the docker compose stacks of this host in step with git";
+/// The form of every command line.
+pub const SYNOPSIS: &str = "renew [--config PATH] COMMAND [OPTIONS]";
+/// The variables that renew reads.
+pub const ENVIRONMENT: &str = "RUST_LOG filters logs (error, warn, info, debug);
+DOCKER_HOST and DOCKER_CONFIG say where docker is, if renew.json does not.";
+/// Advice for a new user.
+pub const FIRST_STEPS: &str =
+    "Begin with `renew validate`, look at `renew plan`, then `renew sync`.
+`renew run` starts the daemon. If something is wrong, ask `renew status`.";
+/// The line of a command's help that stands for the list of its options.
+pub const OPTIONS_MARK: &str = "{options}";
 
 /// Lists the commands and the global options.
 pub fn overview(commands: &[Command]) -> String {
-    let mut text = format!(
-        "renew {}: keeps the docker compose stacks of this host in step with git\n\n\
-         Usage: renew [--config PATH] COMMAND [OPTIONS]\n\nCommands:\n",
-        env!("CARGO_PKG_VERSION")
-    );
-    for Command { name, summary, .. } in commands {
-        text.push_str(&format!("  {name:<10} {summary}\n"));
-    }
-    text.push_str(OVERVIEW_END);
-    text
+    format!(
+        "renew {}: {PURPOSE}\n\nUsage: {SYNOPSIS}\n\nCommands:{}\n\n{}\n\n\
+         Environment: {ENVIRONMENT}\n\n{FIRST_STEPS}\n",
+        env!("CARGO_PKG_VERSION"),
+        list(&summaries(commands)),
+        options(GLOBAL_OPTIONS),
+    )
 }
 
-const OVERVIEW_END: &str = "  help       help on renew or one of these
+/// The help of one command.
+pub fn of_command(command: &Command) -> String {
+    command.help.replace(OPTIONS_MARK, &options(command.options))
+}
 
-Options:
-  -c, --config PATH  the configuration; else renew.json here or in a folder
-                     above, else /etc/renew/renew.json
-  -h, --help         this text; `renew COMMAND --help` shows more
-  -V, --version      the version
+/// The name and the summary of each command, and of `help`.
+pub fn summaries(commands: &[Command]) -> Vec<(String, &'static str)> {
+    let rows = commands.iter().map(|command| (command.name.to_owned(), command.summary));
+    rows.chain([("help".to_owned(), "help on renew or one of its commands")]).collect()
+}
 
-Environment: RUST_LOG filters logs (error, warn, info, debug);
-DOCKER_HOST and DOCKER_CONFIG say where docker is, if renew.json does not.
+/// The term and the description of each option.
+pub fn descriptions(flags: &[Flag]) -> Vec<(String, &'static str)> {
+    flags.iter().map(|flag| (flag.term(), flag.help)).collect()
+}
 
-Begin with `renew validate`, look at `renew plan`, then `renew sync`.
-";
+fn options(flags: &[Flag]) -> String {
+    format!("Options:{}", list(&descriptions(flags)))
+}
+
+/// Lines up terms and their descriptions. Each line is preceded by its line break.
+fn list(rows: &[(String, &str)]) -> String {
+    let widest = rows.iter().map(|(term, _)| term.len()).max().unwrap_or(0);
+    let mut text = String::new();
+    for (term, description) in rows {
+        let mut term = term.as_str();
+        for line in wrap(description, WIDTH.saturating_sub(widest + 4)) {
+            text.push_str(&format!("\n  {:<widest$}  {line}", std::mem::take(&mut term)));
+        }
+    }
+    text
+}

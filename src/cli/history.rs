@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::command::{Command, JSON, SERVICE};
+use super::command::{Command, JSON, Operands, SERVICE};
 use super::last_output;
 use super::load;
 use super::output::{self, EXIT_SETUP};
@@ -22,24 +22,22 @@ pub(super) const COMMAND: Command = Command {
     summary: "list past changes and their results",
     help: HELP,
     options: &[SERVICE, JSON],
-    takes_service: false,
-    run: |file, args| Ok(run(file, &args.values(SERVICE), args.has(JSON))),
+    operands: Operands::Services,
+    run: |file, args| Ok(run(file, &args.services(), args.has(JSON))),
 };
 
-const HELP: &str = "Usage: renew [--config PATH] history [--service NAME]... [--json]
+const HELP: &str = "Usage: renew [--config PATH] history [NAME]... [--json]
 
 Lists the changes that runs made or attempted, newest last: the time, the
 commit, the action on each compose service, and the result. Runs that had
 nothing to do are not listed. The last 20 entries of each service are kept.
 
-Options:
-  --service NAME  only this service of renew.json; may be repeated
-  --json          print one JSON document
+{options}
 
 Exit codes: 0; 1 if the configuration or the state cannot be read.
 
 Example:
-  renew history --service shop
+  renew history shop
 ";
 
 /// Length at which the table cuts a message off.

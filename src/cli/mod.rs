@@ -6,11 +6,13 @@ mod args;
 mod audit;
 mod clients;
 mod command;
+mod completions;
 mod help;
 mod history;
 mod last_output;
 mod load;
 mod logging;
+mod man;
 mod output;
 mod pause;
 mod plan;
@@ -29,7 +31,7 @@ mod untrusted_text;
 pub mod validate;
 mod why;
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use args::{CommandLine, Invocation};
@@ -54,6 +56,8 @@ const COMMANDS: &[Command] = &[
     retry::COMMAND,
     accept::COMMAND,
     validate::COMMAND,
+    completions::COMMAND,
+    man::COMMAND,
 ];
 
 /// Exit code of the exec helper if it cannot start its program, as in a shell (sh(1)).
@@ -77,7 +81,11 @@ fn execute(line: CommandLine) -> Usage<u8> {
     let text = match line.invocation {
         Invocation::Version => format!("renew {}\n", env!("CARGO_PKG_VERSION")),
         Invocation::Help(None) => help::overview(COMMANDS),
-        Invocation::Help(Some(command)) => command.help.to_owned(),
+        Invocation::Help(Some(command)) => help::of_command(command),
+        // A person who types only `renew` wants to know what it does, not to start a daemon.
+        Invocation::Run(_, args) if args.command.is_empty() && io::stdout().is_terminal() => {
+            help::overview(COMMANDS)
+        }
         Invocation::Run(command, args) => {
             let is_daemon = command.name == run::COMMAND.name;
             logging::start(if is_daemon { FinalTable::Never } else { FinalTable::Follows });

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::command::{ALL, Args, Command, Flag, ServiceChoice, Usage};
+use super::command::{ALL, Args, Command, Flag, Operands, ServiceChoice, Usage};
 use super::load::{self, UsableConfig};
 use super::untrusted_text::one_line;
 use super::{audit, output};
@@ -21,12 +21,22 @@ pub(super) const COMMAND: Command = Command {
     summary: "leave a service alone for a while",
     help: HELP,
     options: &[FOR, REASON, ALL],
-    takes_service: true,
+    operands: Operands::Service,
     run,
 };
 
-const FOR: Flag = Flag { name: "--for", value: Some("a duration like 2h") };
-const REASON: Flag = Flag { name: "--reason", value: Some("some words") };
+const FOR: Flag = Flag::with_value(
+    "--for",
+    "DURATION",
+    "a duration like 2h",
+    "end the pause after this time (90s, 1h30m, 2d); otherwise it lasts until `renew resume`",
+);
+const REASON: Flag = Flag::with_value(
+    "--reason",
+    "TEXT",
+    "some words",
+    "a note that `renew status` shows with the pause",
+);
 
 const HELP: &str = "Usage: renew [--config PATH] pause NAME [--for 2h] [--reason TEXT]
        renew [--config PATH] pause --all [--for 2h] [--reason TEXT]
@@ -35,11 +45,7 @@ Leaves service NAME alone: until the pause ends no run pulls, moves a file,
 changes a container, or starts one that is down. A run that is in progress
 finishes. The pause survives restarts. Pausing again sets a new end.
 
-Options:
-  --for DURATION  end the pause after this time (90s, 1h30m, 2d); otherwise it
-                  lasts until `renew resume`
-  --reason TEXT   a note that `renew plan` shows with the pause
-  --all           every service of renew.json that is for this host
+{options}
 
 Exit codes: 0; 1 if there is no such service or the pause cannot be saved.
 

@@ -1,6 +1,6 @@
 //! `renew plan`: a dry run of `renew sync`. Changes nothing.
 
-use super::command::{Args, Command, Flag, JSON, SERVICE};
+use super::command::{Args, Command, Flag, JSON, Operands, SERVICE};
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 
@@ -10,22 +10,18 @@ pub(super) const COMMAND: Command = Command {
     summary: "show what sync would do, and change nothing",
     help: HELP,
     options: &[SERVICE, JSON, EXIT_CODE],
-    takes_service: false,
+    operands: Operands::Services,
     run: |file, args| Ok(sync::run(file, &sync_args(args), &Signals::listen())),
 };
 
-const EXIT_CODE: Flag = Flag { name: "--exit-code", value: None };
+const EXIT_CODE: Flag = Flag::switch("--exit-code", "exit with 2 when something would change");
 
-const HELP: &str = "Usage: renew [--config PATH] plan [--service NAME]... [--json]
-                                 [--exit-code]
+const HELP: &str = "Usage: renew [--config PATH] plan [NAME]... [--json] [--exit-code]
 
 Shows what `renew sync` would do now, and why. It changes nothing: not the
 working tree, not the repository, not docker, not renew's own state.
 
-Options:
-  --service NAME  only this service of renew.json; may be repeated
-  --json          print one JSON document
-  --exit-code     exit with 2 when something would change
+{options}
 
 Actions: recreate, start, signal, remove, none; `pull+` means the image is
 pulled first, and a pull that brings nothing new turns the action into none.

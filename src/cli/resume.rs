@@ -1,7 +1,7 @@
 //! `renew resume`: ends the pause of services. Touches no container.
 
 use super::audit;
-use super::command::{ALL, Args, Command, ServiceChoice, Usage};
+use super::command::{ALL, Args, Command, Operands, ServiceChoice, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
 use crate::config::ConfigFile;
@@ -14,8 +14,8 @@ pub(super) const COMMAND: Command = Command {
     name: "resume",
     summary: "end a pause",
     help: HELP,
-    options: &[ALL],
-    takes_service: true,
+    options: &[ALL.described("every paused service, even one that is no longer in renew.json")],
+    operands: Operands::Service,
     run,
 };
 
@@ -25,13 +25,12 @@ const HELP: &str = "Usage: renew [--config PATH] resume NAME
 Ends the pause of service NAME. Changes nothing itself: the next `renew sync`
 looks after the service again.
 
-Options:
-  --all  every paused service, even one that is no longer in renew.json
+{options}
 
 Exit codes: 0, also if it was not paused; 1 if there is no such service.
 
 Example:
-  renew resume shop && renew sync --service shop
+  renew resume shop && renew sync shop
 ";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {

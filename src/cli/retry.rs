@@ -1,7 +1,7 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
 use super::audit;
-use super::command::{Args, Command, Usage};
+use super::command::{Args, Command, Operands, Usage};
 use super::rollback::record_and_sync;
 use crate::config::ConfigFile;
 use crate::reconcile;
@@ -12,7 +12,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "try a failed change again, or follow git again",
     help: HELP,
     options: &[],
-    takes_service: true,
+    operands: Operands::Service,
     run,
 };
 
@@ -25,7 +25,7 @@ lifted.
 Exit codes: as `renew sync`.
 
 Example:
-  renew plan --service shop; renew retry shop
+  renew plan shop; renew retry shop
 ";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {

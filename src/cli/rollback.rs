@@ -1,7 +1,7 @@
 //! `renew rollback`: puts a hold on an earlier release, then syncs the service to that release.
 
 use super::audit;
-use super::command::{Args, Command, Flag, Usage};
+use super::command::{Args, Command, Flag, Operands, Usage};
 use super::load::{self, UsableConfig};
 use super::output;
 use super::signals::Signals;
@@ -19,11 +19,16 @@ pub(super) const COMMAND: Command = Command {
     summary: "go back to an earlier release, and stay there",
     help: HELP,
     options: &[TO],
-    takes_service: true,
+    operands: Operands::Service,
     run,
 };
 
-const TO: Flag = Flag { name: "--to", value: Some("the number of a release") };
+const TO: Flag = Flag::with_value(
+    "--to",
+    "ID",
+    "the number of a release",
+    "this release, as `renew history` lists it; by default the one before the running version",
+);
 
 const HELP: &str = "Usage: renew [--config PATH] rollback NAME [--to ID]
 
@@ -31,8 +36,7 @@ Rolls service NAME back to an earlier good release: same images, environment,
 mounts and mounted files. renew keeps that release running, whatever is pushed,
 until `renew retry NAME`. Data in volumes is not touched.
 
-Options:
-  --to ID  this release; by default the one before the running version
+{options}
 
 `keep_releases` in renew.json sets how many releases are kept.
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::clients::clients;
-use super::command::Command;
+use super::command::{Command, Operands};
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 use super::{load, logging, output};
@@ -20,10 +20,10 @@ use crate::sys::zone;
 /// The `run` command.
 pub(super) const COMMAND: Command = Command {
     name: "run",
-    summary: "the daemon: sync each service by its schedule (the default)",
+    summary: "the daemon: sync each service by its schedule",
     help: HELP,
     options: &[],
-    takes_service: false,
+    operands: Operands::None,
     run: |file, _| Ok(run(file)),
 };
 
@@ -31,7 +31,8 @@ const HELP: &str = "Usage: renew [--config PATH] [run]
 
 The daemon: brings each service in step with the repository on its `schedule`,
 several at once (`workers`), until it is stopped. It logs to standard error; a
-run that finds nothing to do logs nothing.
+run that finds nothing to do logs nothing. `run` may be left out, except on a
+terminal, where `renew` alone prints help.
 
 renew.json is reloaded when it changes, also when a fetch brings a new version.
 If the file does not load, the daemon logs the errors and keeps using the last

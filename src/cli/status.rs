@@ -6,7 +6,7 @@ mod text;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use super::command::{Args, Command, Flag, JSON, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::load;
 use super::output::{self, EXIT_SETUP, EXIT_USAGE, exit_after};
 use super::signals::Signals;
@@ -21,11 +21,11 @@ pub(super) const COMMAND: Command = Command {
     summary: "show the state of each service, and what needs a human",
     help: HELP,
     options: &[JSON, WATCH],
-    takes_service: false,
+    operands: Operands::None,
     run,
 };
 
-const WATCH: Flag = Flag { name: "--watch", value: None };
+const WATCH: Flag = Flag::switch("--watch", "refresh every 2 seconds, on a terminal, until Ctrl-C");
 
 const HELP: &str = "Usage: renew [--config PATH] status [--json | --watch]
 
@@ -34,9 +34,7 @@ and images of the running version, its last change, last failure and next run.
 Then it lists the problems that need a human, each with its remedy. It asks the
 daemon, if one is running, but neither docker nor git nor the network.
 
-Options:
-  --json   print one JSON document
-  --watch  refresh every 2 seconds, on a terminal, until Ctrl-C
+{options}
 
 States: the result of the last run (ok, failed, refused, deferred, ...),
 `paused`, or `never run`.

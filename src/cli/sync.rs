@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, SERVICE};
+use super::command::{Args, Command, Flag, JSON, Operands, SERVICE};
 use super::load::{self, UsableConfig, problems_of};
 use super::output::{EXIT_SETUP, exit_after, print_json};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
@@ -26,22 +26,20 @@ pub(super) const COMMAND: Command = Command {
     summary: "bring the stacks in step with the repository, once",
     help: HELP,
     options: &[SERVICE, DRY_RUN, JSON],
-    takes_service: false,
+    operands: Operands::Services,
     run: |file, args| Ok(run(file, &SyncArgs::from(args), &Signals::listen())),
 };
 
-const DRY_RUN: Flag = Flag { name: "--dry-run", value: None };
+const DRY_RUN: Flag =
+    Flag::switch("--dry-run", "show what would be done, change nothing (as `renew plan`)");
 
-const HELP: &str = "Usage: renew [--config PATH] sync [--service NAME]... [--dry-run] [--json]
+const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--json]
 
 Brings the stacks in step with the repository, once: fetches, compares what
 runs with what git declares, and changes only what differs. All other
 containers are left alone. Run it from cron or a systemd timer.
 
-Options:
-  --service NAME  only this service of renew.json; may be repeated
-  --dry-run       show what would be done, change nothing (as `renew plan`)
-  --json          print one JSON document
+{options}
 
 Without a terminal it prints nothing when there was nothing to do.
 
@@ -57,7 +55,7 @@ Exit codes:
 
 Examples:
   renew sync
-  renew sync --service shop --json
+  renew sync shop --json
   */3 * * * * root renew --config /etc/renew/renew.json sync
 ";
 
@@ -86,7 +84,7 @@ pub struct SyncArgs {
 impl From<&Args> for SyncArgs {
     fn from(args: &Args) -> SyncArgs {
         SyncArgs {
-            services: args.values(SERVICE),
+            services: args.services(),
             dry_run: args.has(DRY_RUN),
             json: args.has(JSON),
             ..SyncArgs::default()

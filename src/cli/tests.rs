@@ -72,7 +72,7 @@ fn without_a_word_it_is_the_daemon() {
 #[test]
 fn plan_is_a_dry_run_of_sync() {
     assert_eq!(
-        plan::sync_args(&args("plan", "plan --service a --service b")),
+        plan::sync_args(&args("plan", "plan a b")),
         SyncArgs::from(&args("sync", "sync --dry-run --service a --service b"))
     );
 }
@@ -82,10 +82,7 @@ fn wrong_lines_are_told_apart() {
     for (text, expected) in [
         ("snyc", "there is no command `snyc`; did you mean `sync`?"),
         ("frobnicate", "there is no command `frobnicate`"),
-        (
-            "doctor",
-            "renew VERSION has no `doctor` yet; it has run, sync, plan, status, why, history, pause, resume, rollback, retry, accept and validate",
-        ),
+        ("completions ksh", "completions needs one shell: bash, zsh or fish"),
         ("why", "why needs the name of a service"),
         ("status --json --watch", "status takes --json or --watch"),
         ("pause", "pause needs the name of a service, or --all"),
@@ -110,7 +107,7 @@ fn wrong_lines_are_told_apart() {
         ("rollback a --to x", "--to needs the number of a release, not x"),
         ("accept a b", "`accept` takes no b"),
         ("accept a --json", "`accept` takes no --json"),
-        ("sync extra", "`sync` takes no extra"),
+        ("run extra", "`run` takes no extra"),
         ("--json", "--json goes after the command: `renew COMMAND --json`"),
         ("--confg a", "there is no option --confg; did you mean `--config`?"),
         ("--colour", "there is no option --colour"),
@@ -118,8 +115,7 @@ fn wrong_lines_are_told_apart() {
         ("help --json", "`help` takes no --json"),
         ("hlep", "there is no command `hlep`; did you mean `help`?"),
     ] {
-        let expected = expected.replace("VERSION", env!("CARGO_PKG_VERSION"));
-        assert_eq!(run(text), Err(expected), "{text}");
+        assert_eq!(run(text), Err(expected.to_owned()), "{text}");
     }
 }
 
@@ -137,20 +133,17 @@ fn help_is_had_in_every_way() {
 #[test]
 fn every_help_fits_eighty_columns() {
     let overview = help::overview(COMMANDS);
-    for text in COMMANDS.iter().map(|command| command.help).chain([overview.as_str()]) {
+    for text in COMMANDS.iter().map(help::of_command).chain([overview]) {
         for line in text.lines() {
             assert!(line.chars().count() <= 80, "{line}");
         }
     }
 }
 
-/// The man page and the completions are generated from the help.
 #[test]
-fn every_help_lists_exactly_the_options_of_its_command() {
+fn every_help_has_a_paragraph_for_the_options_of_its_command() {
     for command in COMMANDS {
-        let rows = command.help.lines().filter(|line| line.starts_with("  --"));
-        let listed: Vec<&str> = rows.filter_map(|row| row.split_whitespace().next()).collect();
-        let taken: Vec<&str> = command.options.iter().map(|flag| flag.name).collect();
-        assert_eq!(listed, taken, "{}", command.name);
+        let marked = command.help.trim_end().split("\n\n").any(|block| block == help::OPTIONS_MARK);
+        assert_eq!(marked, !command.options.is_empty(), "{}", command.name);
     }
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
-use super::command::{Args, Command, Flag, JSON};
+use super::command::{Args, Command, Flag, JSON, Operands};
 use super::load::NO_CONFIG;
 use super::output::{EXIT_SETUP, exit_after};
 use super::table::{Table, WIDTH, wrap};
@@ -25,11 +25,11 @@ pub(super) const COMMAND: Command = Command {
     summary: "check renew.json, offline",
     help: HELP,
     options: &[JSON, SCHEMA],
-    takes_service: false,
+    operands: Operands::None,
     run: |file, args| Ok(run_on_stdio(file, args)),
 };
 
-const SCHEMA: Flag = Flag { name: "--schema", value: None };
+const SCHEMA: Flag = Flag::switch("--schema", "print the JSON Schema of renew.json");
 
 const HELP: &str = "Usage: renew [--config PATH] validate [--json] [--schema]
 
@@ -37,9 +37,7 @@ Checks renew.json offline: no git, no docker, no network. Shows how compose
 files group into stacks, each service's schedule and its next five times,
 and every warning and error with file, line and column.
 
-Options:
-  --json    print one JSON document
-  --schema  print the JSON Schema of renew.json
+{options}
 
 Exit codes: 0, or 1 if there is an error.
 ";

@@ -4,7 +4,7 @@
 use chrono::{DateTime, Utc};
 
 use super::clients::clients;
-use super::command::{Args, Command, Usage};
+use super::command::{Args, Command, Operands, Usage};
 use super::history::images;
 use super::last_output;
 use super::load::{self, UsableConfig};
@@ -28,7 +28,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "explain the last change of a service",
     help: HELP,
     options: &[],
-    takes_service: true,
+    operands: Operands::Service,
     run,
 };
 
