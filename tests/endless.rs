@@ -94,6 +94,7 @@ fn a_hundred_thousand_ticks_leave_nothing_behind() {
             Ok(load())
         },
         keep: &|_, _| {},
+        listen_to_engine: |_, _| Ok(()),
         work,
         clock,
         inbox,

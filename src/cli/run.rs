@@ -14,6 +14,7 @@ use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, PassRequest, ProcessCache, Synced};
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::stop::Stop;
 use crate::sys::temp::sweep_shared;
 use crate::sys::zone;
 
@@ -90,6 +91,10 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
         load: &|| reload(file),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
         work: Arc::new(move |job: &RunJob| work(job, &clock, &cache)),
+        listen_to_engine: |config, listener| {
+            let clock = SystemClock::default();
+            reconcile::listen_to_engine(&clients(&clock, config, Stop::default()), listener)
+        },
         clock: Arc::new(clock),
         inbox,
     };

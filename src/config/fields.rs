@@ -96,6 +96,8 @@ static TABLE: &[ConfigField] = &[
         "everything renew remembers; private to its user"),
     field("run_on_start", FieldType::Bool, Is("false"), Acted,
         "run every service once when the daemon starts"),
+    field("heal_on_events", FieldType::Bool, Is("true"), Acted,
+        "the daemon listens to the engine's events and heals at once, not at the next tick"),
     field("log_format", FieldType::Choice(choice::LogFormat::WORDS), Is("text"), Acted,
         "`text`, or `json` with one object per line"),
     field("workers", FieldType::Count(1, 256), Described("4, at most the number of services"), Acted,

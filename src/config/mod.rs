@@ -68,6 +68,8 @@ pub struct Config {
     pub state_dir: PathBuf,
     /// True if every service is run once when the daemon starts.
     pub run_on_start: bool,
+    /// True if the engine's events wake runs.
+    pub heal_on_events: bool,
     /// The format of log lines.
     pub log_format: LogFormat,
     /// Services handled at the same time.
@@ -194,6 +196,7 @@ fn read_document(
     let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
     Some(Config {
+        heal_on_events: reader.flag_or_preset("heal_on_events"),
         run_on_start: reader.flag_or_preset("run_on_start"),
         log_format: reader.text("log_format", LogFormat::parse),
         workers: workers.unwrap_or_else(|| services.as_ref().map_or(1, Vec::len).clamp(1, 4)),

@@ -3,6 +3,7 @@
 
 mod config_watch;
 mod handlers;
+mod healing;
 mod log_lines;
 mod pool;
 mod reload;
@@ -40,6 +41,7 @@ use snapshot::{ActiveRun, SharedStatus, Snapshot};
 use supervisor::Supervisor;
 use systemd::{Systemd, count_services};
 
+pub use healing::ListenToEngine;
 pub use log_lines::log_events;
 pub use pool::{Ended, JobResult, JobRunner, RunJob};
 pub use reload::LoadConfig;
@@ -67,6 +69,8 @@ pub struct Setup<'a> {
     pub keep: &'a KeepConfig<'a>,
     /// Runs a service.
     pub work: Arc<JobRunner>,
+    /// Listens to the engine's events.
+    pub listen_to_engine: ListenToEngine,
     /// The source of time.
     pub clock: Arc<dyn Clock>,
     /// Both ends of the main thread's inbox.
@@ -114,6 +118,8 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     };
     daemon.begin()?;
     while !daemon.finished {
+        let Daemon { config, shared, sender, .. } = &daemon;
+        healing::ensure(&mut supervisor, config, setup.listen_to_engine, shared, sender);
         // The daemon holds a sender itself, so the only error is the timeout.
         if let Ok(message) = inbox.recv_timeout(daemon.idle_time()) {
             daemon.handle(message);
@@ -205,6 +211,7 @@ impl Daemon<'_> {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Ended(ended) => self.ended(ended),
+            Message::Fault(service) => self.on(Event::Fault(service)),
             Message::Reload => drop(self.reload()),
             Message::Stop => self.stop(),
             Message::Control(request) => self.handle_request(request),

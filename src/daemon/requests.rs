@@ -25,6 +25,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum Message {
     /// A run has ended.
     Ended(Ended),
+    /// A container of this service may need healing.
+    Fault(String),
     /// Stop; the second time, at once.
     Stop,
     /// Reload the configuration now.

@@ -78,6 +78,7 @@ impl Played {
                 rejected: false,
                 load: &load,
                 keep: &|_, _| {},
+                listen_to_engine: |_, _| Ok(()),
                 work,
                 clock,
                 inbox,

@@ -23,6 +23,11 @@ pub const CHANGE: Backoff =
 pub const HEAL: Backoff =
     Backoff { free: 1, first: TimeDelta::minutes(1), longest: TimeDelta::minutes(5) };
 
+/// For the runs that are woken because somebody stops or removes the same container again and
+/// again. A person is not held up, but a rival program gets no endless fight.
+pub const DISTURBANCE: Backoff =
+    Backoff { free: 30, first: TimeDelta::seconds(1), longest: TimeDelta::minutes(5) };
+
 /// For a registry that timed out. The limit is the daemon's usual interval between two lookups
 /// (`image_check_every`).
 pub const REGISTRY: Backoff =

@@ -2,6 +2,7 @@
 //! clock, so every decision can be replayed in a test.
 
 pub mod backoff;
+pub mod debounce;
 pub mod duration;
 pub mod gate;
 pub mod handover;

@@ -61,6 +61,8 @@ pub enum SchedulerEvent {
     Ended(String),
     /// A run of this service was requested.
     Wanted(String),
+    /// The engine reported a fault of a container of this service.
+    Fault(String),
     /// No run is to begin any more.
     Stop,
 }
@@ -70,6 +72,8 @@ pub enum SchedulerEvent {
 pub enum Trigger {
     /// Its schedule.
     Schedule,
+    /// An event of the engine.
+    Engine,
     /// The start of the daemon.
     Start,
     /// A request.
@@ -82,6 +86,7 @@ impl Trigger {
     pub fn name(self) -> &'static str {
         match self {
             Trigger::Schedule => "schedule",
+            Trigger::Engine => "engine",
             Trigger::Start => "start",
             Trigger::Wanted => "request",
         }
@@ -112,8 +117,8 @@ pub enum SchedulerAction {
 /// A run that is going on.
 #[derive(Debug, Clone, Default)]
 struct Running {
-    /// True if another run was requested meanwhile.
-    again: bool,
+    /// The trigger of the run that follows this one.
+    again: Option<Trigger>,
     /// Ticks that came meanwhile.
     skipped: u64,
 }
@@ -161,12 +166,12 @@ impl<Z: TimeZone> Scheduler<Z> {
                 self.workers = workers.max(1);
             }
             Event::Ended(service) => {
-                let again = self.running.remove(&service).is_some_and(|run| run.again);
-                if again {
-                    self.want(&service, Trigger::Wanted);
+                if let Some(trigger) = self.running.remove(&service).and_then(|run| run.again) {
+                    self.want(&service, trigger);
                 }
             }
             Event::Wanted(service) => self.want(&service, Trigger::Wanted),
+            Event::Fault(service) => self.want(&service, Trigger::Engine),
             Event::Stop => {
                 self.stopping = true;
                 self.queue.clear();
@@ -268,7 +273,7 @@ impl<Z: TimeZone> Scheduler<Z> {
             return;
         }
         if let Some(running) = self.running.get_mut(service) {
-            running.again = true;
+            running.again = running.again.max(Some(trigger));
         } else if let Some((_, before)) = self.queue.iter_mut().find(|(name, _)| name == service) {
             *before = trigger.max(*before);
         } else {

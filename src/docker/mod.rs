@@ -1,6 +1,7 @@
 //! The engine's socket, the compose plugin, registries and their credentials.
 
 pub mod compose;
+pub mod compose_process;
 pub mod context;
 pub mod credentials;
 pub mod digest;

@@ -3,6 +3,7 @@
 //! The modules from the top down. Each imports only from later lines (`tests/tidy/imports.rs`):
 //!
 //! - `operator`: the commands accept, retry and rollback.
+//! - `engine_events`: reports containers that may need healing.
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`: one run of one service, step by step.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
@@ -21,6 +22,7 @@
 mod apply;
 mod clients;
 mod context;
+mod engine_events;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod handover;
@@ -41,6 +43,7 @@ mod verify;
 
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress};
+pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub use operator::accept::{Accepted, accept};

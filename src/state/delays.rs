@@ -49,6 +49,19 @@ pub struct Delay {
     /// True if that failure was [`Trouble::Setup`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub setup: bool,
+    /// A change that ends the back-off early, and is cheap to look for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaits: Option<Awaited>,
+}
+
+/// The end of the cause for which a pull failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Awaited {
+    /// The registry answers with the digest of the image.
+    Registry,
+    /// At least this many bytes are free under docker's root.
+    FreeBytes(u64),
 }
 
 /// All back-offs of a service.
@@ -91,7 +104,16 @@ impl Delay {
         let known = known.filter(|known| known.has_target(target));
         let failures = known.map_or(0, |known| known.failures).saturating_add(1);
         let until = now.checked_add_signed(HEAL.after(failures)).unwrap_or(now);
-        Delay { project, name, target: target.to_owned(), failures, until, failure, setup }
+        Delay {
+            project,
+            name,
+            target: target.to_owned(),
+            failures,
+            until,
+            failure,
+            setup,
+            awaits: None,
+        }
     }
 
     /// Returns true if the targets are equal, or either is unknown.

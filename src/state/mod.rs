@@ -36,7 +36,7 @@ mod unchecked_images;
 
 pub use attempt::Attempt;
 pub use cache::Resolved;
-pub use delays::{Delay, DelayKey, Delays};
+pub use delays::{Awaited, Delay, DelayKey, Delays};
 pub use dir::StateDir;
 pub use history::History;
 pub use images::Images;

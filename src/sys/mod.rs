@@ -21,6 +21,7 @@ pub mod open_watch;
 pub mod path;
 pub mod pipes;
 pub mod ports;
+pub mod processes;
 pub mod sha256;
 pub mod signal;
 pub mod stop;

@@ -126,7 +126,7 @@ fn images_of_the_hub_come_from_the_engines_mirrors() {
 }
 
 #[test]
-fn a_registry_that_says_nothing_costs_one_wait_and_is_told() {
+fn a_registry_that_says_nothing_is_reported_and_probed_until_it_is_back() {
     let Some(sandbox) = Sandbox::open() else { return };
     let front = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
     sandbox.publish("web:1");
@@ -142,8 +142,7 @@ fn a_registry_that_says_nothing_costs_one_wait_and_is_told() {
     sandbox.renew(["sync"]).expect(0);
     // Three seconds for the registry; the rest is for a slow machine.
     assert!(began.elapsed() < Duration::from_secs(12), "{:?}", began.elapsed());
-    let called = front.unanswered();
-    assert!(called > 0, "it was asked");
+    assert!(front.unanswered() > 0, "it was asked");
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new(), "once may be chance");
     sandbox.renew(["sync"]).expect(0);
     let told = needs_human(&sandbox);
@@ -153,13 +152,14 @@ fn a_registry_that_says_nothing_costs_one_wait_and_is_told() {
     sandbox.writes_nothing(|| {
         (0..2).for_each(|_| drop(sandbox.renew(["sync"]).expect(0)));
     });
-    assert_eq!(front.unanswered(), called, "it is left alone, also by other processes");
     assert_eq!(needs_human(&sandbox), told, "since the first time");
     sandbox.only_changed(&before, &[]);
 
     front.be_silent(false);
-    fs::remove_file(sandbox.state().join("silent-registries.json")).expect("a rest that is over");
+    let backoff = sandbox.state().join("silent-registries.json");
+    assert!(fs::exists(&backoff).expect("the state"));
     sandbox.plan_then_sync(0).did("web recreate image");
+    assert!(!backoff.exists(), "the first answer ends the back-off");
     sandbox.settled();
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
 }

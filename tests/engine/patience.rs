@@ -1,9 +1,12 @@
 //! What failed more than once is tried again less and less often, and says so meanwhile.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::{Value, json};
 
 use crate::quarantine::pulls;
-use crate::support::Sandbox;
+use crate::support::{Front, Sandbox, Turn};
 
 /// `web` runs as long as there is a flag on the host, and `mail` needs it; `db` is alone.
 fn stack(words: &str) -> String {
@@ -199,7 +202,6 @@ fn an_image_that_cannot_be_had_is_asked_for_less_and_less_often() {
         assert!(said.contains("pulling") && !said.contains("tried again"), "{said}");
     }
     sandbox.runs(&["db"]);
-    sandbox.publish("web:1");
     let since = sandbox.docker(["info", "-f", "{{.SystemTime}}"]);
     let run = sandbox.plan_then_sync(2);
     run.trouble().says("image_not_found", &["web:1"], "");
@@ -208,10 +210,42 @@ fn an_image_that_cannot_be_had_is_asked_for_less_and_less_often() {
     let mut state = sandbox.record();
     let delay = delay_of(&mut state, &sandbox.fill("IMAGES/web:1"));
     assert_eq!(delay["failures"], 2);
-    // Its time has come.
-    delay["until"] = "2026-01-01T00:00:00Z".into();
-    sandbox.store_record(&state);
+    sandbox.publish("web:1");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.runs(&["db", "web"]);
     sandbox.settled();
+}
+
+#[test]
+fn the_first_run_after_an_outage_of_the_registry_deploys() {
+    let Some(sandbox) = with_a_flag() else { return };
+    sandbox.commit(&[("compose.yaml", "services: {db: {image: IMAGES/db:1}}")], "A stack");
+    sandbox.registry_down();
+    for _ in 0..3 {
+        sandbox.renew(["sync"]).expect(2);
+    }
+    assert_eq!(sandbox.record()["delays"][0]["failures"], 2, "a look is no try");
+    sandbox.registry_up();
+    sandbox.plan_then_sync(0).did("db start missing");
+}
+
+#[test]
+fn a_registry_that_lists_an_image_and_does_not_deliver_it_keeps_its_back_off() {
+    let Some(sandbox) = with_a_flag() else { return };
+    let mended = Arc::new(AtomicBool::new(false));
+    let is_mended = Arc::clone(&mended);
+    let front = Front::tcp(&sandbox.registry_address(), move |line, _| {
+        if is_mended.load(Ordering::SeqCst) || !line.starts_with("GET /v2/") || line == "GET /v2/" {
+            return Turn::Pass;
+        }
+        Turn::Answer("HTTP/1.1 404 Not Found\r\nConnection: close\r\n\r\n".to_owned())
+    });
+    let stack = format!("services: {{db: {{image: '{}/SANDBOX/db:1'}}}}", front.address);
+    sandbox.commit(&[("compose.yaml", &stack)], "A stack");
+    for _ in 0..4 {
+        sandbox.renew(["sync"]).expect(2);
+    }
+    assert_eq!(sandbox.record()["delays"][0]["failures"], 2);
+    mended.store(true, Ordering::SeqCst);
+    sandbox.renew(["retry", "app"]).expect(0);
 }

@@ -28,6 +28,7 @@ mod data;
 mod departed;
 mod dependents;
 mod disk;
+mod engine_events;
 mod errors;
 mod fair;
 mod faults;

@@ -68,6 +68,7 @@ const TOOLS: &[&str] = &["harmless", "key_text", "nearest", "secrets", "steady"]
 /// The rooms of `reconcile` from the top down. A room imports only from later rows.
 const ROOMS: &[&[&str]] = &[
     &["operator"],
+    &["engine_events"],
     &["pass"],
     &["run"],
     &["handover", "takeover"],

@@ -96,8 +96,12 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`].
     pub fn watch_liveness(&self) -> Result<OpenConnection, EngineError> {
-        let filters = escape(r#"{"type":["daemon"]}"#);
-        let path = format!("/v{}/events?filters={filters}", self.version);
+        self.subscribe(r#"{"type":["daemon"]}"#)
+    }
+
+    /// Opens the stream of the events that match `filters`, a JSON object.
+    pub(super) fn subscribe(&self, filters: &str) -> Result<OpenConnection, EngineError> {
+        let path = format!("/v{}/events?filters={}", self.version, escape(filters));
         OpenConnection::open(&self.socket, &path, self.limits.read)
             .map_err(|cause| EngineError::from_http(&self.socket, HttpError::Io(cause)))
     }

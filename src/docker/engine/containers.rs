@@ -1,7 +1,7 @@
 //! Lists and inspects containers, and makes the changes that compose does not. Removing a container
 //! never removes its volumes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::client::Engine;
@@ -68,8 +68,11 @@ impl Engine {
         let filters = serde_json::json!({ "label": [label] }).to_string();
         let path = format!("/containers/json?all=1&filters={}", escape(&filters));
         let listed: Vec<wire::Listed> = self.read(&path)?;
-        let mut containers: Vec<Container> =
-            listed.into_iter().filter(is_of_a_service).map(Container::from).collect();
+        let mut containers: Vec<Container> = listed
+            .into_iter()
+            .filter(|one| is_of_a_service(&one.labels))
+            .map(Container::from)
+            .collect();
         containers.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         self.with_ports(containers)
     }
@@ -156,7 +159,7 @@ fn sort_key(container: &Container) -> impl Ord {
     (&container.project, &container.compose_service, container.number, &container.name)
 }
 
-fn is_of_a_service(listed: &wire::Listed) -> bool {
-    let one_off = listed.labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"));
-    !one_off && !listed.labels.contains_key(HOOK)
+pub(super) fn is_of_a_service(labels: &BTreeMap<String, String>) -> bool {
+    let one_off = labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"));
+    !one_off && !labels.contains_key(HOOK)
 }

@@ -11,7 +11,7 @@ use super::wire;
 use crate::sys::http::escape;
 
 /// The label with the name of a compose service.
-const SERVICE: &str = "com.docker.compose.service";
+pub(super) const SERVICE: &str = "com.docker.compose.service";
 
 /// An exit or a start of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,6 +11,7 @@ pub(crate) mod fuzz;
 mod logs;
 mod pull;
 mod resources;
+mod subscription;
 mod types;
 mod wire;
 
@@ -19,6 +20,7 @@ pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub use logs::{LogTail, log_tail};
 pub use pull::{PullError, PullFailure, PullProgress, pull_image};
+pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
     AddressPool, Container, ContainerId, ContainerMount, Environment, HealthStatus, Healthcheck,
     Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected, Platform,

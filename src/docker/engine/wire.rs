@@ -58,7 +58,11 @@ wire!(Event {
     time_nano: i64,
 });
 
-wire!(Actor { attributes: BTreeMap<String, String> });
+wire!(Actor {
+    #[serde(rename = "ID")]
+    id: String,
+    attributes: BTreeMap<String, String>,
+});
 
 wire!(Listed {
     id: String,

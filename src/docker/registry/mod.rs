@@ -33,6 +33,8 @@ use route::Routes;
 pub const CERTS_DIR: &str = "/etc/docker/certs.d";
 /// Some registries (registry.k8s.io) redirect once; none is known to redirect twice.
 const REDIRECTS_MAX: usize = 3;
+/// The time limit of a probe: enough for one TLS handshake across the world.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A short-lived client for registries. It caches routes and tokens without expiry, and replaces a
 /// token only when it is refused.
@@ -65,6 +67,8 @@ enum SkipReason {
     RateLimited(Option<Duration>),
     /// It was unreachable, and each further request would wait as long.
     Silent(String),
+    /// It timed out earlier, and has not answered a probe since.
+    Unprobed(String),
 }
 
 impl RegistryClient {
@@ -92,6 +96,11 @@ impl RegistryClient {
     /// Skips a registry that timed out earlier. Requests to it fail with `why`.
     pub fn skip_silent(&self, registry: &str, why: &str) {
         locked(&self.skipped).insert(registry.to_owned(), SkipReason::Silent(why.to_owned()));
+    }
+
+    /// Like [`RegistryClient::skip_silent`], unless the registry answers one short probe.
+    pub fn probe_first(&self, registry: &str, why: &str) {
+        locked(&self.skipped).insert(registry.to_owned(), SkipReason::Unprobed(why.to_owned()));
     }
 
     /// Skips a registry or mirror that asked another client to wait for `wanted`.
@@ -189,16 +198,21 @@ impl RegistryClient {
         let registry = endpoint.name.clone();
         // Locked during the request, so that other threads wait for its result.
         let mut skipped = locked(&self.skipped);
-        match skipped.get(&registry).cloned() {
+        let answer = match skipped.get(&registry).cloned() {
             Some(SkipReason::RateLimited(retry_after)) => {
                 return Err(RegistryError::RateLimited { registry, retry_after });
             }
             Some(SkipReason::Silent(why)) => {
                 return Err(RegistryError::Unreachable { registry, why, silent: false });
             }
-            None => {}
-        }
-        let answer = self.ask_for_manifest(method, name, endpoint);
+            Some(SkipReason::Unprobed(why)) if !self.answers_probe(name, endpoint) => {
+                Err(RegistryError::Unreachable { registry: registry.clone(), why, silent: true })
+            }
+            Some(SkipReason::Unprobed(_)) | None => {
+                skipped.remove(&registry);
+                self.ask_for_manifest(method, name, endpoint)
+            }
+        };
         let mut contact =
             RegistryContact { registry: registry.clone(), silent: None, retry_after: None };
         match &answer {
@@ -216,6 +230,12 @@ impl RegistryClient {
         answer
     }
 
+    /// Returns true if an endpoint gives any answer at all to a request without credentials.
+    fn answers_probe(&self, name: &Named, endpoint: &Endpoint) -> bool {
+        let probe = Request::new(Method::Head, manifest_path(name, endpoint), PROBE_TIMEOUT);
+        endpoint.send(&self.routes, &endpoint.site, &probe).is_ok()
+    }
+
     /// Requests a manifest, and authenticates if the registry answers 401.
     fn ask_for_manifest(
         &self,
@@ -223,8 +243,7 @@ impl RegistryClient {
         name: &Named,
         endpoint: &Endpoint,
     ) -> Result<Response, RegistryError> {
-        let path =
-            format!("{}/v2/{}/manifests/{}", endpoint.prefix, name.repository(), name.target());
+        let path = manifest_path(name, endpoint);
         let key = (endpoint.name.clone(), name.repository().to_owned());
         let known = locked(&self.tokens).get(&key).cloned();
         let first = self.ask(method, endpoint, &path, known.as_ref())?;
@@ -275,6 +294,10 @@ impl RegistryClient {
         }
         Ok(answer)
     }
+}
+
+fn manifest_path(name: &Named, endpoint: &Endpoint) -> String {
+    format!("{}/v2/{}/manifests/{}", endpoint.prefix, name.repository(), name.target())
 }
 
 #[cfg(test)]

@@ -15,6 +15,9 @@ use crate::sys::mutex::locked;
 /// The age at which a digest is dropped, because no stack seems to use its tag any more.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
+/// The time for which one timeout of a registry also answers for the other runs of a round.
+const TIMEOUT_SHARED_FOR: Duration = Duration::from_secs(2);
+
 /// The longest `Retry-After` that is honoured.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
@@ -25,6 +28,8 @@ pub struct ProcessCache {
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
     answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,
+    /// The monotonic time at which each registry last timed out.
+    timeouts: Mutex<BTreeMap<String, Duration>>,
 }
 
 #[derive(Debug)]
@@ -97,6 +102,16 @@ impl ProcessCache {
     /// Gives access to the list of registries that timed out.
     pub fn with_silences<T>(&self, access: impl FnOnce(&mut Silences) -> T) -> T {
         access(&mut locked(&self.silences))
+    }
+
+    /// Records that a registry timed out at the monotonic time `now`.
+    pub fn note_timeout(&self, registry: &str, now: Duration) {
+        locked(&self.timeouts).insert(registry.to_owned(), now);
+    }
+
+    /// Returns true if a registry timed out a moment before `now`.
+    pub fn has_just_timed_out(&self, registry: &str, now: Duration) -> bool {
+        locked(&self.timeouts).get(registry).is_some_and(|at| now < *at + TIMEOUT_SHARED_FOR)
     }
 
     /// Records that a registry or mirror asked for a delay from the monotonic time `now`

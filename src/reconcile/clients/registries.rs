@@ -67,11 +67,24 @@ impl Clients<'_> {
     /// Asks a registry and its mirrors, and shares the answer.
     fn ask_for_digest(&self, image: &Named, here: Option<&str>) -> Result<Digest, RegistryError> {
         let now = self.clock.monotonic();
-        let answer = self.registry().digest(image);
-        self.record_contacts(now);
+        let answer = self.request_digest(image);
         if let (Some((shared, _)), Ok(digest)) = (&self.shared, &answer) {
             shared.store_digest(image.to_string(), here, now, digest.clone());
         }
+        answer
+    }
+
+    /// Returns true if the registry answers for an image now. Does not count as a pull on docker.io.
+    #[must_use]
+    pub fn registry_lists(&self, image: &str) -> bool {
+        let Ok(Reference::Named(named)) = Reference::parse(image) else { return false };
+        self.pull_auth(&named).is_ok() && self.request_digest(&named).is_ok()
+    }
+
+    fn request_digest(&self, image: &Named) -> Result<Digest, RegistryError> {
+        let asked = self.clock.monotonic();
+        let answer = self.registry().digest(image);
+        self.record_contacts(asked);
         answer
     }
 
@@ -106,8 +119,15 @@ impl Clients<'_> {
         let now = self.clock.now();
         for contact in self.registry().take_contacts() {
             self.with_silences(|all| {
-                all.record_request(&contact.registry, contact.silent.as_deref(), now)
+                // A probe during the back-off is no try, so it can only end it.
+                let was_probe = all.resting(now).any(|known| known.registry == contact.registry);
+                if !was_probe || contact.silent.is_none() {
+                    all.record_request(&contact.registry, contact.silent.as_deref(), now);
+                }
             });
+            if let (Some((shared, _)), Some(_)) = (&self.shared, &contact.silent) {
+                shared.note_timeout(&contact.registry, self.clock.monotonic());
+            }
             if let (Some((shared, _)), Some(wanted)) = (&self.shared, contact.retry_after) {
                 shared.note_rate_limit(&contact.registry, asked, wanted);
             }
@@ -123,10 +143,7 @@ impl Clients<'_> {
         if let Err(problem) = self.pull_auth(named) {
             return Some(problem);
         }
-        let asked = self.clock.monotonic();
-        let answer = self.registry().digest(named);
-        self.record_contacts(asked);
-        let failure = match answer {
+        let failure = match self.request_digest(named) {
             Err(RegistryError::NotFound(_)) => PullFailure::NotFound("404".to_owned()),
             Err(RegistryError::Denied { why, certain: true, .. }) => PullFailure::Denied(why),
             Ok(_) | Err(_) => return None,
@@ -200,11 +217,23 @@ impl Clients<'_> {
             let now = self.clock.now();
             self.with_silences(|all| {
                 for silent in all.resting(now) {
-                    client.skip_silent(&silent.registry, &silent.why);
+                    if self.may_probe(&silent.registry) {
+                        client.probe_first(&silent.registry, &silent.why);
+                    } else {
+                        client.skip_silent(&silent.registry, &silent.why);
+                    }
                 }
             });
         }
         client
+    }
+
+    /// Returns true unless a container waits to be healed, or another run has just waited for this
+    /// registry in vain.
+    fn may_probe(&self, registry: &str) -> bool {
+        let Some((shared, _)) = &self.shared else { return true };
+        self.trigger != Trigger::Engine.name()
+            && !shared.has_just_timed_out(registry, self.clock.monotonic())
     }
 
     fn keychain(&self) -> Keychain {

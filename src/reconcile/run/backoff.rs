@@ -8,13 +8,18 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::key_text::KeyText;
-use crate::problem::{Owner, Problem, Retry, Trouble};
+use crate::problem::{Cause, Owner, Problem, Retry, Trouble};
+use crate::reconcile::clients::Clients;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::verify::Verdict;
-use crate::state::{Delay, DelayKey, Delays, Record};
+use crate::state::{Awaited, Delay, DelayKey, Delays, Record};
+use crate::sys::fs::free_bytes;
 use crate::sys::sha256::sha256;
+
+/// The least gain of free space after which a pull that filled the disk is tried again at once.
+const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
 
 /// The images that a run does not pull because they failed before.
 pub(super) struct SkippedImages {
@@ -36,6 +41,7 @@ pub(super) fn skipped_images(
         if let Some(image) = &action.image.declared
             && let Some(delay) = record.delays.find(DelayKey::Image(image))
             && let Some(problem) = delay.problem(&remote_digest(image, observation), scope.now())
+            && !delay.awaits.is_some_and(|awaited| has_come(scope.cx.clients, image, awaited))
         {
             in_backoff.insert(image.clone(), problem);
         }
@@ -104,7 +110,9 @@ pub(super) fn after_run(
             delays.extend(before.cloned());
         } else {
             let digest = remote_digest(image, &plan.observation);
-            delays.push(Delay::after(before, DelayKey::Image(image), &digest, problem, now));
+            let mut delay = Delay::after(before, DelayKey::Image(image), &digest, problem, now);
+            delay.awaits = awaited(scope.cx.clients, image, problem);
+            delays.push(delay);
         }
     }
     for action in plan.actions.iter().filter(|action| counts_as_try(action, &plan.observation)) {
@@ -125,6 +133,28 @@ pub(super) fn after_run(
         }
     }
     Delays(delays)
+}
+
+/// Finds a cheap sign that the cause of a failed pull is gone. A registry that lists the image and
+/// yet does not deliver it gives none: only another pull can tell.
+fn awaited(clients: &Clients<'_>, image: &str, problem: &Problem) -> Option<Awaited> {
+    if problem.cause == Cause::DiskFull {
+        // A tenth more, so that the usual coming and going of files does not count.
+        let free = free_under_docker(clients)?;
+        return Some(Awaited::FreeBytes(free.saturating_add((free / 10).max(FREED_BYTES_MIN))));
+    }
+    (!clients.registry_lists(image)).then_some(Awaited::Registry)
+}
+
+fn has_come(clients: &Clients<'_>, image: &str, awaited: Awaited) -> bool {
+    match awaited {
+        Awaited::Registry => clients.registry_lists(image),
+        Awaited::FreeBytes(bytes) => free_under_docker(clients).is_some_and(|free| free >= bytes),
+    }
+}
+
+fn free_under_docker(clients: &Clients<'_>) -> Option<u64> {
+    free_bytes(clients.info()?.root_dir.as_ref()).ok()
 }
 
 /// Removes from `before` the images that their registry `now` refuses for another cause, and

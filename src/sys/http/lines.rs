@@ -8,7 +8,7 @@ use super::error::{HttpError, error_from};
 use super::message::Head;
 
 /// No line of an engine's stream comes near this; a longer one is an error.
-const LINE_BYTES_MAX: u64 = 1024 * 1024;
+pub(super) const LINE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The head of an answer and the lines of its body.
 pub struct LineStream {

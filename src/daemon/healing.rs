@@ -1,0 +1,60 @@
+//! The component that wakes the run of a service when the engine reports a fault of one of its
+//! containers. The schedule heals whatever it misses.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::mpsc::SyncSender;
+
+use super::requests::Message;
+use super::snapshot::SharedStatus;
+use super::supervisor::Supervisor;
+use crate::config::Config;
+use crate::decide::plan::ServiceKey;
+use crate::problem::Problem;
+use crate::reconcile::FaultListener;
+use crate::state::StateDir;
+
+/// Listens to the engine that a configuration names, until the listener ends it.
+pub type ListenToEngine = fn(&Config, &FaultListener<'_>) -> Result<(), Problem>;
+
+/// Starts, restarts or stops the component, as the configuration says.
+pub fn ensure(
+    supervisor: &mut Supervisor,
+    config: &Arc<Config>,
+    listen: ListenToEngine,
+    shared: &Arc<SharedStatus>,
+    inbox: &SyncSender<Message>,
+) {
+    let setting = config.heal_on_events.then(|| format!("{:?}", config.docker));
+    supervisor.ensure("engine_events", setting, || {
+        let (config, shared, inbox) = (Arc::clone(config), Arc::clone(shared), inbox.clone());
+        Box::new(move |ending, ready| {
+            // The main thread must not wait for an engine that hangs.
+            ready();
+            let wake = |faulty: &BTreeSet<ServiceKey>| {
+                for service in owners(&shared.read().config, faulty) {
+                    // The inbox is closed once the daemon has stopped.
+                    let _ = inbox.send(Message::Fault(service));
+                }
+            };
+            listen(&config, &FaultListener { ending, wake: &wake })
+        })
+    });
+}
+
+/// The services whose record has one of these compose services.
+fn owners(config: &Config, faulty: &BTreeSet<ServiceKey>) -> Vec<String> {
+    let state = StateDir::at(&config.state_dir);
+    let mut owners = Vec::new();
+    for service in config.here() {
+        let Ok(record) = state.record(service.name.as_str()) else { continue };
+        let is_recorded = |ServiceKey { project, service }: &ServiceKey| {
+            record.projects.get(project).is_some_and(|known| known.services.contains_key(service))
+                || record.attempts.get(project).is_some_and(|begun| begun.contains_key(service))
+        };
+        if faulty.iter().any(is_recorded) {
+            owners.push(service.name.to_string());
+        }
+    }
+    owners
+}

@@ -1,0 +1,78 @@
+//! Listens to the engine and reports compose services that may need healing. It changes nothing:
+//! an event is only a hint, and the run that it wakes decides as every run does.
+
+use std::collections::BTreeSet;
+use std::os::fd::AsFd;
+
+use crate::decide::debounce::Debounce;
+use crate::decide::plan::ServiceKey;
+use crate::docker::compose_process::ComposeProcess;
+use crate::docker::engine::{EngineSubscription, LiveEvent, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::sys::stoppable_wait::{StoppableWait, Woken};
+
+/// The receiver of the hints.
+pub struct FaultListener<'a> {
+    /// Ends the listening.
+    pub ending: &'a StoppableWait,
+    /// Called with the compose services that may need healing.
+    pub wake: &'a dyn Fn(&BTreeSet<ServiceKey>),
+}
+
+/// Listens until the listener ends it. Sleeps while nothing happens.
+///
+/// # Errors
+/// Fails if the engine cannot be reached, or its stream breaks.
+pub fn listen_to_engine(
+    clients: &Clients<'_>,
+    listener: &FaultListener<'_>,
+) -> Result<(), Problem> {
+    let mut subscription = EngineSubscription::open(clients.engine()?)?;
+    let (mut debounce, clock) = (Debounce::default(), clients.clock);
+    loop {
+        let limit = debounce.next_due().map(|due| due.saturating_sub(clock.monotonic()));
+        let woken = listener.ending.wait(Some(subscription.as_fd()), limit).map_err(|cause| {
+            let message = format!("cannot wait for the engine's events: {cause}");
+            Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
+        })?;
+        if woken == Woken::End {
+            return Ok(());
+        }
+        for event in subscription.take()? {
+            debounce.note(event.replica.clone(), event.change, event, clock.monotonic());
+        }
+        if debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
+            let faulty = confirm(clients, &mut debounce)?;
+            if !faulty.is_empty() {
+                (listener.wake)(&faulty);
+            }
+        }
+    }
+}
+
+/// Returns the due faults that neither docker nor a compose command is dealing with.
+fn confirm(
+    clients: &Clients<'_>,
+    debounce: &mut Debounce<LiveEvent>,
+) -> Result<BTreeSet<ServiceKey>, Problem> {
+    // An engine that stops its containers because it is shutting down accepts no new connection.
+    let engine = clients.connect_engine()?;
+    let (commands, now) = (ComposeProcess::all(), clients.clock.monotonic());
+    let mut faulty = BTreeSet::new();
+    for fault in debounce.take_due(now) {
+        let (key, event) = (&fault.replica.key, &fault.details);
+        if commands.iter().any(|command| command.concerns(&key.project, &event.dir)) {
+            debounce.put_off(fault, now);
+            continue;
+        }
+        let state = engine.inspect(&event.id).ok().flatten().map(|container| container.state);
+        if matches!(state, Some(State::Restarting | State::Removing)) {
+            debounce.put_off(fault, now);
+        } else {
+            faulty.insert(key.clone());
+            debounce.count_wakeup(fault, now);
+        }
+    }
+    Ok(faulty)
+}

@@ -1,0 +1,128 @@
+//! The daemon heals on the engine's events. Its schedule is yearly here, so no tick can help.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use serde_json::{Value, json};
+
+use crate::support::{Front, Running, Sandbox, Turn, wait_for};
+use crate::{slow_running, three_running};
+
+/// A daemon whose connections to the engine pass through a front.
+struct Listening {
+    daemon: Running,
+    front: Front,
+}
+
+impl Listening {
+    /// Starts the daemon with more `defaults`. Its first `broken` subscriptions break at once.
+    fn start(sandbox: &Sandbox, mut defaults: Value, broken: usize) -> Listening {
+        let (socket, count) = (sandbox.root().join("front.sock"), AtomicUsize::new(0));
+        let front = Front::unix(&socket, Path::new(&sandbox.engine_socket()), move |line, _| {
+            if is_subscription(line) && count.fetch_add(1, Ordering::SeqCst) < broken {
+                return Turn::Answer("HTTP/1.0 200 OK\r\n\r\n{\"Action\":".to_owned());
+            }
+            Turn::Pass
+        });
+        defaults["verify"] = json!({ "soak": "0s", "probation": "0s" });
+        let config = json!({
+            "repo": { "dir": "SANDBOX" }, "state_dir": "state", "defaults": defaults,
+            "docker": { "host": format!("unix://{}", socket.display()) }, "heal_on_events": true,
+            "services": [{ "name": "app", "compose_files": ["compose.yaml"], "schedule": "@yearly" }],
+        });
+        sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
+        sandbox.renew(["sync"]).expect(0);
+        let daemon =
+            Running::start(sandbox.renew_command(&["run"], &[("RUST_LOG", "renew=debug")]));
+        let listening = Listening { daemon, front };
+        wait_for("the subscription", 120, || (listening.subscriptions() > broken).then_some(()));
+        listening
+    }
+
+    fn subscriptions(&self) -> usize {
+        self.front.asked().iter().filter(|line| is_subscription(line)).count()
+    }
+
+    /// Stops the daemon, and returns the number of runs that events woke, with the log.
+    fn finish(self) -> (usize, String) {
+        self.daemon.terminate();
+        let log = self.daemon.finish().expect(0).stderr;
+        (log.matches("begins (engine)").count(), log)
+    }
+}
+
+fn is_subscription(line: &str) -> bool {
+    line.contains("/events?") && line.contains("disconnect")
+}
+
+fn live(sandbox: &Sandbox) -> Value {
+    sandbox.renew(["status", "--json"]).json()["daemon"].take()
+}
+
+/// Causes a fault, and waits for the end of the run that it wakes.
+fn wakes_a_run<T>(sandbox: &Sandbox, fault: impl FnOnce() -> T) {
+    let before = live(sandbox)["services"][0]["last"]["run"].take();
+    fault();
+    wait_for("a run", 120, || {
+        (live(sandbox)["services"][0]["last"]["run"] != before).then_some(())
+    });
+}
+
+#[test]
+fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let stack = "services:\n  web:\n    image: IMAGES/web:1\n    \
+        healthcheck: {test: [CMD, /bin/sh, -c, '[ ! -e /sick ]'], interval: 1s, retries: 1}\n";
+    sandbox.commit(&[("compose.yaml", stack)], "A stack");
+    let listening = Listening::start(&sandbox, json!({ "recreate_on": ["unhealthy"] }), 1);
+    let network = format!("{}_default", sandbox.id);
+    for fault in [
+        &["rm", "-f", "ID"][..],
+        &["kill", "ID"],
+        &["network", "disconnect", &network, "ID"],
+        &["exec", "ID", "/bin/sh", "-c", ": >/sick"],
+    ] {
+        let id = &sandbox.ids()["web"][0];
+        wakes_a_run(&sandbox, || sandbox.docker(fault.iter().map(|arg| arg.replace("ID", id))));
+        let web = sandbox.the("web");
+        assert_eq!(web["State"]["Health"]["Status"], "healthy", "{fault:?}");
+        assert!(web["NetworkSettings"]["Networks"].get(&network).is_some(), "{fault:?}");
+    }
+    let (runs, log) = listening.finish();
+    assert_eq!(runs, 4, "renew's own work wakes no run:\n{log}");
+}
+
+#[test]
+fn compose_by_hand_is_not_disturbed_and_all_its_events_make_one_run() {
+    let Some(sandbox) = slow_running() else { return };
+    let listening = Listening::start(&sandbox, json!({}), 0);
+    sandbox.compose(["up", "-d", "--force-recreate"]);
+    // `db` is gone three seconds before `web`.
+    wakes_a_run(&sandbox, || sandbox.compose(["down"]));
+    sandbox.runs(&["db", "web"]);
+    let (runs, log) = listening.finish();
+    assert_eq!(runs, 1, "{log}");
+}
+
+#[test]
+fn heal_a_pause_and_the_switch_are_obeyed() {
+    let Some(sandbox) = three_running() else { return };
+    let per_service = json!({ "db": { "heal": "crashed" }, "cache": { "heal": "none" } });
+    let listening = Listening::start(&sandbox, json!({ "per_service": per_service }), 0);
+    let ids = sandbox.ids();
+    wakes_a_run(&sandbox, || sandbox.docker(["stop", &ids["db"][0]]));
+    wakes_a_run(&sandbox, || sandbox.docker(["kill", &ids["cache"][0]]));
+    sandbox.renew(["pause", "app"]).expect(0);
+    wakes_a_run(&sandbox, || sandbox.docker(["kill", &ids["web"][0]]));
+    for name in ["cache", "db", "web"] {
+        assert_eq!(sandbox.the(name)["State"]["Status"], "exited", "{name}");
+    }
+
+    let listens = || live(&sandbox)["components"].to_string().contains("engine_events");
+    assert!(listens());
+    let config = std::fs::read_to_string(sandbox.root().join("renew.json")).expect("the file");
+    sandbox.write("renew.json", &config.replace("events\":true", "events\":false"));
+    wait_for("the end of the component", 120, || (!listens()).then_some(()));
+    listening.finish();
+}
