@@ -9,6 +9,7 @@ use super::access::{self, CredentialFiles};
 use super::discovery::{find, owner_of};
 use super::handle::Git;
 use super::listing::Listing;
+use super::locks::LOCK_FILE;
 use super::moves::{Move, Moves};
 use super::open::open;
 use super::remote_url::check_url;
@@ -17,8 +18,10 @@ use super::unreachable::{self, no_such_branch};
 use super::{checkout, differences, position, redact, tree};
 use crate::problem::foreign::git::{GitMessage, lacks_branch};
 use crate::problem::{Cause, Problem};
-use crate::sys::exec::Exec;
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::exec::{Cancel, Exec};
 use crate::sys::files::Files;
+use crate::sys::lock::{Lock, LockError};
 use crate::sys::temp::TempDir;
 use crate::sys::trust;
 
@@ -31,6 +34,50 @@ pub struct CloneSource<'s> {
     pub remote: &'s str,
     /// The branch that is checked out; no other is fetched.
     pub branch: &'s str,
+}
+
+/// The exclusive right to clone into a folder. Dropping it leaves no file behind.
+#[derive(Debug)]
+pub struct CloneLock {
+    lock: Lock,
+    files: Files,
+    /// Keeps the folder of the lock file in place.
+    _staging: TempDir,
+}
+
+impl CloneLock {
+    /// Waits until no other run is cloning into `dir`, for at most `patience`.
+    ///
+    /// # Errors
+    /// Fails if `dir` is not to be trusted, the disk fails, or the wait ends without the lock.
+    pub fn take(
+        dir: &Path,
+        patience: Duration,
+        waits: (&dyn Clock, &Cancel),
+    ) -> Result<CloneLock, Problem> {
+        let exists = dir.exists();
+        let identity = if exists { owner_of(dir)?.0 } else { None };
+        check_tree_path(dir, identity)?;
+        let files = Files::of(identity);
+        let staging = staging_dir(dir, exists, files).map_err(|cause| cannot_make(dir, &cause))?;
+        match Lock::take(&staging.path().with_file_name("lock"), files, patience, waits) {
+            Ok(lock) => Ok(CloneLock { lock, files, _staging: staging }),
+            Err(LockError::Busy(_)) if waits.1.is_set() => Err(Problem::interrupted()),
+            Err(LockError::Busy(holder)) => Err(Problem::setup(
+                Cause::GitLock,
+                format!("{holder} is still cloning into {}", dir.display()),
+                "wait for the other renew to end",
+            )),
+            Err(LockError::Io(_, cause)) => Err(cannot_make(dir, &cause)),
+        }
+    }
+}
+
+impl Drop for CloneLock {
+    fn drop(&mut self) {
+        // A waiter opens the path anew. A file that stays behind does no harm.
+        let _ = self.files.remove(self.lock.path());
+    }
 }
 
 /// Clones into `dir`, which is missing or outside any git tree. The clone is made in a temporary
@@ -101,6 +148,10 @@ fn into_existing_folder(
         ));
     }
     let made = run_clone(git, source, validate)?;
+    // Other runs see the repository from the rename on, and must wait for its files.
+    let waits = (&SystemClock::default() as &dyn Clock, &Cancel::default());
+    let _lock = Lock::take(&made.join(".git").join(LOCK_FILE), git.files(), Duration::ZERO, waits)
+        .map_err(|error| cannot_make(dir, &io::Error::other(error.to_string())))?;
     rename_durably(git.files(), &made.join(".git"), &dir.join(".git"))
         .map_err(|cause| cannot_make(dir, &cause))?;
     let git = git.relocated(dir);

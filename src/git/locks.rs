@@ -11,6 +11,9 @@ use crate::sys::clock::Clock;
 use crate::sys::env::process_name;
 use crate::sys::files::Files;
 
+/// The file in the git directory that a renew locks while it works on the repository.
+pub const LOCK_FILE: &str = "renew.lock";
+
 /// A lock this old is stale when no git holds it, in seconds. The longest that git holds one is a
 /// checkout or a repack of a large repository on a slow card.
 const STALE_S: i64 = 600;

@@ -307,3 +307,23 @@ fn a_stop_lets_a_change_come_to_its_end_and_a_second_one_does_not() {
     assert!(sandbox.version("web").starts_with("web:1 "));
     sandbox.settled();
 }
+
+#[test]
+fn syncs_beside_a_daemon_wait_for_its_first_clone() {
+    let Some(sandbox) = three_pushed() else { return };
+    let remote = sandbox.git(&sandbox.host, &["remote", "get-url", "origin"]);
+    let repo = json!({ "dir": "SANDBOX", "url": format!("file://{remote}") });
+    // With the second, the folder exists before the clone.
+    for state_dir in ["state", "SANDBOX/.renew"] {
+        std::fs::remove_dir_all(&sandbox.host).expect("a fresh host");
+        let more =
+            json!({ "repo": repo, "state_dir": state_dir, "defaults": { "mode": "observe" } });
+        every_second(&sandbox, &more);
+        let daemon = sandbox.start_renew(["run"]);
+        daemon.wait_for_log("runs: 1 service");
+        let syncs = [(); 3].map(|()| sandbox.start_renew(["sync"]));
+        let said = syncs.map(|sync| sync.finish().expect(0).stderr).concat() + &stops(daemon);
+        assert_eq!(said.matches("cloning ").count(), 1, "{said}");
+        assert_eq!(sandbox.git(&sandbox.host, &["status", "--porcelain"]), "");
+    }
+}

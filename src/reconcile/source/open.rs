@@ -1,14 +1,13 @@
 //! Opens the repository with its credentials, and clones it if it is missing. Chooses no commit.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use super::validate::clone_check;
 use crate::config::Config;
+use crate::git::clone::CloneLock;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::sys::mutex::locked;
 
 /// Opens the working tree with the configured credentials. If these are missing or accessible to
 /// other users, only requests to the remote fail.
@@ -46,21 +45,40 @@ pub fn open_or_clone<'a>(
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
-    // If several runs start on a fresh host, one clones and the others wait for it.
-    static CLONING: Mutex<()> = Mutex::new(());
     let repo = &config.repo;
-    let _guard = repo.url.as_ref().map(|_| locked(&CLONING));
-    match (open(clients, config, deadline), &repo.url) {
-        (Err(problem), Some(url)) if is_missing(&problem) => {
-            log::info!("cloning {} into {}", redact(url), repo.dir.display());
-            let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
-            let (access, check) = (access(config), clone_check(config));
-            let exec = clients.exec.as_ref();
-            git::clone::create(&source, &repo.dir, &access, &check, deadline, exec)?;
-            open(clients, config, deadline)
+    let url = match (open(clients, config, deadline), &repo.url) {
+        (Err(problem), Some(url)) if is_missing(&problem) => url,
+        (opened, _) => return opened,
+    };
+    let existed = repo.dir.exists();
+    match clone_alone(clients, config, url, deadline) {
+        // A daemon that starts meanwhile creates the folder, for the state directory in it.
+        Err(problem) if problem.cause == Cause::RepoDir && !existed && repo.dir.exists() => {
+            clone_alone(clients, config, url, deadline)?;
         }
-        (opened, _) => opened,
+        cloned => cloned?,
     }
+    open(clients, config, deadline)
+}
+
+/// Clones, unless another run does: of all threads and processes one clones, and the others wait.
+fn clone_alone(
+    clients: &Clients<'_>,
+    config: &Config,
+    url: &str,
+    deadline: Duration,
+) -> Result<(), Problem> {
+    let repo = &config.repo;
+    // The holder has one deadline for the clone, and one for the checkout.
+    let patience = deadline.saturating_mul(2);
+    let _lock = CloneLock::take(&repo.dir, patience, (clients.clock, &clients.cancel))?;
+    if open(clients, config, deadline).is_err_and(|problem| is_missing(&problem)) {
+        log::info!("cloning {} into {}", redact(url), repo.dir.display());
+        let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
+        let (access, check) = (access(config), clone_check(config));
+        git::clone::create(&source, &repo.dir, &access, &check, deadline, clients.exec.as_ref())?;
+    }
+    Ok(())
 }
 
 /// Like [`open`], but the error for a missing working tree says that a sync would clone it.

@@ -60,7 +60,7 @@ impl Repository<'_> {
     }
 
     fn take(&self) -> Result<Lock, Problem> {
-        let path = self.git.git_dir().join("renew.lock");
+        let path = self.git.git_dir().join(git::locks::LOCK_FILE);
         self.take_at(&path).map_err(|error| match error {
             LockError::Busy(_) if self.cancel.is_set() => Problem::interrupted(),
             LockError::Busy(_) => Problem::setup(
