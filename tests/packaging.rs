@@ -36,71 +36,117 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     rest.split(end).next().unwrap_or(rest)
 }
 
-#[test]
-fn man_page_and_completions_know_every_command_and_flag() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let made = dir.path().to_str().expect("UTF-8");
-    output(packaging().join("texts"), &[RENEW, made]);
-    let read = |name: &str| fs::read_to_string(dir.path().join(name)).expect("a file");
-    let (man, bash) = (read("renew.1").replace("\\-", "-"), read("renew.bash"));
-    let (zsh, fish) = (read("_renew"), read("renew.fish"));
-
+/// Each command with the options that its help lists.
+fn commands() -> BTreeMap<String, BTreeSet<String>> {
     let overview = output(RENEW, &["--help"]);
-    let general = flags(between(&overview, "\nOptions:\n", "\n\n"));
-    assert!(general.contains("--config"), "{general:?}");
-    let list = between(&overview, "\nCommands:\n", "\n\n").lines();
-    let helps: BTreeMap<&str, String> = list
-        .filter_map(|line| line.split_whitespace().next())
-        .map(|name| (name, output(RENEW, &[name, "--help"])))
-        .collect();
-    assert!(helps.contains_key("sync"), "{overview}");
-
-    let fish_flag = |flag: &str| format!(" -l {} ", flag.trim_start_matches('-'));
-    for flag in &general {
-        assert!(between(&man, ".SH OPTIONS", ".SH").contains(flag.as_str()), "man: {flag}");
-        assert!(between(&bash, ":-*) words='", "'").contains(flag.as_str()), "bash: {flag}");
-        assert!(between(&zsh, "everywhere=(", "\n    )").contains(flag.as_str()), "zsh: {flag}");
-        let known = |line: &str| !line.contains(" -n ") && line.contains(&fish_flag(flag));
-        assert!(fish.lines().any(known), "fish: {flag}");
+    let list =
+        between(&overview, "\nCommands:\n", "\n\n").lines().filter(|line| !line.starts_with("   "));
+    let mut commands = BTreeMap::new();
+    for name in
+        list.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")
+    {
+        let help = output(RENEW, &[name, "--help"]);
+        let rows = help.lines().filter(|line| line.starts_with("  --"));
+        let listed = rows.filter_map(|row| row.split_whitespace().next()).map(str::to_owned);
+        commands.insert(name.to_owned(), listed.collect::<BTreeSet<_>>());
     }
-    for (name, help) in helps.into_iter().filter(|(name, _)| *name != "help") {
-        let page = between(&man, &format!("\n.SS {name}\n"), "\n.S");
-        assert!(between(&man, ".SH COMMANDS", ".SH").contains(&format!("\\fB{name}\\fR")));
-        assert!(between(&bash, "help:*) words='", "'").split(' ').any(|word| word == name));
-        assert!(between(&zsh, "commands=(", "\n    )").contains(&format!("'{name}:")));
-        assert!(fish.contains(&format!("__fish_use_subcommand -a {name} ")));
-        // An example may go on with another command.
-        let own = help.split("\nExample").next().unwrap_or_default();
-        for flag in flags(own).difference(&general) {
-            let at = format!("{flag} of {name}");
-            assert!(page.contains(flag.as_str()), "man: {at}");
-            let words = between(&bash, &format!(" {name}:-*) words='"), "'");
-            assert!(words.split(' ').any(|word| word == flag), "bash: {at}");
-            let words = between(&zsh, &format!("\n        {name}) "), ";;");
-            assert!(words.contains(&format!("{flag}[")), "zsh: {at}");
-            let after = format!("'__fish_seen_subcommand_from {name}'");
-            let known = |line: &str| line.contains(&after) && line.contains(&fish_flag(flag));
-            assert!(fish.lines().any(known), "fish: {at}");
+    assert!(commands["sync"].contains("--now"), "{commands:?}");
+    commands
+}
+
+#[test]
+fn man_shows_every_command_and_flag_without_a_warning() {
+    let show = "\"$0\" man | LC_ALL=C.UTF-8 MANWIDTH=80 man --warnings=w -l -";
+    let done = Command::new("sh").args(["-c", show, RENEW]).output().expect("a shell");
+    assert!(done.status.success() && done.stderr.is_empty(), "{done:?}");
+    let page = String::from_utf8(done.stdout).expect("UTF-8");
+    assert!(between(&page, "\nOPTIONS\n", "\nEACH").contains("-c, --config PATH"), "{page}");
+    for (name, listed) in commands() {
+        let lines = between(&page, &format!("\n   {name}\n"), "\nENVIRONMENT").lines();
+        let own: Vec<&str> =
+            lines.take_while(|line| line.is_empty() || line.starts_with("    ")).collect();
+        assert!(flags(&own.join("\n")).is_superset(&listed), "{name}: {own:#?}");
+    }
+}
+
+/// For each shell, a script that prints a line of offers for each line of the file `typed`.
+const SHELLS: [(&str, &str); 3] = [
+    (
+        "bash",
+        r#"source <(renew completions bash)
+        while IFS= read -r line; do
+            read -ra COMP_WORDS <<<"${line//=/ = }"
+            [[ $line == *' ' ]] && COMP_WORDS+=('')
+            COMP_CWORD=$((${#COMP_WORDS[@]} - 1)) _renew
+            echo "${COMPREPLY[*]}"
+        done <typed"#,
+    ),
+    (
+        "fish",
+        r"renew completions fish | source
+        for line in (cat typed); echo (complete -C $line | string split -f1 \t); end",
+    ),
+    // zsh completes only in its line editor, on a terminal.
+    (
+        "zsh",
+        r#"renew completions zsh >_renew
+        echo 'fpath=($PWD $fpath); autoload compinit; compinit -uD
+        zle-line-init() {
+            for typed in ${(f)"$(<typed)"}; do
+                BUFFER=$typed; zle end-of-line; zle complete-word
+                [[ $BUFFER == $typed ]] && BUFFER=
+                print -r -- ${${BUFFER%[ =]}##* } >>offers
+            done
+            BUFFER=exit; zle accept-line
         }
-    }
+        unsetopt auto_menu auto_list; zle -N zle-line-init' >.zshrc
+        zmodload zsh/zpty; zpty editor TERM=xterm timeout --foreground 300 zsh -di
+        zpty -r editor >/dev/null; cat offers"#,
+    ),
+];
 
-    // The one for bash is asked, as the shell does it.
-    fs::write(
-        dir.path().join("renew.json"),
-        r#"{ "services": [{ "name": "shop", "compose_files": ["compose.yml"] }] }"#,
-    )
-    .expect("a file");
-    let ask = "cd \"$1\" && . ./renew.bash && shift && COMP_WORDS=(\"$@\") COMP_CWORD=$(($# - 1)) \
-               && _renew && echo \"${COMPREPLY[*]}\"";
-    for (typed, offered) in [
-        (&["his"][..], "history"),
-        (&["sync", "--dr"], "--dry-run"),
-        (&["sync", "--service", ""], "shop"),
-        (&["--config", "renew.json", "pause", ""], "shop"),
-        (&["pause", "--for", ""], ""),
-    ] {
-        let answer = output("bash", &[&["-c", ask, "ask", made, RENEW], typed].concat());
-        assert_eq!(answer.trim(), offered, "{typed:?}");
+#[test]
+fn real_shells_complete_every_command_and_flag_and_the_services() {
+    let dir = tempfile::tempdir().expect("a folder");
+    for (file, name) in [("renew.json", "shop"), ("other.json", "blog")] {
+        let config =
+            format!(r#"{{"services": [{{"name": "{name}", "compose_files": ["c.yml"]}}]}}"#);
+        fs::write(dir.path().join(file), config).expect("a file");
+    }
+    let mut cases = [
+        ("--conf", "--config"),
+        ("--config oth", "other.json"),
+        ("--config other.json his", "history"),
+        ("--config other.json pause ", "blog"),
+        ("--config=other.json why ", "blog"),
+        ("why -c other.json ", "blog"),
+        ("sync --service ", "shop"),
+        ("sync other --now ", "shop"),
+        ("pause --for ", ""),
+        ("pause --reason sync --dr", ""),
+        ("completions z", "zsh"),
+        ("help rollb", "rollback"),
+    ]
+    .map(|(typed, offered)| (typed.to_owned(), offered.to_owned()))
+    .to_vec();
+    for (name, listed) in commands() {
+        cases.extend(listed.into_iter().map(|flag| (format!("{name} {flag}"), flag)));
+        cases.push((name.clone(), name));
+    }
+    let lines: Vec<String> = cases.iter().map(|(typed, _)| format!("renew {typed}\n")).collect();
+    fs::write(dir.path().join("typed"), lines.concat()).expect("a file");
+    let bin = Path::new(RENEW).parent().expect("a folder").display();
+    let (path, home) = (format!("PATH={bin}:/usr/bin:/bin"), dir.path().to_str().expect("UTF-8"));
+    for (shell, script) in SHELLS {
+        let offers =
+            output("env", &["-iC", home, &path, &format!("HOME={home}"), shell, "-c", script]);
+        assert_eq!(offers.lines().count(), cases.len(), "{shell}: {offers}");
+        for (offers, (typed, expected)) in offers.lines().zip(&cases) {
+            // zsh adds nothing to a word that is also the beginning of a longer one.
+            let is_prefix = cases.iter().any(|(other, _)| other.starts_with(&format!("{typed}-")));
+            let found = offers.split(' ').any(|word| word == expected);
+            assert!(found || is_prefix && shell == "zsh", "{shell}: `{typed}` gives `{offers}`");
+        }
     }
 }
 
