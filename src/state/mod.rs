@@ -16,6 +16,7 @@ pub(crate) mod fuzz;
 pub mod history;
 mod images;
 pub mod known_services;
+pub mod last_run;
 pub mod local_work;
 mod locks;
 mod memory;

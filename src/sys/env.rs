@@ -6,6 +6,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The value of an environment variable; unset and empty are the same.
 #[must_use]
@@ -122,4 +123,30 @@ pub fn sudo_user() -> Option<u32> {
 #[must_use]
 pub fn process_name(process: &Path) -> String {
     fs::read_to_string(process.join("comm")).unwrap_or_default().trim_end().to_owned()
+}
+
+/// The names of the parent of this process, of its parent, and so on.
+pub fn ancestors() -> impl Iterator<Item = String> {
+    let parents = std::iter::successors(parent_of(Path::new("/proc/self")), |last| parent_of(last));
+    parents.map(|process| process_name(&process))
+}
+
+fn parent_of(process: &Path) -> Option<PathBuf> {
+    let stat = fs::read_to_string(process.join("stat")).ok()?;
+    // The name may contain anything. The state and the parent follow it (`proc_pid_stat(5)`).
+    Some(Path::new("/proc").join(stat.rsplit_once(") ")?.1.split(' ').nth(1)?))
+}
+
+/// Time since the boot of this host, in whole seconds.
+#[must_use]
+pub fn uptime() -> Option<Duration> {
+    let text = fs::read_to_string("/proc/uptime").ok()?;
+    Some(Duration::from_secs(text.split('.').next()?.parse().ok()?))
+}
+
+/// The columns and rows of the terminal on standard output; each is 0 if nobody has set it.
+#[must_use]
+pub fn terminal_size() -> Option<(usize, usize)> {
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+    Some((size.ws_col.into(), size.ws_row.into()))
 }

@@ -1,0 +1,104 @@
+//! Named points in time that outlive this process but not a boot. Each is the modification time of
+//! an empty file in shared memory, so setting one never writes to a disk.
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use chrono::{DateTime, Utc};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
+
+use super::env::effective_uid;
+use super::files::Files;
+
+/// The one file system in memory that every user may write (`shm_overview(7)`).
+const SHARED_MEMORY: &str = "/dev/shm";
+
+/// The marks of this user.
+#[derive(Debug)]
+pub struct Marks(PathBuf);
+
+impl Marks {
+    /// Opens the marks without creating anything.
+    ///
+    /// # Errors
+    /// Fails if none was set yet, or if somebody else made their folder.
+    pub fn open() -> io::Result<Marks> {
+        Marks::checked(folder())
+    }
+
+    /// Opens the marks, and makes their folder if there is none.
+    ///
+    /// # Errors
+    /// Fails without shared memory, or if somebody else made the folder.
+    pub fn create() -> io::Result<Marks> {
+        Marks::open().or_else(|_| {
+            Files::OWN.create_private_dirs(&folder())?;
+            Marks::open()
+        })
+    }
+
+    /// Accepts only our own private folder. Its parent is sticky, so nobody can swap it later.
+    fn checked(folder: PathBuf) -> io::Result<Marks> {
+        let meta = folder.symlink_metadata()?;
+        if !meta.is_dir() || meta.uid() != effective_uid() || meta.mode() & 0o777 != 0o700 {
+            return Err(io::Error::other(format!("{} is not private", folder.display())));
+        }
+        Ok(Marks(folder))
+    }
+
+    /// Sets a mark.
+    ///
+    /// # Errors
+    /// Fails if shared memory is full or read-only.
+    pub fn set(&self, name: &str, at: DateTime<Utc>) -> io::Result<()> {
+        let path = self.0.join(name);
+        if !path.exists() {
+            Files::OWN.write(&path, &[])?;
+        }
+        let time = Timespec {
+            tv_sec: at.timestamp(),
+            tv_nsec: at.timestamp_subsec_nanos().cast_signed().into(),
+        };
+        let times = Timestamps { last_access: time, last_modification: time };
+        Ok(utimensat(CWD, &path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+    }
+
+    /// The time of a mark, if it is set.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<DateTime<Utc>> {
+        let meta = self.0.join(name).symlink_metadata().ok()?;
+        DateTime::from_timestamp(meta.mtime(), meta.mtime_nsec().try_into().ok()?)
+    }
+}
+
+/// Time of the boot of this host. No mark was set before it.
+#[must_use]
+pub fn booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
+    let uptime = super::env::uptime().and_then(|uptime| chrono::TimeDelta::from_std(uptime).ok());
+    uptime.and_then(|uptime| now.checked_sub_signed(uptime)).unwrap_or(now)
+}
+
+fn folder() -> PathBuf {
+    PathBuf::from(format!("{SHARED_MEMORY}/renew-{}", effective_uid()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DateTime, Files, Marks};
+
+    #[test]
+    fn marks_are_kept_only_in_a_private_folder() {
+        let root = tempfile::tempdir().unwrap();
+        let (folder, link) = (root.path().join("marks"), root.path().join("link"));
+        Files::OWN.create_private_dirs(&folder).unwrap();
+        let marks = Marks::checked(folder.clone()).unwrap();
+        let at = DateTime::from_timestamp(1_000_000, 0).unwrap();
+        marks.set("a", at).unwrap();
+        assert_eq!((marks.get("a"), marks.get("b")), (Some(at), None));
+        Files::OWN.link(&folder, &link).unwrap();
+        assert!(Marks::checked(link).is_err());
+        Files::OWN.set_mode(&folder, 0o777).unwrap();
+        assert!(Marks::checked(folder).is_err());
+    }
+}
