@@ -387,9 +387,9 @@ fn a_history_is_told_and_what_cannot_be_read_is_an_error() {
     let file = world.path("host/.renew/history/shop.json");
     fs::write(&file, golden).expect("a file");
     let said = world.renew("history --service shop");
-    let row = "shop     7   2026-11-21 03:00  d2a63e1c8722  recreate web:";
-    let is_row = |line: &str| line.starts_with(row) && line.ends_with("rolled_back");
-    assert!(said.code == 0 && said.out.lines().any(is_row), "{}", said.out);
+    let row = "2026-11-21 03:00 +00:00  shop     rolled_back  d2a63e1c8722  7\n  \
+               commit by Ada: A newer web\n  recreate web:";
+    assert!(said.code == 0 && said.out.contains(row), "{}", said.out);
     let json = world.renew("history --json").json();
     let stored: Value = serde_json::from_str(golden).expect("JSON");
     assert_eq!(json["services"][0]["entries"], stored["entries"], "as it is stored");
@@ -424,7 +424,7 @@ fn a_status_tells_how_services_stand_and_who_is_needed() {
     let said = world.renew("status --json");
     let shop = said.json()["services"][0].clone();
     assert_eq!((&shop["state"], &shop["since"]), (&"never_run".into(), &Value::Null), "{said:?}");
-    assert!(shop["next"].as_str().is_some_and(|next| next.ends_with("+00:00")), "{said:?}");
+    assert!(shop["next"].is_null(), "nobody follows the schedule: {said:?}");
 
     // There is no engine: that is the service's trouble, and everybody's is that there is no remote.
     fs::rename(world.path("remote.git"), world.path("gone.git")).expect("renamed");
@@ -485,13 +485,14 @@ fn a_story_is_told_although_docker_does_not_answer() {
     let said = world.renew("why shop");
     assert_eq!((said.code, said.err.as_str()), (0, ""), "{said:?}");
     for line in [
-        "shop: quarantined since 2026-11-21 03:03",
+        "shop: quarantined since 2026-11-21 03:03 +00:00",
         "  the target of web is not tried again: it failed: web exited with code 3",
         "  -> push another one; `renew retry shop` tries it again now",
-        "Last change: 2026-11-21 03:00, by sync: rolled_back",
+        "Last change: 2026-11-21 03:00 +00:00, by sync: rolled_back",
         "  web exited with code 3",
         "  -> look at `docker logs shop-web-1`",
-        "  web is quarantined: not tried again before its target changes, or `renew",
+        "  web is quarantined: not tried again before its target changes, or",
+        "    `renew retry shop`",
         "  commit d2a63e1c8722 by Ada: A newer web",
         "  the previous release was at commit 9ccd61476638",
         "  gate open",

@@ -102,6 +102,9 @@ fn every_key_of_what_commands_tell_is_explained() {
     let mut found = BTreeSet::new();
     for source in [
         "src/cli/history.rs",
+        "src/cli/accept.rs",
+        "src/cli/why/story.rs",
+        "src/status/releases.rs",
         "src/status/needs_human.rs",
         "src/status/live.rs",
         "src/status/mod.rs",

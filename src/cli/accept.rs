@@ -1,14 +1,17 @@
 //! `renew accept`: allows the next run to make a change that the data guard refuses.
 
+use serde::Serialize;
+
 use super::clients::clients;
-use super::command::{Args, Command, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Usage};
 use super::signals::Signals;
 use super::sync::{SyncArgs, incoming, load_config, pass_request};
-use super::{audit, load, output};
+use super::{audit, load, verb};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted, Restart};
+use crate::secrets::hide;
 use crate::sys::clock::SystemClock;
 
 /// The `accept` command.
@@ -16,12 +19,12 @@ pub(super) const COMMAND: Command = Command {
     name: "accept",
     summary: "let the next run make a change that renew refuses",
     help: HELP,
-    options: &[],
+    options: &[JSON],
     operands: Operands::Service,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] accept NAME
+const HELP: &str = "Usage: renew [--config PATH] accept NAME [--json]
 
 Lets the next run make a change of service NAME that renew refuses to make by
 itself (`refused` in `renew plan`): a mount that would point elsewhere, a
@@ -34,17 +37,45 @@ A writable mount of the git directory or the state directory (such as .:/app)
 lets that container take over this host. Once accepted, it stays accepted for
 as long as the compose service has such a mount.
 
+{options}
+
 Exit codes: 0, also if nothing is refused; 1 if no plan could be made.
 
 Example:
   renew plan; renew accept shop && renew sync
 ";
 
+#[derive(Serialize)]
+struct AcceptedPart {
+    name: String,
+    accepted: Vec<DangerPart>,
+    accepted_before: Vec<DangerPart>,
+}
+
+#[derive(Serialize)]
+struct DangerPart {
+    reason: &'static str,
+    project: String,
+    message: String,
+}
+
+impl From<&Danger> for DangerPart {
+    fn from(danger: &Danger) -> DangerPart {
+        let (project, message) = (danger.project.clone(), hide(&describe(danger)));
+        DangerPart { reason: danger.kind.name(), project, message }
+    }
+}
+
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let service = args.service()?;
     let signals = Signals::listen();
     let accepted = load::require(file).and_then(|file| accept(file, service, &signals));
-    let code = output::print_result(accepted.map(|accepted| summary(service, &accepted)));
+    let services = accepted.map(|Accepted { now, before }| {
+        let [accepted, accepted_before] =
+            [now, before].map(|all| all.iter().map(DangerPart::from).collect());
+        vec![AcceptedPart { name: service.to_owned(), accepted, accepted_before }]
+    });
+    let code = verb::answer(args, services, |all| all.iter().flat_map(summary).collect());
     Ok(signals.exit_code().unwrap_or(code))
 }
 
@@ -64,18 +95,17 @@ fn accept(file: &ConfigFile, name: &str, signals: &Signals) -> Result<Accepted, 
     Ok(accepted)
 }
 
-fn summary(service: &str, accepted: &Accepted) -> String {
-    let Accepted { now, before } = accepted;
-    if now.is_empty() && before.is_empty() {
-        return format!("{service}: nothing is refused that could be accepted\n");
+fn summary(service: &AcceptedPart) -> Vec<String> {
+    let AcceptedPart { name, accepted, accepted_before } = service;
+    let mut lines = Vec::new();
+    for (label, dangers) in [("accepted", accepted), ("accepted before", accepted_before)] {
+        lines.extend(dangers.iter().map(|danger| format!("{name}: {label}: {}", danger.message)));
     }
-    let mut text = String::new();
-    for (label, dangers) in [("accepted", now), ("accepted before", before)] {
-        for danger in dangers {
-            text.push_str(&format!("{service}: {label}: {}\n", describe(danger)));
-        }
-    }
-    text + "The next `renew sync` makes the change.\n"
+    lines.push(match lines.is_empty() {
+        true => format!("{name}: nothing is refused that could be accepted"),
+        false => "The next `renew sync` makes the change.".to_owned(),
+    });
+    lines
 }
 
 fn describe(danger: &Danger) -> String {

@@ -3,18 +3,19 @@
 use serde::Serialize;
 
 use super::command::{Command, JSON, Operands, SERVICE};
-use super::last_output;
-use super::load;
 use super::output::{self, EXIT_SETUP};
-use super::table::{Table, WIDTH};
-use super::time::minute;
-use super::untrusted_text::{fold_lines, one_line};
+use super::screen::Screen;
+use super::table::Table;
+use super::untrusted_text::one_line;
+use super::{last_output, load, releases};
 use crate::config::ConfigFile;
 use crate::decide::plan::DetailKind;
 use crate::problem::Problem;
 use crate::reconcile::short;
-use crate::state::History;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
+use crate::state::{History, StateDir};
+use crate::status::KeptRelease;
+use crate::status::time::minute;
 
 /// The `history` command.
 pub(super) const COMMAND: Command = Command {
@@ -29,8 +30,9 @@ pub(super) const COMMAND: Command = Command {
 const HELP: &str = "Usage: renew [--config PATH] history [NAME]... [--json]
 
 Lists the changes that runs made or attempted, newest last: the time, the
-commit, the action on each compose service, and the result. Runs that had
-nothing to do are not listed. The last 20 entries of each service are kept.
+cause, the action on each compose service, the result, and the release that ran
+afterwards. Then it lists the releases that `renew rollback` can go back to.
+Runs that had nothing to do are not listed. Each service keeps 20 entries.
 
 {options}
 
@@ -40,8 +42,8 @@ Example:
   renew history shop
 ";
 
-/// Length at which the table cuts a message off.
-const MESSAGE_CHARS_MAX: usize = 90;
+/// Length at which a message is cut off.
+const MESSAGE_CHARS_MAX: usize = 200;
 
 #[derive(Serialize)]
 struct Document {
@@ -52,7 +54,21 @@ struct Document {
 #[derive(Serialize)]
 struct ServicePart {
     name: String,
+    release: u64,
+    releases: Vec<KeptRelease>,
     entries: Vec<HistoryEntry>,
+}
+
+impl ServicePart {
+    fn read(state: &StateDir, name: &str) -> Result<ServicePart, Problem> {
+        let (history, record) = (History::read(state, name)?, state.record(name)?);
+        Ok(ServicePart {
+            name: name.to_owned(),
+            release: record.release,
+            releases: KeptRelease::list(state, name, &record, &history),
+            entries: history.entries.into(),
+        })
+    }
 }
 
 fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
@@ -66,7 +82,7 @@ fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
     let text = match entries {
         0 if problems.is_empty() => "nothing was changed yet\n".to_owned(),
         0 => String::new(),
-        _ => table(&services) + &last_failures(&services),
+        _ => text(&services, Screen::of_stdout()),
     };
     output::print_text(&text, problems)
 }
@@ -83,43 +99,58 @@ fn read(
     let state = usable.state().map_err(|problem| usable.errors_and(problem))?;
     let (mut parts, mut problems) = (Vec::new(), usable.file_errors);
     for service in load::selected(&usable.config, names) {
-        let name = service.name.to_string();
-        match History::read(&state, &name) {
-            Ok(history) => parts.push(ServicePart { name, entries: history.entries.into() }),
+        match ServicePart::read(&state, service.name.as_str()) {
+            Ok(part) => parts.push(part),
             Err(problem) => problems.push(problem),
         }
     }
     Ok((parts, problems))
 }
 
-/// One table for all services, the newest entry last.
-fn table(services: &[ServicePart]) -> String {
+fn text(services: &[ServicePart], screen: Screen) -> String {
+    let mut text = table(services, screen) + "\n" + &screen.quote(&last_failures(services));
+    for ServicePart { name, release, releases, .. } in services {
+        text.push_str(&screen.say(&releases::lines(name, *release, releases)));
+    }
+    text
+}
+
+/// One table for all services, the newest entry last. The details of an entry follow its row.
+fn table(services: &[ServicePart], screen: Screen) -> String {
     let mut rows: Vec<(&str, &HistoryEntry)> = Vec::new();
     for service in services {
         rows.extend(service.entries.iter().map(|entry| (service.name.as_str(), entry)));
     }
     rows.sort_by_key(|(_, entry)| entry.last_at);
-    let mut table = Table::new(&["SERVICE", "ID", "WHEN", "COMMIT", "WHAT", "RESULT"]);
-    for (name, entry) in rows {
-        let mut details: Vec<String> = entry.actions.iter().map(action).collect();
-        details.extend(entry.error.as_ref().map(|error| truncate(&error.message)));
-        if entry.times > 1 {
-            details.push(format!("{} times, last {}", entry.times, minute(entry.last_at)));
-        }
-        table.row(&[
-            name,
-            &entry.id.to_string(),
-            &minute(entry.at),
-            short(&entry.commit),
-            &details.join("\n"),
-            &entry.result.to_string(),
-        ]);
+    let mut table = Table::new(&["WHEN", "SERVICE", "RESULT", "COMMIT", "RELEASE"]);
+    for (name, entry) in &rows {
+        let (result, id) = (entry.result.to_string(), entry.id.to_string());
+        table.row(&[&minute(entry.at), *name, &result, short(&entry.commit), &id]);
     }
-    table.render(WIDTH)
+    let mut blocks = table.blocks(screen.width);
+    for (block, (_, entry)) in blocks.iter_mut().skip(1).zip(rows) {
+        block.push_str(&screen.say(&details(entry)));
+    }
+    blocks.concat()
+}
+
+/// The causes, the actions and the error of an entry.
+fn details(entry: &HistoryEntry) -> Vec<String> {
+    let mut lines = entry.causes.clone();
+    if let (Some(author), Some(subject), false) = (&entry.author, &entry.subject, entry.beside_git)
+    {
+        lines.push(format!("commit by {author}: {}", truncate(subject)));
+    }
+    lines.extend(entry.actions.iter().map(action));
+    lines.extend(entry.error.as_ref().map(|error| truncate(&error.message)));
+    if entry.times > 1 {
+        lines.push(format!("{} times, last {}", entry.times, minute(entry.last_at)));
+    }
+    lines.iter().map(|line| format!("  {line}")).collect()
 }
 
 /// The container output of the latest failure of each service. `--json` has that of all failures.
-fn last_failures(services: &[ServicePart]) -> String {
+fn last_failures(services: &[ServicePart]) -> Vec<String> {
     let mut lines = Vec::new();
     for service in services {
         let failure = service.entries.iter().rev().find(|entry| !entry.evidence.is_empty());
@@ -127,10 +158,10 @@ fn last_failures(services: &[ServicePart]) -> String {
         lines.push(format!("{}, {}:", service.name, minute(entry.at)));
         lines.extend(last_output::lines(&entry.evidence, "  "));
     }
-    fold_lines(&lines)
+    lines
 }
 
-/// The beginning of a message, for a column of a table; `renew why` has all of it.
+/// The beginning of a message; `renew why` has all of it.
 fn truncate(message: &str) -> String {
     let line = one_line(message);
     match line.char_indices().nth(MESSAGE_CHARS_MAX) {

@@ -7,7 +7,9 @@ mod audit;
 mod clients;
 mod command;
 mod completions;
+mod follow;
 mod help;
+mod hints;
 mod history;
 mod last_output;
 mod load;
@@ -17,18 +19,21 @@ mod output;
 mod pause;
 mod plan;
 mod quiet;
+mod releases;
 mod render;
 mod resume;
 mod retry;
 mod rollback;
 mod run;
+mod screen;
 mod signals;
+mod starter;
 mod status;
 mod sync;
 mod table;
-mod time;
 mod untrusted_text;
 pub mod validate;
+mod verb;
 mod why;
 
 use std::io::{self, IsTerminal, Write};
@@ -53,6 +58,7 @@ const COMMANDS: &[Command] = &[
     pause::COMMAND,
     resume::COMMAND,
     rollback::COMMAND,
+    follow::COMMAND,
     retry::COMMAND,
     accept::COMMAND,
     validate::COMMAND,
@@ -89,6 +95,7 @@ fn execute(line: CommandLine) -> Usage<u8> {
         Invocation::Run(command, args) => {
             let is_daemon = command.name == run::COMMAND.name;
             logging::start(if is_daemon { FinalTable::Never } else { FinalTable::Follows });
+            hints::remember_config(line.config.as_deref());
             let config = match &line.config {
                 Some(path) => Some(ConfigFile::named(path)),
                 None => ConfigFile::find(&sys::env::current_dir()),

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use serde::Serialize;
 
-use super::command::{ALL, Args, Command, Flag, Operands, ServiceChoice, Usage};
+use super::command::{ALL, Args, Command, Flag, JSON, Operands, ServiceChoice, Usage};
 use super::load::{self, UsableConfig};
-use super::untrusted_text::one_line;
-use super::{audit, output};
+use super::{audit, verb};
 use crate::config::ConfigFile;
 use crate::config::value::duration;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pause_in_words;
 use crate::state::{Pause, StateDir, pause};
+use crate::status::PausePart;
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `pause` command.
@@ -20,7 +21,7 @@ pub(super) const COMMAND: Command = Command {
     name: "pause",
     summary: "leave a service alone for a while",
     help: HELP,
-    options: &[FOR, REASON, ALL],
+    options: &[FOR, REASON, ALL, JSON],
     operands: Operands::Service,
     run,
 };
@@ -38,8 +39,8 @@ const REASON: Flag = Flag::with_value(
     "a note that `renew status` shows with the pause",
 );
 
-const HELP: &str = "Usage: renew [--config PATH] pause NAME [--for 2h] [--reason TEXT]
-       renew [--config PATH] pause --all [--for 2h] [--reason TEXT]
+const HELP: &str = "Usage: renew [--config PATH] pause NAME [--for 2h] [--reason TEXT] [--json]
+       renew [--config PATH] pause --all [--for 2h] [--reason TEXT] [--json]
 
 Leaves service NAME alone: until the pause ends no run pulls, moves a file,
 changes a container, or starts one that is down. A run that is in progress
@@ -78,27 +79,49 @@ impl PauseArgs<'_> {
     }
 }
 
+/// A service that was paused.
+#[derive(Serialize)]
+struct Paused<'p> {
+    name: String,
+    paused: PausePart<'p>,
+    /// The run that was in progress, and will still finish.
+    busy: Option<String>,
+    #[serde(skip)]
+    pause: &'p Pause,
+}
+
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let PauseArgs { choice, duration, reason } = PauseArgs::new(args)?;
     let clock = SystemClock::default();
     let now = clock.now();
     let pause = Pause::new(now, duration.and_then(|duration| end_of(now, duration)), reason);
-    Ok(change_pauses(file, |usable| pause_all(usable, choice, &pause, &clock)))
+    let paused = change_pauses(file, |usable| pause_all(usable, choice, &pause, &clock));
+    Ok(verb::answer(args, paused, describe))
 }
 
-/// Calls `change` with the configuration, prints its lines and returns the exit code. A broken
-/// file is only a warning as long as there is a last good copy.
-pub fn change_pauses(
+/// Calls `change` with the configuration. A broken file is only a warning as long as there is a
+/// last good copy.
+///
+/// # Errors
+/// Fails without a configuration, or if `change` does.
+pub fn change_pauses<T>(
     file: Option<&ConfigFile>,
-    change: impl FnOnce(&UsableConfig) -> Result<Vec<String>, Problem>,
-) -> u8 {
-    output::print_result(load::load(file).and_then(|usable| {
-        for problem in &usable.file_errors {
-            log::warn!("{problem}");
-        }
-        let lines = change(&usable).map_err(|problem| vec![problem])?;
-        Ok(lines.iter().map(|line| one_line(line) + "\n").collect())
-    }))
+    change: impl FnOnce(&UsableConfig) -> Result<T, Problem>,
+) -> Result<T, Vec<Problem>> {
+    let usable = load::load(file)?;
+    for problem in &usable.file_errors {
+        log::warn!("{problem}");
+    }
+    change(&usable).map_err(|problem| vec![problem])
+}
+
+fn describe(services: &[Paused<'_>]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for Paused { name, busy, pause, .. } in services {
+        lines.push(format!("{name}: paused {}", pause_in_words(pause)));
+        lines.extend(busy.iter().map(|busy| format!("  -> {busy}: that run will still finish")));
+    }
+    lines
 }
 
 /// The end of a pause; `None` (never) if it lies beyond the calendar.
@@ -106,28 +129,27 @@ fn end_of(now: DateTime<Utc>, duration: Duration) -> Option<DateTime<Utc>> {
     now.checked_add_signed(TimeDelta::from_std(duration).ok()?)
 }
 
-fn pause_all(
+fn pause_all<'p>(
     usable: &UsableConfig,
     choice: ServiceChoice<'_>,
-    pause: &Pause,
+    pause: &'p Pause,
     clock: &dyn Clock,
-) -> Result<Vec<String>, Problem> {
+) -> Result<Vec<Paused<'p>>, Problem> {
     let names: Vec<&str> = match choice {
         ServiceChoice::All => usable.config.here().map(|service| service.name.as_str()).collect(),
         ServiceChoice::Named(name) => vec![usable.config.service_here(name)?.name.as_str()],
     };
     let state = state(usable)?;
-    let mut lines = Vec::new();
+    let mut services = Vec::new();
     for name in names {
         pause::begin(&state, name, pause, clock)?;
         audit::record(&usable.config, "pause", name, &pause_in_words(pause));
-        lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         // The lock is taken for an instant, only to detect a run in progress.
-        if let Some(busy) = state.lock(name).err().filter(|error| error.trouble == Trouble::Busy) {
-            lines.push(format!("  -> {}: that run will still finish", busy.message));
-        }
+        let busy = state.lock(name).err().filter(|error| error.trouble == Trouble::Busy);
+        let busy = busy.map(|busy| busy.message.clone());
+        services.push(Paused { name: name.to_owned(), paused: pause.into(), busy, pause });
     }
-    Ok(lines)
+    Ok(services)
 }
 
 /// Prepares the state directory for writing. It is not created for a missing repository, since that

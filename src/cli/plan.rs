@@ -9,14 +9,14 @@ pub(super) const COMMAND: Command = Command {
     name: "plan",
     summary: "show what sync would do, and change nothing",
     help: HELP,
-    options: &[SERVICE, JSON, EXIT_CODE],
+    options: &[SERVICE, sync::NOW.described("the plan of `renew sync --now`"), JSON, EXIT_CODE],
     operands: Operands::Services,
     run: |file, args| Ok(sync::run(file, &sync_args(args), &Signals::listen())),
 };
 
 const EXIT_CODE: Flag = Flag::switch("--exit-code", "exit with 2 when something would change");
 
-const HELP: &str = "Usage: renew [--config PATH] plan [NAME]... [--json] [--exit-code]
+const HELP: &str = "Usage: renew [--config PATH] plan [NAME]... [--now] [--json] [--exit-code]
 
 Shows what `renew sync` would do now, and why. It changes nothing: not the
 working tree, not the repository, not docker, not renew's own state.

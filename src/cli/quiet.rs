@@ -7,7 +7,6 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use super::render::is_news;
-use super::time::ago;
 use super::untrusted_text::one_line;
 use crate::decide::plan::Reason;
 use crate::decide::repeat::is_due;
@@ -16,6 +15,7 @@ use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::state::reported::{ReportedProblem, ReportedProblems};
 use crate::state::{StateDir, reported};
+use crate::status::time::ago;
 
 /// The reader of a sync's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,16 +1,17 @@
 //! Renders the report of a pass as one JSON document, or as text that fits 80 columns.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 
-use super::last_output;
 use super::table::{Table, WIDTH};
 use super::untrusted_text::{self, one_line};
+use super::{hints, last_output};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, ContainerEvidence};
+use crate::status::time;
 
 /// Services with the same problem are named up to this number, and counted above it.
 const NAMES_MAX: usize = 4;
@@ -109,7 +110,7 @@ pub fn plan(out: &mut impl Write, report: &Report) -> io::Result<()> {
     write!(out, "{}", table(report, |_| true, |_, action| planned_step(action)).render(WIDTH))?;
     let notes = report.services.iter().flat_map(|service| &service.notes);
     for note in notes.chain(&report.notes) {
-        writeln!(out, "note: {}", one_line(note))?;
+        writeln!(out, "note: {}", for_reader(note))?;
     }
     writeln!(out, "{}", totals(report))
 }
@@ -133,7 +134,7 @@ fn table(
                 &action.compose_service,
                 &step(service, action),
                 action.reason.name(),
-                &one_line(&action.detail),
+                &for_reader(&action.detail),
             ]);
         }
     }
@@ -195,7 +196,7 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
         writeln!(out, "{}: {result}", service.name)?;
         if service.result == Some(Outcome::Paused) || service.actions.iter().any(is_news) {
             for note in &service.notes {
-                writeln!(out, "  -> {}", one_line(note))?;
+                writeln!(out, "  -> {}", for_reader(note))?;
             }
         }
     }
@@ -260,14 +261,21 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns a message as one line in local time. On a terminal, its commands can be typed as shown.
+fn for_reader(message: &str) -> String {
+    let message = time::localize(message);
+    one_line(&if io::stderr().is_terminal() { hints::with_config(&message) } else { message })
+}
+
 fn write_problem(err: &mut impl Write, subject: &str, problem: &Problem) -> io::Result<()> {
-    let mut lines = untrusted_text::lines(&problem.message);
+    let message = time::localize(&problem.message);
+    let mut lines = untrusted_text::lines(&message);
     writeln!(err, "{subject}: {}", lines.next().unwrap_or_default())?;
     for line in lines {
         writeln!(err, "    {line}")?;
     }
     if !problem.resolution.is_empty() {
-        writeln!(err, "  -> {}", one_line(&problem.resolution))?;
+        writeln!(err, "  -> {}", for_reader(&problem.resolution))?;
     }
     Ok(())
 }

@@ -1,9 +1,11 @@
 //! `renew resume`: ends the pause of services. Touches no container.
 
-use super::audit;
-use super::command::{ALL, Args, Command, Operands, ServiceChoice, Usage};
+use serde::Serialize;
+
+use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
+use super::{audit, verb};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::state::pause;
@@ -14,13 +16,16 @@ pub(super) const COMMAND: Command = Command {
     name: "resume",
     summary: "end a pause",
     help: HELP,
-    options: &[ALL.described("every paused service, even one that is no longer in renew.json")],
+    options: &[
+        ALL.described("every paused service, even one that is no longer in renew.json"),
+        JSON,
+    ],
     operands: Operands::Service,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] resume NAME
-       renew [--config PATH] resume --all
+const HELP: &str = "Usage: renew [--config PATH] resume NAME [--json]
+       renew [--config PATH] resume --all [--json]
 
 Ends the pause of service NAME. Changes nothing itself: the next `renew sync`
 looks after the service again.
@@ -33,16 +38,23 @@ Example:
   renew resume shop && renew sync shop
 ";
 
+#[derive(Serialize)]
+struct Resumed {
+    name: String,
+    was_paused: bool,
+}
+
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let choice = args.service_or_all()?;
-    Ok(change_pauses(file, |usable| resume(usable, choice, &SystemClock::default())))
+    let resumed = change_pauses(file, |usable| resume(usable, choice, &SystemClock::default()));
+    Ok(verb::answer(args, resumed, describe))
 }
 
 fn resume(
     usable: &UsableConfig,
     choice: ServiceChoice<'_>,
     clock: &dyn Clock,
-) -> Result<Vec<String>, Problem> {
+) -> Result<Vec<Resumed>, Problem> {
     let state = usable.state()?;
     let paused = pause::services(&state)?;
     let names = match choice {
@@ -52,19 +64,28 @@ fn resume(
         }
         ServiceChoice::Named(name) => vec![usable.config.service_here(name)?.name.to_string()],
     };
-    let mut lines = Vec::new();
+    let mut services = Vec::new();
     for name in names {
         let before = pause::end(&state, &name, clock)?;
         if before.is_some() {
             audit::record(&usable.config, "resume", &name, "");
         }
-        lines.push(match before.filter(|pause| pause.is_active(clock.now())) {
-            Some(_) => format!("{name}: resumed; the next `renew sync` looks after it"),
-            None => format!("{name}: was not paused"),
+        let was_paused = before.is_some_and(|pause| pause.is_active(clock.now()));
+        services.push(Resumed { name, was_paused });
+    }
+    Ok(services)
+}
+
+fn describe(services: &[Resumed]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for Resumed { name, was_paused } in services {
+        lines.push(match was_paused {
+            true => format!("{name}: resumed; the next `renew sync` looks after it"),
+            false => format!("{name}: was not paused"),
         });
     }
     if lines.is_empty() {
         lines.push("nothing was paused".to_owned());
     }
-    Ok(lines)
+    lines
 }

@@ -1,41 +1,42 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
 use super::audit;
-use super::command::{Args, Command, Operands, Usage};
-use super::rollback::record_and_sync;
+use super::command::{Args, Command, JSON, Operands, Usage};
+use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile;
 
 /// The `retry` command.
 pub(super) const COMMAND: Command = Command {
     name: "retry",
-    summary: "try a failed change again, or follow git again",
+    summary: "try a failed change once more",
     help: HELP,
-    options: &[],
+    options: &[JSON],
     operands: Operands::Service,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] retry NAME
+const HELP: &str = "Usage: renew [--config PATH] retry NAME [--json]
 
-Makes service NAME follow git again, now. Anything that failed before (a change,
-a pull, a container) is tried once more, and a hold set by `renew rollback` is
-lifted.
+Tries once more, now, what failed for service NAME: a quarantined change, a
+pull, a container. It says what it will deploy, then syncs the service. It also
+ends a hold; `renew follow` does that without trying a failed change again.
+
+{options}
 
 Exit codes: as `renew sync`.
 
 Example:
-  renew plan shop; renew retry shop
+  renew why shop; renew retry shop
 ";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    let name = args.service()?;
-    Ok(record_and_sync(file, name, |config| {
+    record_and_sync(file, args, Direction::Forward, |config, name| {
         let lifted = reconcile::retry(config, name)?;
         audit::record(config, "retry", name, "");
         Ok(match lifted {
-            true => format!("{name}: follows git again\n"),
-            false => format!("{name}: nothing kept it from following git\n"),
+            true => "follows git again, even to a change that failed before".to_owned(),
+            false => "nothing kept it from following git".to_owned(),
         })
-    }))
+    })
 }

@@ -7,12 +7,13 @@ use super::clients::clients;
 use super::command::{Command, Operands};
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
-use super::{load, logging, output};
+use super::{load, logging, output, starter};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, RunJob, Setup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, PassRequest, ProcessCache, Synced};
+use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use crate::sys::temp::sweep_shared;
@@ -113,6 +114,7 @@ fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 
 /// One run of one service.
 fn work(job: &RunJob, clock: &SystemClock, cache: &Arc<ProcessCache>) -> JobResult {
+    starter::note_run(&job.config.state_dir, &job.service, Runner::Daemon);
     let mut clients = clients(clock, &job.config, job.stop.clone());
     clients.run.clone_from(&job.run);
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);

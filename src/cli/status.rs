@@ -1,17 +1,20 @@
 //! `renew status`: the state of each service after its last run, and the problems that need a
 //! human. Reads stored state and asks a running daemon for live facts; waits for no run.
 
+mod headline;
 mod text;
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
-use super::load;
+use super::command::{ALL, Args, Command, Flag, JSON, Operands, Usage};
+use super::load::{self, UsableConfig};
 use super::output::{self, EXIT_SETUP, EXIT_USAGE, exit_after};
+use super::screen::Screen;
 use super::signals::Signals;
 use crate::config::ConfigFile;
 use crate::control;
+use crate::problem::Problem;
 use crate::status::{Attention, HostStatus};
 use crate::sys::clock::{Clock, SystemClock};
 
@@ -20,28 +23,48 @@ pub(super) const COMMAND: Command = Command {
     name: "status",
     summary: "show the state of each service, and what needs a human",
     help: HELP,
-    options: &[JSON, WATCH],
-    operands: Operands::None,
+    options: &[
+        CHECK,
+        ALL.described("list everything, even if it does not fit the terminal"),
+        JSON,
+        WATCH,
+    ],
+    operands: Operands::Services,
     run,
 };
 
+const CHECK: Flag =
+    Flag::switch("--check", "exit with 2 if something needs a human; for monitoring");
 const WATCH: Flag = Flag::switch("--watch", "refresh every 2 seconds, on a terminal, until Ctrl-C");
 
-const HELP: &str = "Usage: renew [--config PATH] status [--json | --watch]
+const HELP: &str = "Usage: renew [--config PATH] status [NAME]... [--check] [--all] [--json]
+       renew [--config PATH] status [NAME]... --watch
 
-Shows each service of this host as the last runs left it: its state, the commit
-and images of the running version, its last change, last failure and next run.
-Then it lists the problems that need a human, each with its remedy. It asks the
-daemon, if one is running, but neither docker nor git nor the network.
+Shows when renew last ran, and each service as that run left it: its state, the
+commit and images that run, and the changes that are pending. Then it lists the
+problems that need a human, each with its remedy. It asks the daemon, if one is
+running, but neither docker nor git nor the network.
 
 {options}
 
-States: the result of the last run (ok, failed, refused, deferred, ...),
-`paused`, or `never run`.
+States:
+  ok           it runs as git declares
+  rolled back  a change failed, and the version before it runs again
+  quarantined  the same, later: that change is not tried again by itself
+  failed       something could not be done; the service may be down
+  unverified   it was changed, and is not yet known to be healthy
+  deferred     a change waits for its window
+  refused      a change would not be safe now
+  observed     it differs from git, and its `mode` is to change nothing
+  held         `renew rollback` keeps it on an earlier release
+  paused       `renew pause` keeps renew away from it
 
-Exit codes: 0; 1 if the configuration or the state cannot be read.
+Exit codes: 0; 1 if the configuration or the state cannot be read; with --check
+2 if something needs a human, which includes that the runs have stopped.
 ";
 
+/// Exit code of `--check` if something needs a human: CRITICAL for Nagios and its kin.
+const EXIT_NEEDS_HUMAN: u8 = 2;
 /// Interval between two screens of `--watch`.
 const REFRESH: Duration = Duration::from_secs(2);
 /// Interval between two checks for Ctrl-C.
@@ -50,37 +73,43 @@ const CANCEL_POLL: Duration = Duration::from_millis(100);
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    match (args.has(JSON), args.has(WATCH)) {
-        (true, true) => Err("status takes --json or --watch".to_owned()),
-        (true, false) => Ok(json(file)),
-        (false, true) => Ok(watch(file, &Signals::listen())),
-        (false, false) => Ok(once(file)),
+    if args.has(WATCH) {
+        return match [JSON, CHECK].into_iter().find(|flag| args.has(*flag)) {
+            Some(flag) => Err(format!("status takes {} or --watch", flag.name)),
+            None => Ok(watch(file, args, &Signals::listen())),
+        };
     }
+    let status = load_and_read(file, &args.operands);
+    let code = match (args.has(CHECK) && !status.needs_human.is_empty(), status.problems.is_empty())
+    {
+        (true, _) => EXIT_NEEDS_HUMAN,
+        (false, true) => 0,
+        (false, false) => EXIT_SETUP,
+    };
+    if args.has(JSON) {
+        return Ok(output::print_json(&status.document(), code));
+    }
+    Ok(output::print_text(&text::text(&status, screen(args)), status.problems).max(code))
 }
 
-/// Prints one JSON document and returns the exit code.
-fn json(file: Option<&ConfigFile>) -> u8 {
-    let status = read_status(file);
-    let code = if status.problems.is_empty() { 0 } else { EXIT_SETUP };
-    output::print_json(&status.document(), code)
-}
-
-/// Prints the status as text and returns the exit code.
-fn once(file: Option<&ConfigFile>) -> u8 {
-    let status = read_status(file);
-    output::print_text(&text::text(&status, SystemClock::default().now()), status.problems)
+fn screen(args: &Args) -> Screen {
+    let mut screen = Screen::unwrapped_in_pipes();
+    if args.has(ALL) || !args.operands.is_empty() {
+        screen.height = usize::MAX;
+    }
+    screen
 }
 
 /// Refreshes the status until a signal comes, and returns the exit code.
-fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
+fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
     if !io::stdout().is_terminal() {
         let written = writeln!(io::stderr(), "renew: status --watch needs a terminal");
         return exit_after(written, EXIT_USAGE);
     }
     let clock = SystemClock::default();
     loop {
-        let status = read_status(file);
-        let shown = text::text(&status, clock.now());
+        let status = load_and_read(file, &args.operands);
+        let shown = text::text(&status, screen(args));
         let written = write!(io::stdout(), "{CLEAR}{shown}").and_then(|()| io::stdout().flush());
         let code = output::print_text("", status.problems);
         if written.is_err() {
@@ -96,18 +125,29 @@ fn watch(file: Option<&ConfigFile>, signals: &Signals) -> u8 {
     }
 }
 
-fn read_status(file: Option<&ConfigFile>) -> HostStatus {
-    let now = SystemClock::default().now();
-    let usable = match load::load(file) {
-        Ok(usable) => usable,
-        Err(problems) => return HostStatus { problems, at: now, ..HostStatus::default() },
-    };
+fn load_and_read(file: Option<&ConfigFile>, names: &[String]) -> HostStatus {
+    let status = load::load(file).and_then(|usable| read(&usable, names));
+    let at = SystemClock::default().now();
+    status.unwrap_or_else(|problems| HostStatus { problems, at, ..HostStatus::default() })
+}
+
+/// Reads the status of the named services, or of all, with the live facts of a running daemon.
+///
+/// # Errors
+/// Fails if this host has no service of one of these names.
+pub fn read(usable: &UsableConfig, names: &[String]) -> Result<HostStatus, Vec<Problem>> {
+    for name in names {
+        usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
+    }
     let (live, silent) = match control::live(&usable.config.control_socket) {
         Ok(live) => (live, None),
         Err(silent) => (None, Some(Attention::from(silent))),
     };
-    let mut status = HostStatus::read(&usable.config, now, live);
-    status.problems.splice(0..0, usable.file_errors);
+    let mut status = HostStatus::read(&usable.config, SystemClock::default().now(), live);
+    status.problems.splice(0..0, usable.file_errors.iter().cloned());
     status.needs_human.extend(silent);
-    status
+    if !names.is_empty() {
+        status.select(names);
+    }
+    Ok(status)
 }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use super::clients::clients;
 use super::command::{Args, Command, Flag, JSON, Operands, SERVICE};
 use super::load::{self, UsableConfig, problems_of};
-use super::output::{EXIT_SETUP, exit_after, print_json};
+use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
-use super::{logging, render};
+use super::{logging, render, starter};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::events::{self, Event};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::{self, Clients, PassRequest, Report, Restart, Synced};
+use crate::reconcile::{self, Clients, PassRequest, Report, Restart, Synced, Urgency};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
@@ -25,7 +25,7 @@ pub(super) const COMMAND: Command = Command {
     name: "sync",
     summary: "bring the stacks in step with the repository, once",
     help: HELP,
-    options: &[SERVICE, DRY_RUN, JSON],
+    options: &[SERVICE, DRY_RUN, NOW, JSON],
     operands: Operands::Services,
     run: |file, args| Ok(run(file, &SyncArgs::from(args), &Signals::listen())),
 };
@@ -33,7 +33,13 @@ pub(super) const COMMAND: Command = Command {
 const DRY_RUN: Flag =
     Flag::switch("--dry-run", "show what would be done, change nothing (as `renew plan`)");
 
-const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--json]
+/// Acts past windows and back-offs.
+pub const NOW: Flag = Flag::switch(
+    "--now",
+    "wait neither for a window nor for a back-off; a pause, a hold, a quarantine and the health gate still count",
+);
+
+const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--json]
 
 Brings the stacks in step with the repository, once: fetches, compares what
 runs with what git declares, and changes only what differs. All other
@@ -41,7 +47,8 @@ containers are left alone. Run it from cron or a systemd timer.
 
 {options}
 
-Without a terminal it prints nothing when there was nothing to do.
+Without a terminal it prints nothing when there was nothing to do. On a terminal
+it does not wait for the back-off of a pull or a start that failed before.
 
 Exit codes:
   0    every service is now as declared, or its changes are pending on
@@ -75,6 +82,8 @@ pub struct SyncArgs {
     pub dry_run: bool,
     /// Print one JSON document.
     pub json: bool,
+    /// Act past windows and back-offs.
+    pub now: bool,
     /// Report by the exit code whether something would change.
     pub exit_code: bool,
     /// Report known problems again even without a terminal, because an operator caused this sync.
@@ -86,6 +95,7 @@ impl From<&Args> for SyncArgs {
         SyncArgs {
             services: args.services(),
             dry_run: args.has(DRY_RUN),
+            now: args.has(NOW),
             json: args.has(JSON),
             ..SyncArgs::default()
         }
@@ -107,6 +117,20 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
     print(&result, signals.exit_code().unwrap_or(code), args)
 }
 
+/// Reports the problems that prevent a sync, and returns the exit code.
+pub fn refuse(problems: Vec<Problem>, args: &SyncArgs) -> u8 {
+    if !args.json {
+        return print_text("", problems);
+    }
+    print_json(&render::document(&Report { problems, ..Report::default() }, EXIT_SETUP), EXIT_SETUP)
+}
+
+/// Returns the plan of a sync without printing it; `None` if there is no configuration.
+pub fn preview(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> Option<Report> {
+    let args = SyncArgs { dry_run: true, services: args.services.clone(), ..*args };
+    Some(pass(file?, &args, signals).ok()?.report)
+}
+
 /// The report of a pass, and the state directory that holds the problems reported before.
 struct PassReport {
     report: Report,
@@ -120,7 +144,10 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
     let first = load_config(file, args)?;
     sys::temp::sweep_shared();
     let clock = SystemClock::default();
-    let clients = clients(&clock, &first.config, signals.stop.clone());
+    let mut clients = clients(&clock, &first.config, signals.stop.clone());
+    let is_asked_for = args.now || args.attended || logging::has_terminal();
+    clients.urgency =
+        Urgency { asked_at: is_asked_for.then(|| clock.now()), ignores_windows: args.now };
     match args.dry_run {
         true => plan(&clients, first, args),
         false => sync(&clients, first, file, args),
@@ -135,6 +162,12 @@ fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassRepo
     if !args.dry_run {
         let event = Event::Config(&usable.file_errors);
         events::publish(&usable.config, SystemClock::default().now(), None, event);
+    }
+    if !args.dry_run {
+        let by = starter::of_this_process();
+        for service in &report.services {
+            starter::note_run(&usable.config.state_dir, &service.name, by);
+        }
     }
     report.problems.splice(0..0, usable.file_errors);
     PassReport { report, state_dir: Some(usable.config.state_dir) }

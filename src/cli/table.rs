@@ -40,12 +40,19 @@ impl Table {
     /// nothing. No line ends with a blank.
     #[must_use]
     pub fn render(&self, width: usize) -> String {
+        self.blocks(width).concat()
+    }
+
+    /// The lines of the headings, then those of each row, as [`Table::render`] has them.
+    #[must_use]
+    pub fn blocks(&self, width: usize) -> Vec<String> {
         let widths = self.widths(width);
-        let mut text = String::new();
+        let mut blocks = Vec::new();
         for row in std::iter::once(&self.head).chain(&self.rows) {
             let cells: Vec<Vec<String>> =
                 row.iter().zip(&widths).map(|(cell, width)| wrap(cell, *width)).collect();
             let height = cells.iter().map(Vec::len).max().unwrap_or(0);
+            let mut text = String::new();
             for line in 0..height {
                 let mut shown = String::new();
                 for (cell, width) in cells.iter().zip(&widths) {
@@ -55,8 +62,9 @@ impl Table {
                 text.push_str(shown.trim_end());
                 text.push('\n');
             }
+            blocks.push(text);
         }
-        text
+        blocks
     }
 
     /// Natural widths; while their sum is too large the widest column gives one character.

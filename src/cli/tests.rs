@@ -106,7 +106,7 @@ fn wrong_lines_are_told_apart() {
         ("accept", "accept needs the name of a service"),
         ("rollback a --to x", "--to needs the number of a release, not x"),
         ("accept a b", "`accept` takes no b"),
-        ("accept a --json", "`accept` takes no --json"),
+        ("status --watch --check", "status takes --check or --watch"),
         ("run extra", "`run` takes no extra"),
         ("--json", "--json goes after the command: `renew COMMAND --json`"),
         ("--confg a", "there is no option --confg; did you mean `--config`?"),

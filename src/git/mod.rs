@@ -50,6 +50,7 @@ pub use clone::CloneSource;
 pub use fetch::{FetchOutcome, RemotePreview};
 pub use handle::Git;
 pub use listing::{EntryKind, Listing, TreeEntry};
+pub use login::quoted;
 pub use moves::{Move, Moves};
 pub use names::is_plain;
 pub use objects::{Blob, Commit};

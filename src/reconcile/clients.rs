@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::docker::context::DockerContext;
@@ -94,6 +96,23 @@ impl From<RegistryError> for LookupFailure {
     }
 }
 
+/// The delays that a pass skips because a person asked for it. The default skips none.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Urgency {
+    /// Time of the request. The pass waits for no back-off that began earlier.
+    pub asked_at: Option<DateTime<Utc>>,
+    /// True if changes are made outside their windows too.
+    pub ignores_windows: bool,
+}
+
+impl Urgency {
+    /// Returns true if the back-offs of earlier runs do not count.
+    #[must_use]
+    pub fn skips_backoff(self) -> bool {
+        self.asked_at.is_some()
+    }
+}
+
 /// The connections of a pass to the outside world.
 pub struct Clients<'a> {
     /// Runs children.
@@ -104,6 +123,8 @@ pub struct Clients<'a> {
     pub cancel: Cancel,
     /// Protects a change in progress from a request to stop.
     pub stop: Stop,
+    /// The delays that this pass skips.
+    pub urgency: Urgency,
     /// The public name of the trigger of this pass.
     pub trigger: &'static str,
     /// The id under which this pass publishes its events.
@@ -133,6 +154,7 @@ impl<'a> Clients<'a> {
         Clients {
             exec,
             clock,
+            urgency: Urgency::default(),
             cancel: stop.cancel().clone(),
             stop,
             trigger: "sync",

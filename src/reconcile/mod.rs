@@ -2,7 +2,7 @@
 //!
 //! The modules from the top down. Each imports only from later lines (`tests/tidy/imports.rs`):
 //!
-//! - `operator`: the commands accept, retry and rollback.
+//! - `operator`: the commands accept, follow, retry and rollback.
 //! - `engine_events`: reports containers that may need healing.
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`: one run of one service, step by step.
@@ -42,12 +42,12 @@ mod takeover;
 mod verify;
 
 pub use clients::process_cache::ProcessCache;
-pub use clients::{Clients, DockerPlace, EngineAddress};
+pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub use operator::accept::{Accepted, accept};
-pub use operator::{retry, rollback};
+pub use operator::{follow, retry, rollback};
 pub use pass::{PassRequest, Restart, Synced, plan, sync};
 pub use report::{Commits, Gate, Outcome, Report, STEP_LOG, ServiceReport};
 pub use run::pause::describe as pause_in_words;

@@ -1,7 +1,8 @@
-//! The operator's commands `retry` and `rollback`. They only write the state; the next run changes
-//! the containers.
+//! The operator's commands `follow`, `retry` and `rollback`. They only write the state; the next
+//! run changes the containers.
 
 pub mod accept;
+mod kept_failures;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,8 +16,8 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
 use crate::reconcile::stack::upgrade::{PresentService, complete};
 use crate::state::{
-    Attempt, Delays, Hold, Projects, Record, Release, ServiceLock, ServiceRecord, StateDir,
-    releases,
+    Attempt, Delays, History, Hold, Projects, Record, Release, ServiceLock, ServiceRecord,
+    StateDir, releases,
 };
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
@@ -34,6 +35,20 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     record.hold = None;
     state.store(&lock, &record)?;
     Ok(record != before)
+}
+
+/// Ends the hold of a service and returns it. Quarantined targets stay so.
+///
+/// # Errors
+/// Fails if another run works on the service, or the state cannot be read or written.
+pub fn follow(config: &Config, service: &str) -> Result<Option<Hold>, Problem> {
+    let (state, lock) = lock_service(config, service)?;
+    let mut record = state.record(service)?;
+    let hold = record.hold.take();
+    if hold.is_some() {
+        state.store(&lock, &record)?;
+    }
+    Ok(hold)
 }
 
 /// Opens the state directory and locks a service, after moving the state of its former name.
@@ -90,9 +105,9 @@ pub fn rollback(
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
     let (state, lock) = lock_service(config, service)?;
-    let record = state.record(service)?;
+    let mut record = state.record(service)?;
     let releases = releases::load(&state, service);
-    if to.is_none() && record.went_back {
+    if to.is_none() && (record.went_back || record.hold.is_some()) {
         return Err(back_already(service, &record, &releases));
     }
     // If the last change failed and was left running, the release to return to is the current one.
@@ -117,6 +132,7 @@ pub fn rollback(
             config.service(service).map(|known| known.for_compose_service(name).planner.files);
         matches!(action, Some(FilesAction::Signal(_)))
     };
+    kept_failures::quarantine(&mut record, &History::read(&state, service)?);
     let top = tree_top(&config.repo.dir);
     let rolled_back = Record {
         projects: restored_projects(&record.projects, &release.projects, &top, signals),
@@ -150,7 +166,7 @@ fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {
         ),
         (None, false) => (
             format!("{service} is on its earliest kept release already"),
-            format!("`renew retry {service}` lets it follow git again"),
+            format!("`renew history {service}` lists the releases that are kept"),
         ),
     };
     Problem::setup(Cause::NoRelease, message, resolution)
@@ -178,24 +194,26 @@ fn has_goal(attempt: &Attempt, known: &ServiceRecord) -> bool {
     goal.runs_as(known)
 }
 
-/// Refuses a rollback after an automatic one: the operator hardly means to go back twice.
+/// Refuses a rollback after another one: the operator hardly means to go back twice.
 fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem {
-    let earlier = releases.iter().filter(|release| release.id != record.release);
+    let earlier = releases.iter().filter(|release| release.id < record.release);
     let earlier: Vec<String> = earlier.map(|release| release.id.to_string()).collect();
     let others = match earlier.is_empty() {
         true => "no earlier one is kept".to_owned(),
         false => format!("earlier ones are {}", earlier.join(", ")),
     };
     let now = record.release;
+    let (how, resolution) = match record.hold {
+        Some(_) => ("already, and is held there", "--to ID` goes to another one".to_owned()),
+        None => (
+            "by itself, and the failed change is not tried again",
+            format!("--to {now}` holds it there whatever is pushed"),
+        ),
+    };
     Problem::setup(
         Cause::BackAlready,
-        format!(
-            "{service} went back to release {now} by itself, and the failed change is not tried \
-             again"
-        ),
-        format!(
-            "`renew rollback {service} --to {now}` holds it there whatever is pushed; {others}"
-        ),
+        format!("{service} went back to release {now} {how}"),
+        format!("`renew rollback {service} {resolution}; {others}"),
     )
 }
 

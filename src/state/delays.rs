@@ -141,7 +141,7 @@ impl Delay {
     /// Describes the time of the next try, and the command that tries now.
     #[must_use]
     pub fn note(&self, service: &str) -> String {
-        let (what, until) = (&self.name, self.until.format("%H:%M:%S UTC"));
+        let (what, until) = (&self.name, self.until.format("%Y-%m-%d %H:%M:%S UTC"));
         format!("{what} is tried again from {until} on; `renew retry {service}` tries it now")
     }
 }

@@ -5,7 +5,7 @@ mod evidence;
 
 pub use evidence::{ContainerEvidence, LINES_MAX, bound, last_lines};
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,9 @@ pub struct History {
     /// A warning for each compose service and directory of renew that it mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposures: Vec<String>,
+    /// The build time of each image of the current release that has one, by image id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub built: BTreeMap<String, DateTime<Utc>>,
     /// Runs that changed something or tried to, the newest last.
     #[serde(default)]
     pub entries: VecDeque<HistoryEntry>,
@@ -279,6 +282,20 @@ impl History {
     /// Fails if the file cannot be replaced.
     pub fn write(&self, state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
         self.save(&state.file_of("history", lock.service()))
+    }
+
+    /// Lists the actions on one compose service with their entries, the newest first.
+    #[must_use]
+    pub fn actions_on(&self, project: &str, name: &str) -> Vec<(&HistoryEntry, &PastAction)> {
+        let mut found = Vec::new();
+        for entry in self.entries.iter().rev() {
+            let own = entry
+                .actions
+                .iter()
+                .find(|done| done.project == project && done.compose_service == name);
+            found.extend(own.map(|done| (entry, done)));
+        }
+        found
     }
 
     /// Records the images that a pass could not check. An image is reported from its second

@@ -68,7 +68,10 @@ fn for_too_long(
     }
     let problem = Problem::engine(
         Cause::BusyTooLong,
-        format!("runs of {service} have been skipped since {}: {why}", since.to_rfc3339()),
+        format!(
+            "runs of {service} have been skipped since {}: {why}",
+            since.format("%Y-%m-%d %H:%M UTC")
+        ),
         "see what that process waits for, and end it (`kill PID`): the next run takes up its work",
     );
     Some((problem, since))

@@ -3,7 +3,10 @@
 
 mod live;
 mod needs_human;
+mod releases;
+mod runner;
 mod service;
+pub mod time;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
@@ -11,12 +14,14 @@ use serde::Serialize;
 use crate::config::{Config, risks};
 use crate::problem::Problem;
 use crate::state::history::ProblemSince;
+use crate::state::last_run::LastRun;
 use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems, skipped};
-use crate::sys::zone;
+use crate::sys::{marks, zone};
 
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use needs_human::Attention;
-pub use service::ServiceStatus;
+pub use releases::{KeptImage, KeptRelease};
+pub use service::{ImagePart, PausePart, ServicePart, ServiceStatus};
 
 /// The status of this host.
 #[derive(Debug, Default)]
@@ -33,6 +38,10 @@ pub struct HostStatus {
     pub problems: Vec<Problem>,
     /// The status of the daemon, if one runs.
     pub live: Option<Live>,
+    /// The timer or cron job that runs `renew sync`. Not looked for while a daemon runs.
+    pub timer: Option<String>,
+    /// Time of the boot of this host. Earlier runs are known only by their changes.
+    pub booted_at: DateTime<Utc>,
     /// Time at which the state was read.
     pub at: DateTime<Utc>,
 }
@@ -41,7 +50,9 @@ pub struct HostStatus {
 #[derive(Debug, Serialize)]
 pub struct Document<'s> {
     daemon: Option<&'s Live>,
-    services: Vec<service::ServicePart<'s>>,
+    timer: Option<&'s str>,
+    last_run: Option<LastRun>,
+    services: Vec<ServicePart<'s>>,
     needs_human: &'s [Attention],
     warnings: &'s [Attention],
     put_aside: &'s [SavedWorkEntry],
@@ -52,7 +63,8 @@ impl HostStatus {
     /// Reads the stored status of the services of `config`, and adds the daemon's `live` status.
     #[must_use]
     pub fn read(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
-        let mut status = HostStatus { at: now, ..HostStatus::default() };
+        let mut status =
+            HostStatus { at: now, booted_at: marks::booted_at(now), ..HostStatus::default() };
         if let Err(bad) = zone::check() {
             let message = format!("{bad}: times are in UTC");
             let resolution = "correct TZ or /etc/localtime";
@@ -85,7 +97,7 @@ impl HostStatus {
             status.add_stored(Some(name), overdue);
             match ServiceStatus::read(&state, service, now) {
                 Ok(stored) => {
-                    status.needs_human.extend(needs_human::of_service(&stored));
+                    status.needs_human.extend(needs_human::of_service(&stored, now));
                     status.warnings.extend(stored.history.exposures.iter().map(|warning| {
                         Attention::new(Some(name), "exposes_repository", warning, risks::MOUNT_LESS)
                     }));
@@ -94,7 +106,42 @@ impl HostStatus {
                 Err(problem) => status.problems.push(problem),
             }
         }
+        if status.live.is_none() {
+            status.add_runner(config);
+        }
         status
+    }
+
+    /// Looks for a timer, and reports the services whose runs have stopped.
+    fn add_runner(&mut self, config: &Config) {
+        self.timer = runner::timer(config, &self.services, self.at);
+        let (mut names, mut latest) = (Vec::new(), None);
+        for stored in &self.services {
+            let Some(service) = config.service(&stored.name) else { continue };
+            let since = runner::overdue_since(service, stored, self.booted_at, self.at);
+            names.extend(since.map(|_| stored.name.as_str()));
+            latest = latest.max(since);
+        }
+        let Some(since) = latest else { return };
+        let all = names.len() == self.services.len();
+        let names = if all { "the services of this host".to_owned() } else { names.join(", ") };
+        // Nobody has looked for a long time, so nothing is known to run.
+        self.needs_human.iter_mut().for_each(|part| part.meanwhile = None);
+        self.needs_human.insert(0, runner::stopped(self.timer.as_deref(), &names, since));
+    }
+
+    /// Keeps only the named services, and the conditions that concern them or the whole host.
+    pub fn select(&mut self, names: &[String]) {
+        self.services.retain(|service| names.contains(&service.name));
+        for parts in [&mut self.needs_human, &mut self.warnings] {
+            parts.retain(|part| part.service.as_ref().is_none_or(|name| names.contains(name)));
+        }
+    }
+
+    /// The last run of any service since the boot.
+    #[must_use]
+    pub fn last_run(&self) -> Option<LastRun> {
+        self.services.iter().filter_map(|service| service.last_run).max_by_key(|run| run.at)
     }
 
     fn add_stored(&mut self, name: Option<&str>, stored: impl IntoIterator<Item = ProblemSince>) {
@@ -108,10 +155,10 @@ impl HostStatus {
         self.live.as_ref()?.services.iter().find(|live| live.name == name)
     }
 
-    /// Returns the next tick of a service: the daemon's if one runs, else the schedule's.
+    /// Returns the next tick of a service. Only a daemon follows the schedule.
     #[must_use]
     pub fn next_of(&self, stored: &ServiceStatus) -> Option<DateTime<Utc>> {
-        self.live_of(&stored.name).map_or(stored.next, |live| live.next)
+        self.live_of(&stored.name)?.next
     }
 
     /// Returns the JSON form.
@@ -120,6 +167,8 @@ impl HostStatus {
         let services = self.services.iter().map(|stored| stored.part(self.next_of(stored)));
         Document {
             daemon: self.live.as_ref(),
+            timer: self.timer.as_deref(),
+            last_run: self.last_run(),
             services: services.collect(),
             needs_human: &self.needs_human,
             warnings: &self.warnings,

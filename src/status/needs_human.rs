@@ -1,6 +1,6 @@
 //! Conditions that need an operator, each with its resolution. Reads no file.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, Local, Utc};
 use serde::Serialize;
 
 use super::live::Live;
@@ -25,6 +25,9 @@ pub struct Attention {
     pub resolution: String,
     /// Start of the condition, if known.
     pub since: Option<DateTime<Utc>>,
+    /// The reason why this can wait until the morning, if it can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub meanwhile: Option<String>,
 }
 
 impl Attention {
@@ -42,6 +45,7 @@ impl Attention {
             message: message.into(),
             resolution: resolution.into(),
             since: None,
+            meanwhile: None,
         }
     }
 
@@ -100,12 +104,12 @@ pub fn of_removed(name: &str, record: &Record) -> Option<Attention> {
 
 /// Lists the conditions of one service.
 #[must_use]
-pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
+pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> {
     let name = status.name.as_str();
     let mut parts = Vec::new();
     if let Some(hold) = &status.record.hold {
         let message = format!("held on release {}", hold.release);
-        let resolution = format!("`renew retry {name}` lets it follow git again");
+        let resolution = format!("`renew follow {name}` lets it follow git again");
         let part = Attention::new(Some(name), "held", message, resolution);
         parts.push(Attention { since: Some(hold.since), ..part });
     }
@@ -119,7 +123,8 @@ pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
         return parts;
     }
     let troubled = status.history.last.as_ref().and_then(|last| trouble(name, last));
-    parts.extend(troubled.map(|part| Attention { since: status.since(), ..part }));
+    let meanwhile = reassurance(status, now);
+    parts.extend(troubled.map(|part| Attention { since: status.since(), meanwhile, ..part }));
     parts.extend(unasked(name, &status.history.unasked));
     for (compose_service, how) in status.record.unlike() {
         let message = format!("{compose_service} was made {how}: not as git declares");
@@ -130,6 +135,25 @@ pub fn of_service(status: &ServiceStatus) -> Vec<Attention> {
         parts.push(Attention::new(Some(name), "made_otherwise", message, resolution));
     }
     parts
+}
+
+/// Says which version runs, if the only problem is a failed change that was rolled back.
+fn reassurance(status: &ServiceStatus, now: DateTime<Utc>) -> Option<String> {
+    let last = status.history.last.as_ref()?;
+    // A run that finds the restored release unwell has the result `failed`.
+    if !matches!(last.result, Known(Outcome::RolledBack | Outcome::Quarantined)) {
+        return None;
+    }
+    let day = status.record.at?.with_timezone(&Local).date_naive();
+    let when = match (now.with_timezone(&Local).date_naive() - day).num_days() {
+        0 => "earlier today".to_owned(),
+        1 => "yesterday".to_owned(),
+        _ => day.to_string(),
+    };
+    Some(format!(
+        "you need do nothing: the version of {when} runs (release {})",
+        status.record.release
+    ))
 }
 
 /// Describes the images whose tags could not be checked, grouped by cause.
@@ -159,11 +183,7 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
 /// Describes the failure or refusal of the last run.
 fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
     if let Some(error) = &last.error {
-        let mut resolution = error.resolution.clone();
-        if last.result == Known(Outcome::RolledBack) {
-            resolution += &format!("; push a fix, or `renew retry {name}` tries it once more");
-        }
-        return Some(Attention::new(Some(name), &error.reason, &error.message, resolution));
+        return Some(Attention::new(Some(name), &error.reason, &error.message, &error.resolution));
     }
     if last.result != Known(Outcome::Refused) {
         return None;

@@ -9,7 +9,8 @@ use crate::problem::Problem;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use crate::state::{History, Hold, Pause, Record, StateDir, StoredKey, anchors, pause};
+use crate::state::last_run::{self, LastRun};
+use crate::state::{History, Hold, Pause, Record, StateDir, StoredKey, pause};
 
 /// The stored status of one service.
 #[derive(Debug)]
@@ -23,8 +24,10 @@ pub struct ServiceStatus {
     /// Its pause, if one is active.
     pub paused: Option<Pause>,
     schedule: String,
-    /// Its next tick according to the schedule.
-    pub next: Option<DateTime<Utc>>,
+    /// Its last run since the boot.
+    pub last_run: Option<LastRun>,
+    /// Its last run by each runner.
+    pub(super) last_runs: Vec<LastRun>,
 }
 
 /// A service in the document.
@@ -41,6 +44,7 @@ pub struct ServicePart<'s> {
     release: u64,
     commit: Option<&'s str>,
     images: Vec<ImagePart<'s>>,
+    last_run: Option<LastRun>,
     last_change: Option<ChangePart<'s>>,
     last_failure: Option<FailurePart<'s>>,
     held: Option<&'s Hold>,
@@ -49,12 +53,21 @@ pub struct ServicePart<'s> {
     next: Option<String>,
 }
 
+/// An image of the current release.
 #[derive(Debug, Serialize)]
-struct ImagePart<'s> {
+pub struct ImagePart<'s> {
     project: &'s str,
-    compose_service: &'s str,
-    declared: String,
-    running: &'s str,
+    /// The compose service that runs it.
+    pub compose_service: &'s str,
+    /// Its reference in the compose file.
+    pub declared: String,
+    /// Its id.
+    pub running: &'s str,
+    digest: Option<&'s str>,
+    /// Its build time, if it has one.
+    pub built: Option<DateTime<Utc>>,
+    /// Time at which renew deployed it, if the history reaches back so far.
+    pub since: Option<DateTime<Utc>>,
 }
 
 /// A compose service that runs although its profile is off.
@@ -82,11 +95,18 @@ struct FailurePart<'s> {
     until: Option<DateTime<Utc>>,
 }
 
+/// A pause in the document.
 #[derive(Debug, Serialize)]
-struct PausePart<'s> {
+pub struct PausePart<'s> {
     since: DateTime<Utc>,
     until: Option<DateTime<Utc>>,
     reason: Option<&'s str>,
+}
+
+impl<'s> From<&'s Pause> for PausePart<'s> {
+    fn from(pause: &'s Pause) -> PausePart<'s> {
+        PausePart { since: pause.since, until: pause.until, reason: pause.reason.as_deref() }
+    }
 }
 
 impl<'s> FailurePart<'s> {
@@ -109,13 +129,14 @@ impl ServiceStatus {
         now: DateTime<Utc>,
     ) -> Result<ServiceStatus, Problem> {
         let name = service.name.to_string();
-        let anchor = anchors::load(state, &name, service.schedule.as_str()).unwrap_or(now);
+        let last_runs = last_run::load(state.root(), &name);
         Ok(ServiceStatus {
             history: History::read(state, &name)?,
             record: state.record(&name)?,
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
-            next: service.schedule.next_after(now, &Local, anchor),
+            last_run: last_runs.last().copied(),
+            last_runs,
             name,
         })
     }
@@ -149,15 +170,33 @@ impl ServiceStatus {
         self.history.entries.back()
     }
 
-    pub(super) fn part(&self, next: Option<DateTime<Utc>>) -> ServicePart<'_> {
-        let of_record = self.record.projects.iter().flat_map(|(project, past)| {
-            past.services.iter().map(move |(name, known)| ImagePart {
-                project,
-                compose_service: name,
-                declared: self.record.hide_secrets(&known.image),
-                running: &known.image_id,
-            })
-        });
+    /// Lists the images of the current release.
+    #[must_use]
+    pub fn images(&self) -> Vec<ImagePart<'_>> {
+        let mut images = Vec::new();
+        for (project, past) in &self.record.projects {
+            for (name, known) in &past.services {
+                let actions = self.history.actions_on(project, name).into_iter();
+                let with_it = actions
+                    .take_while(|(_, done)| done.image.now.as_ref() == Some(&known.image_id));
+                let first = with_it.last().filter(|(_, done)| done.image.running != done.image.now);
+                images.push(ImagePart {
+                    project,
+                    compose_service: name,
+                    declared: self.record.hide_secrets(&known.image),
+                    running: &known.image_id,
+                    digest: known.image_digests.first().and_then(|name| name.rsplit('@').next()),
+                    built: self.history.built.get(&known.image_id).copied(),
+                    since: first.map(|(entry, _)| entry.at),
+                });
+            }
+        }
+        images
+    }
+
+    /// Returns the JSON form, with the time of the `next` tick.
+    #[must_use]
+    pub fn part(&self, next: Option<DateTime<Utc>>) -> ServicePart<'_> {
         let inactive = self.history.inactive.iter();
         let inactive = inactive
             .map(|key| InactivePart { project: &key.project, compose_service: &key.service });
@@ -172,7 +211,8 @@ impl ServiceStatus {
             inactive: inactive.collect(),
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
-            images: of_record.collect(),
+            images: self.images(),
+            last_run: self.last_run,
             last_change: self.last_change().map(|entry| ChangePart {
                 id: entry.id,
                 at: entry.last_at,
@@ -181,11 +221,7 @@ impl ServiceStatus {
             }),
             last_failure: self.history.last_failure.as_ref().map(FailurePart::new),
             held: self.record.hold.as_ref(),
-            paused: self.paused.as_ref().map(|pause| PausePart {
-                since: pause.since,
-                until: pause.until,
-                reason: pause.reason.as_deref(),
-            }),
+            paused: self.paused.as_ref().map(PausePart::from),
             schedule: &self.schedule,
             next: next
                 .map(|next| next.with_timezone(&Local).to_rfc3339_opts(SecondsFormat::Secs, false)),

@@ -92,7 +92,7 @@ fn what_a_bad_container_said_is_kept_and_the_cause_is_named() {
     sandbox.publish("web:1");
     says("a tag that moves", "the tag moved in the registry: ");
     std::fs::write(sandbox.host.join(".env"), "LEVEL=2\n").expect("a file");
-    says("a file beside git", ".env changed, which is not in git");
+    says("a file beside git", ".env changed on this host");
     sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
     says("a crash", "healed: web had stopped");
     sandbox.write("secret.env", "TOKEN=another-secret-word\n");

@@ -87,7 +87,7 @@ fn who_was_told_by_a_signal_is_told_of_a_rollback() {
     // Nothing is done to a service that is paused, and that is said.
     sandbox.renew(["pause", "app"]).expect(0);
     let said = sandbox.renew(["retry", "app"]).expect(0).stdout;
-    assert!(said.contains("app is paused: nothing is done until `renew resume app`"), "{said}");
+    assert!(said.contains("app is paused: nothing is done until `renew resume app "), "{said}");
     sandbox.only_changed(&before, &[]);
 }
 

@@ -53,7 +53,7 @@ fn says_when(sandbox: &Sandbox) {
     for output in said {
         let text = format!("{} {}", output.stdout, output.stderr);
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        for part in ["is tried again from", "on; `renew retry app` tries it now"] {
+        for part in ["is tried again from", "on; `renew retry app", "` tries it now"] {
             assert!(text.contains(part), "{part} is not in\n{output}");
         }
     }

@@ -68,10 +68,12 @@ mod scripts;
 mod stacks;
 #[allow(dead_code, reason = "as above")]
 mod stage;
+mod status;
 mod traces;
 mod unmade;
 mod unresolved;
 mod unsaid_more;
+mod verbs;
 mod verdict;
 mod windows;
 

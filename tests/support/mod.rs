@@ -18,6 +18,7 @@ mod sandbox;
 mod small_engine;
 mod snapshot;
 mod stored;
+mod terminal;
 mod wrappers;
 
 use std::time::{Duration, Instant};

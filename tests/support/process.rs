@@ -36,6 +36,16 @@ impl Output {
         self
     }
 
+    /// Fails the test unless standard output has all `parts`, wherever its lines are broken.
+    #[track_caller]
+    pub fn shows(self, parts: &[&str]) -> Output {
+        let flat = self.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+        for part in parts {
+            assert!(flat.contains(part), "expected {part:?}\n{self}");
+        }
+        self
+    }
+
     /// Standard output as JSON.
     #[track_caller]
     pub fn json(&self) -> Value {

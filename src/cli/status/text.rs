@@ -1,55 +1,99 @@
-//! A status for a person, in tables that fit a terminal.
+//! A status for a person, on one screen.
 
 use chrono::{DateTime, Utc};
 
-use crate::cli::table::{Table, WIDTH};
-use crate::cli::time::{ago, ahead, minute};
-use crate::cli::untrusted_text::{self, fold_lines, one_line};
-use crate::reconcile::short;
+use super::headline;
+use crate::cli::releases::short_id;
+use crate::cli::screen::{Screen, Tone};
+use crate::cli::table::Table;
+use crate::cli::untrusted_text::{self, one_line};
+use crate::decide::outcome::Outcome;
+use crate::decide::plan::Reason;
+use crate::reconcile::{pause_in_words, short};
 use crate::state::SavedWorkEntry;
-use crate::status::{Attention, HostStatus, Live, LiveWorkers, ServiceStatus};
+use crate::state::StoredKey::Known;
+use crate::status::time::{ago, ahead, day, minute};
+use crate::status::{Attention, HostStatus, ServiceStatus};
 
-/// Renders the whole status.
+/// Renders the status. If it is higher than the screen, the services that are well give way: first
+/// their images, then their rows. Problems are never left out.
 #[must_use]
-pub fn text(status: &HostStatus, now: DateTime<Utc>) -> String {
-    let mut text = status.live.as_ref().map(|live| daemon(live, now)).unwrap_or_default();
-    if !status.services.is_empty() {
-        text.push_str(&format!("{}\n{}", table(status, now), images(&status.services)));
-    }
-    for service in &status.services {
-        for key in &service.history.inactive {
-            let name = &key.service;
-            let line = format!(
-                "{}: {name} runs and is not active: none of its profiles is on",
-                service.name
-            );
-            text.push_str(&fold_lines(&[line]));
+pub fn text(status: &HostStatus, screen: Screen) -> String {
+    let all: Vec<&ServiceStatus> = status.services.iter().collect();
+    let (well, others): (Vec<_>, Vec<_>) =
+        all.iter().copied().partition(|service| tone(service) == Tone::Good);
+    let mut text = page(status, screen, &all, &all, None);
+    let without_rows = format!("{} of {} services are ok and left out", well.len(), all.len());
+    for (rows, omission) in
+        [(&all, "Images of services that are ok are left out"), (&others, without_rows.as_str())]
+    {
+        if text.lines().count() >= screen.height && !well.is_empty() {
+            text = page(status, screen, rows, &others, Some(omission));
         }
-    }
-    text.push_str(&put_aside(&status.put_aside));
-    if !status.warnings.is_empty() {
-        text.push_str(&list("Warnings:", &status.warnings));
-    }
-    if !status.needs_human.is_empty() {
-        text.push_str(&list("Needs a human:", &status.needs_human));
-    } else if status.problems.is_empty() {
-        // This is only certain if all state could be read.
-        text.push_str("Nothing needs a human.\n");
     }
     text
 }
 
-/// A line about the daemon.
-fn daemon(live: &Live, now: DateTime<Utc>) -> String {
-    let Live { version, pid, workers: LiveWorkers { size, busy, waiting }, .. } = live;
-    let doing = match (live.stopping, busy, waiting) {
-        (true, ..) => "stopping".to_owned(),
-        (false, 0, 0) => "idle".to_owned(),
-        (false, _, 0) => format!("{busy} of {size} workers busy"),
-        (false, ..) => format!("{busy} of {size} workers busy, {waiting} waiting"),
-    };
-    let started = ago(live.since, now);
-    format!("The daemon runs (renew {version}, pid {pid}, started {started}): {doing}.\n\n")
+fn page(
+    status: &HostStatus,
+    screen: Screen,
+    rows: &[&ServiceStatus],
+    with_images: &[&ServiceStatus],
+    omission: Option<&str>,
+) -> String {
+    let is_unreadable = status.services.is_empty() && !status.problems.is_empty();
+    let omission = omission.map(|omission| format!("{omission}: `renew status --all`"));
+    let mut parts = vec![
+        if is_unreadable { String::new() } else { screen.say(&headline::lines(status)) },
+        table(status, rows, screen),
+        images(with_images, screen) + &screen.say(omission.as_slice()),
+        screen.say(&pending(status)),
+        screen.say(&inactive(status)),
+        screen.say(&put_aside(&status.put_aside)),
+        list("Warnings:\n", Tone::Waiting, &status.warnings, screen),
+        list("Needs a human:\n", Tone::Bad, &status.needs_human, screen),
+    ];
+    // This is only certain if all state could be read.
+    if status.needs_human.is_empty() && status.problems.is_empty() {
+        parts.push(screen.paint("Nothing needs a human.\n", Tone::Good));
+    }
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n")
+}
+
+fn tone(service: &ServiceStatus) -> Tone {
+    match service.state().parse() {
+        Ok(Outcome::Ok) => Tone::Good,
+        _ if service.error().is_some() => Tone::Bad,
+        _ => Tone::Waiting,
+    }
+}
+
+/// A line for each service. Only a daemon has a NEXT.
+fn table(status: &HostStatus, services: &[&ServiceStatus], screen: Screen) -> String {
+    if services.is_empty() {
+        return String::new();
+    }
+    let mut head = vec!["SERVICE", "STATE", "SINCE", "COMMIT", "CHANGED", "FAILED"];
+    head.extend(status.live.is_some().then_some("NEXT"));
+    let mut table = Table::new(&head);
+    for service in services {
+        let past = |at: Option<DateTime<Utc>>| at.map_or("-".to_owned(), |at| ago(at, status.at));
+        table.row(&[
+            service.name.clone(),
+            service.state().replace('_', " "),
+            past(service.since()),
+            short(&service.record.commit).to_owned(),
+            past(service.last_change().map(|entry| entry.last_at)),
+            past(service.history.last_failure.as_ref().map(|failure| failure.since)),
+            next(status, service, status.at),
+        ]);
+    }
+    let mut blocks = table.blocks(screen.width);
+    for (block, service) in blocks.iter_mut().skip(1).zip(services) {
+        *block = screen.paint(block, tone(service));
+    }
+    blocks.concat()
 }
 
 /// The NEXT column: the time of the next run, or the run in progress.
@@ -64,47 +108,69 @@ fn next(status: &HostStatus, service: &ServiceStatus, now: DateTime<Utc>) -> Str
     status.next_of(service).map(|next| ahead(next, now)).unwrap_or_else(|| "never".to_owned())
 }
 
-/// A line for each service.
-fn table(status: &HostStatus, now: DateTime<Utc>) -> String {
-    let head = ["SERVICE", "STATE", "SINCE", "COMMIT", "CHANGED", "FAILED", "NEXT"];
-    let mut table = Table::new(&head);
-    for service in &status.services {
-        let state = service.state().replace('_', " ");
-        let state = match service.error() {
-            Some(error) if error.reason != state => format!("{state}:\n{}", error.reason),
-            _ => state,
-        };
-        let past = |at: Option<DateTime<Utc>>| at.map(|at| ago(at, now)).unwrap_or_default();
-        let failure = service.history.last_failure.as_ref();
-        table.row(&[
-            service.name.clone(),
-            state,
-            past(service.since()),
-            short(&service.record.commit).to_owned(),
-            past(service.last_change().map(|entry| entry.last_at)),
-            past(failure.map(|failure| failure.since)),
-            next(status, service, now),
-        ]);
-    }
-    table.render(WIDTH)
-}
-
-/// A table of the images of the current releases, and a blank line; nothing without an image.
-fn images(services: &[ServiceStatus]) -> String {
-    let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "RUNNING IMAGE", "PENDING"]);
+/// A table of the images of the current releases.
+fn images(services: &[&ServiceStatus], screen: Screen) -> String {
+    let mut table = Table::new(&["RUNNING", "IMAGE", "IMAGE ID", "DATE"]);
     for service in services {
-        for (project, past) in &service.record.projects {
-            for (name, known) in &past.services {
-                let mut waits = service.history.last.iter().flat_map(|last| &last.waits);
-                let pending =
-                    waits.find(|wait| wait.project == *project && wait.compose_service == *name);
-                let why = pending.map(|wait| wait.reason.to_string()).unwrap_or_default();
-                let image = one_line(&service.record.hide_secrets(&known.image));
-                table.row(&[&service.name, name, &image, &why]);
-            }
+        for image in service.images() {
+            let built = image.built.map(|built| format!("built {}", day(built)));
+            let date = built.or_else(|| Some(format!("since {}", day(image.since?))));
+            let reference = match image.declared.split_once('@') {
+                Some((name, digest)) => format!("{name}@{}", short_id(digest)),
+                None => image.declared.clone(),
+            };
+            table.row(&[
+                one_line(&format!("{}/{}", service.name, image.compose_service)),
+                one_line(&reference),
+                short_id(image.running).to_owned(),
+                date.unwrap_or_default(),
+            ]);
         }
     }
-    if table.is_empty() { String::new() } else { table.render(WIDTH) + "\n" }
+    if table.is_empty() { String::new() } else { table.render(screen.width) }
+}
+
+/// Lists the changes that wait, each with its reason, and the pauses and back-offs.
+fn pending(status: &HostStatus) -> Vec<String> {
+    let mut lines = vec!["Pending:".to_owned()];
+    for service in &status.services {
+        let ServiceStatus { name, record, history, .. } = service;
+        if let Some(pause) = &service.paused {
+            lines.push(format!("  {name}: paused {}", pause_in_words(pause)));
+            continue;
+        }
+        let waits = history.last.as_ref().map_or(&[][..], |last| &last.waits);
+        for wait in waits {
+            // A hold and a quarantine are explained among the problems.
+            let detail = match wait.reason {
+                Known(Reason::Held) if record.hold.is_some() => continue,
+                Known(Reason::Quarantined) => "its change was rolled back",
+                _ => &wait.detail,
+            };
+            lines.push(format!("  {name}/{} ({}): {detail}", wait.compose_service, wait.reason));
+        }
+        if waits.iter().any(|wait| wait.reason == Known(Reason::Deferred)) {
+            lines.push(format!("    -> `renew sync {name} --now` does not wait for the window"));
+        }
+        for note in record.delays.notes(name, status.at) {
+            lines.push(format!("  {name}: {}", record.hide_secrets(&note)));
+        }
+    }
+    if lines.len() == 1 { Vec::new() } else { lines }
+}
+
+/// Lists the compose services that run although their profile is off.
+fn inactive(status: &HostStatus) -> Vec<String> {
+    let mut lines = Vec::new();
+    for ServiceStatus { name, history, .. } in &status.services {
+        for key in &history.inactive {
+            let member = &key.service;
+            lines.push(format!(
+                "{name}: {member} runs and is not active: none of its profiles is on"
+            ));
+        }
+    }
+    lines
 }
 
 /// Number of entries of saved local work that are listed; the rest is counted.
@@ -112,7 +178,7 @@ const ASIDE_SHOWN: usize = 3;
 
 /// Lists the local work that was saved before a checkout, newest first, with the command to view
 /// it.
-fn put_aside(all: &[SavedWorkEntry]) -> String {
+fn put_aside(all: &[SavedWorkEntry]) -> Vec<String> {
     let mut lines = Vec::new();
     for saved in all.iter().rev().take(ASIDE_SHOWN) {
         let parts = [saved.edited.join(", "), saved.commits.join("; ")];
@@ -124,21 +190,42 @@ fn put_aside(all: &[SavedWorkEntry]) -> String {
         let tree = saved.tree.display();
         lines.push(format!("{rest} more: `git -C {tree} for-each-ref refs/renew/saved`"));
     }
-    fold_lines(&lines)
+    lines
 }
 
-/// Lists problems and their resolutions under a heading.
-fn list(heading: &str, parts: &[Attention]) -> String {
-    let mut lines = vec![heading.to_owned()];
+/// Number of services that are named if they share a problem; more are counted.
+const NAMES_MAX: usize = 4;
+
+/// Lists problems and their resolutions under a heading. One that services share is listed once.
+fn list(heading: &str, tone: Tone, parts: &[Attention], screen: Screen) -> String {
+    let mut groups: Vec<(&Attention, Vec<&str>)> = Vec::new();
     for part in parts {
         let name = part.service.as_deref().unwrap_or("renew");
-        let since = part.since.map(|at| format!(" (since {})", minute(at))).unwrap_or_default();
-        let message: Vec<String> = untrusted_text::lines(&part.message).collect();
-        let line = format!("  {name}: {}{since}", message.join("\n    "));
-        lines.extend(line.lines().map(str::to_owned));
-        if !part.resolution.is_empty() {
-            lines.push(format!("    -> {}", one_line(&part.resolution)));
+        match groups.iter_mut().find(|(other, _)| wording(other) == wording(part)) {
+            Some((_, names)) => names.push(name),
+            None => groups.push((part, vec![name])),
         }
     }
-    fold_lines(&lines)
+    let mut text = screen.paint(if parts.is_empty() { "" } else { heading }, tone);
+    for (part, names) in groups {
+        let name = match names.len() {
+            0..=NAMES_MAX => names.join(", "),
+            count => format!("{count} services"),
+        };
+        let since = part.since.map(|at| format!(", since {}", minute(at))).unwrap_or_default();
+        let message: Vec<String> = untrusted_text::lines(&part.message).collect();
+        let entry = format!("  {name}: {} ({}{since})", message.join("\n    "), part.reason);
+        text.push_str(&screen.say(&entry.lines().map(str::to_owned).collect::<Vec<_>>()));
+        if let Some(meanwhile) = &part.meanwhile {
+            text.push_str(&screen.paint(&screen.say(&[format!("    {meanwhile}")]), Tone::Good));
+        }
+        if !part.resolution.is_empty() {
+            text.push_str(&screen.say(&[format!("    -> {}", part.resolution)]));
+        }
+    }
+    text
+}
+
+fn wording(part: &Attention) -> (&str, &str) {
+    (&part.message, &part.resolution)
 }

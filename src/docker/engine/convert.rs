@@ -237,6 +237,7 @@ impl From<Image> for types::Image {
             repo_tags: without_placeholders(raw.repo_tags),
             repo_digests: without_placeholders(raw.repo_digests),
             size: raw.size,
+            created: raw.created.as_str().and_then(time),
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
             volumes: raw.config.volumes.into_keys().collect(),
             labels: raw.config.labels,

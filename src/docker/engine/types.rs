@@ -335,6 +335,8 @@ pub struct Image {
     pub repo_digests: Vec<String>,
     /// Bytes on disk.
     pub size: u64,
+    /// Its build time; a reproducible build has none. Set by an inspection, not by a listing.
+    pub created: Option<DateTime<Utc>>,
     /// The processor. Set by an inspection, not by a listing.
     pub architecture: Option<String>,
     /// Paths that get an anonymous volume unless something is mounted there. Set by an inspection,

@@ -210,6 +210,8 @@ wire!(Image {
     repo_digests: Vec<String>,
     size: u64,
     architecture: String,
+    /// Text in an inspection, a number in a listing.
+    created: serde_json::Value,
     config: ImageConfig,
 });
 

@@ -213,7 +213,7 @@ impl Clients<'_> {
         let client = RegistryClient::new(config, Arc::new(self.keychain()));
         let client = client.with_mirrors(info.map_or(&[], |info| info.mirrors.as_slice()));
         // A run that an operator triggered tries silent registries again.
-        if self.trigger != Trigger::Wanted.name() {
+        if self.trigger != Trigger::Wanted.name() && !self.urgency.skips_backoff() {
             let now = self.clock.now();
             self.with_silences(|all| {
                 for silent in all.resting(now) {

@@ -213,6 +213,7 @@ mod tests {
                 repo_tags: set(tags).into_iter().collect(),
                 repo_digests: Vec::new(),
                 size: 0,
+                created: None,
                 architecture: None,
                 volumes: BTreeSet::new(),
                 labels: BTreeMap::new(),

@@ -22,6 +22,9 @@ pub fn changes(
     stacks: &Stacks,
     record: &Record,
 ) -> Result<(Changes, Option<Problem>), Problem> {
+    if clients.urgency.ignores_windows {
+        return Ok((Changes::Allowed, None));
+    }
     match in_windows(&service.windows, clients.clock.now()) {
         (Changes::Deferred(_), _) if is_first(clients, stacks, record)? => {
             Ok((Changes::Allowed, None))

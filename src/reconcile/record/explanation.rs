@@ -35,7 +35,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     let declared = action.image.declared.as_ref();
     let kind = DetailKind::from_text(&action.detail);
     if kind == DetailKind::WentBack {
-        return Some(format!("{name} went back to the running version"));
+        return Some(format!("{name} was rolled back to a good release"));
     }
     match action.reason {
         Reason::Image if before.is_some() && before == declared => {
@@ -45,7 +45,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
                 false => format!("the tag means another image on this host: {image}"),
             })
         }
-        Reason::Env => Some("the env file was given other content".to_owned()),
+        Reason::Env => Some("rotated: the env file was given other content".to_owned()),
         Reason::Config if kind == DetailKind::RecreatedOutside => {
             Some(format!("somebody else recreated {name} with another definition"))
         }
@@ -88,9 +88,9 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
 fn outside(files: &[String]) -> String {
     match files {
         [] => "the configuration of renew, or how compose reads the same files".to_owned(),
-        [one] => format!("{one} changed, which is not in git"),
+        [one] => format!("{one} changed on this host, outside git"),
         some if some.len() <= FILES_MAX => {
-            format!("one of these changed, which are not in git: {}", some.join(", "))
+            format!("one of these changed on this host, outside git: {}", some.join(", "))
         }
         _ => "a file changed that compose reads and git does not have".to_owned(),
     }

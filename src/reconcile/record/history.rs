@@ -7,8 +7,9 @@ use chrono::{DateTime, Utc};
 use super::explanation::causes;
 use super::publish;
 use crate::config::Config;
-use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
+use crate::docker::reference::Reference;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -53,6 +54,11 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     }
     publish::run(cx.clients, cx.config, report, &status.waits, change.as_ref());
     history.end(status, ending);
+    if !report.tried.is_empty()
+        || report.actions.iter().any(|action| action.reason == Reason::Adopted)
+    {
+        history.built = build_times(cx, &report.name, &history.built);
+    }
     if let Some(remarks) = &report.remarks {
         let unasked = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
             image: image.clone(),
@@ -82,6 +88,23 @@ pub fn write_pass_problems(clients: &Clients<'_>, config: &Config, problems: &[P
     if let Err(problem) = pass_problems::save(&state, lasting, clients.clock.now()) {
         log::debug!("{problem}");
     }
+}
+
+/// The build times of the images of the current release. The engine is asked only for new ones.
+fn build_times(
+    cx: &Context<'_>,
+    service: &str,
+    known: &BTreeMap<String, DateTime<Utc>>,
+) -> BTreeMap<String, DateTime<Utc>> {
+    let record = cx.state.record(service).unwrap_or_default();
+    let mut times = BTreeMap::new();
+    for id in record.image_pairs().map(|(_, id)| id).collect::<BTreeSet<_>>() {
+        let built = known.get(id).copied().or_else(|| {
+            cx.clients.engine().ok()?.image(&Reference::parse(id).ok()?).ok()??.created
+        });
+        times.extend(built.map(|built| (id.to_owned(), built)));
+    }
+    times
 }
 
 /// The history's entry for an action whose change is pending.

@@ -37,7 +37,7 @@ pub(super) fn skipped_images(
     observation: &Observation,
 ) -> SkippedImages {
     let mut in_backoff = UnavailableImages::new();
-    for action in actions.iter().filter(|action| action.pull && !scope.is_rollback) {
+    for action in actions.iter().filter(|action| action.pull && may_wait(scope)) {
         if let Some(image) = &action.image.declared
             && let Some(delay) = record.delays.find(DelayKey::Image(image))
             && let Some(problem) = delay.problem(&remote_digest(image, observation), scope.now())
@@ -61,7 +61,7 @@ pub(super) fn delayed_services(
     blocked: &BTreeSet<ServiceKey>,
 ) -> Blocked {
     let mut delayed = Blocked::new();
-    if scope.is_rollback || record.delays.is_empty() {
+    if !may_wait(scope) || record.delays.is_empty() {
         return delayed;
     }
     let mut acted_on = BTreeSet::new();
@@ -79,6 +79,11 @@ pub(super) fn delayed_services(
     // Dependencies are transitive, so one round also frees the dependents of a retried service.
     delayed.retain(|key, _| plan.target.dependencies_of(key).is_disjoint(&acted_on));
     delayed
+}
+
+/// Returns true unless the run is a rollback, or a person waits for it.
+fn may_wait(scope: RunScope<'_>) -> bool {
+    !scope.is_rollback && !scope.cx.clients.urgency.skips_backoff()
 }
 
 /// Notes that say when the skipped `images` and `services` are tried again.

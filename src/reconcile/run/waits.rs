@@ -25,7 +25,7 @@ pub(super) fn from_record(
     if let Some(hold) = &record.hold {
         let (name, since) = (scope.name(), hold.since.format("%Y-%m-%d %H:%M UTC"));
         let wait = Wait::Hold(format!(
-            "held on release {} since {since}; `renew retry {name}` lets it follow git again",
+            "held on release {} since {since}; `renew follow {name}` lets it follow git again",
             hold.release
         ));
         for (project, recorded) in &record.projects {
@@ -80,8 +80,9 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
             let key = ServiceKey::new(project, name);
             let failed = all.entry(key.clone()).or_default();
             for entry in entries {
-                // The preflight sees this cause, so there is no need to wait for the back-off.
-                let is_due = entry.checked_locally && !scope.is_rollback;
+                let is_asked_for = scope.cx.clients.urgency.asked_at > Some(entry.since);
+                // If the preflight sees the cause, there is no need to wait for the back-off.
+                let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback;
                 failed.push(quarantine::QuarantinedTarget {
                     target: quarantine::ServiceTarget {
                         definition: stacks.comparable_hash(&key, &entry.target),

@@ -1,13 +1,53 @@
 //! Points in time and spans as people read them: in the time of this host, rounded.
 
-use chrono::{DateTime, Local, TimeDelta, Utc};
+use chrono::{DateTime, Local, NaiveDateTime, TimeDelta, Utc};
 
-/// Formats a local time to the minute.
+/// Formats a local time to the minute, with its offset from UTC.
+#[must_use]
 pub fn minute(at: DateTime<Utc>) -> String {
-    at.with_timezone(&Local).format("%Y-%m-%d %H:%M").to_string()
+    at.with_timezone(&Local).format("%Y-%m-%d %H:%M %:z").to_string()
+}
+
+/// Formats a local date.
+#[must_use]
+pub fn day(at: DateTime<Utc>) -> String {
+    at.with_timezone(&Local).date_naive().to_string()
+}
+
+/// Rewrites the times in a stored message, which are in UTC or in the zone of the run that wrote
+/// it, so that one screen has one time zone.
+#[must_use]
+pub fn localize(text: &str) -> String {
+    let (mut done, mut rest) = (String::new(), text);
+    while let Some(first) = rest.chars().next() {
+        if first.is_ascii_digit()
+            && let Some((local, after)) = leading_time(rest)
+        {
+            done.push_str(&local);
+            rest = after;
+        } else {
+            done.push(first);
+            rest = &rest[first.len_utf8()..];
+        }
+    }
+    done
+}
+
+/// Converts the time at the start of a text, and returns the text after it too.
+fn leading_time(text: &str) -> Option<(String, &str)> {
+    ["%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M"].into_iter().find_map(|form| {
+        let with_offset = format!("{form} %:z");
+        let (wall, rest) = NaiveDateTime::parse_and_remainder(text, form).ok()?;
+        let (at, rest) = match rest.strip_prefix(" UTC") {
+            Some(rest) => (wall.and_utc().fixed_offset(), rest),
+            None => DateTime::parse_and_remainder(text, &with_offset).ok()?,
+        };
+        Some((at.with_timezone(&Local).format(&with_offset).to_string(), rest))
+    })
 }
 
 /// Formats a past time, as in `3 min ago`.
+#[must_use]
 pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
     match now - at {
         // The clock was set back, so any span would be wrong.
@@ -17,11 +57,13 @@ pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
 }
 
 /// Formats a future time, as in `in 3 min`.
+#[must_use]
 pub fn ahead(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
     format!("in {}", rounded((at - now).max(TimeDelta::zero())))
 }
 
 /// Formats a duration, with tenths below ten seconds.
+#[must_use]
 pub fn took(ms: u64) -> String {
     match ms {
         0..=9_999 => format!("{}.{} s", ms / 1_000, ms % 1_000 / 100),
@@ -30,7 +72,8 @@ pub fn took(ms: u64) -> String {
 }
 
 /// Formats a span in the largest unit of which it has at least two.
-fn rounded(span: TimeDelta) -> String {
+#[must_use]
+pub fn rounded(span: TimeDelta) -> String {
     match span.num_seconds() {
         seconds @ ..=119 => format!("{seconds} s"),
         seconds @ 120..=7_199 => format!("{} min", seconds / 60),

@@ -1,0 +1,41 @@
+//! `renew follow`: ends the hold of a service, then syncs it.
+
+use super::audit;
+use super::command::{Args, Command, JSON, Operands, Usage};
+use super::verb::{Direction, record_and_sync};
+use crate::config::ConfigFile;
+use crate::reconcile;
+
+/// The `follow` command.
+pub(super) const COMMAND: Command = Command {
+    name: "follow",
+    summary: "end the hold of a rollback, and follow git again",
+    help: HELP,
+    options: &[JSON],
+    operands: Operands::Service,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] follow NAME [--json]
+
+Ends the hold that `renew rollback` put on service NAME, says what it will
+deploy, and syncs the service. A change that renew saw fail stays quarantined
+and is not tried again; `renew retry` does that.
+
+{options}
+
+Exit codes: as `renew sync`.
+
+Example:
+  git revert HEAD && git push && renew follow shop
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    record_and_sync(file, args, Direction::Forward, |config, name| {
+        let Some(hold) = reconcile::follow(config, name)? else {
+            return Ok("was not held".to_owned());
+        };
+        audit::record(config, "follow", name, "");
+        Ok(format!("no longer held on release {}; follows git again", hold.release))
+    })
+}

@@ -1,0 +1,54 @@
+//! Completes the commands that messages suggest, so that they work as they are shown.
+
+use std::path::Path;
+use std::sync::OnceLock;
+
+use crate::git::quoted;
+
+/// The `--config` of this process, as a shell takes it.
+static CONFIG_OPTION: OnceLock<String> = OnceLock::new();
+
+/// Remembers the value of `--config`, if it was given.
+pub fn remember_config(path: Option<&Path>) {
+    if let Some(path) = path {
+        CONFIG_OPTION.get_or_init(|| option(&path.to_string_lossy()));
+    }
+}
+
+/// Adds the `--config` of this process to each command of renew in backquotes.
+pub fn with_config(text: &str) -> String {
+    CONFIG_OPTION.get().map_or_else(|| text.to_owned(), |option| with_option(text, option))
+}
+
+fn option(path: &str) -> String {
+    let is_plain = path.chars().all(|c| c.is_alphanumeric() || "/._-@+".contains(c));
+    format!(" --config {}", if is_plain { path.to_owned() } else { quoted(path) })
+}
+
+fn with_option(text: &str, option: &str) -> String {
+    let mut parts: Vec<String> = text.split('`').map(str::to_owned).collect();
+    let last = parts.len() - 1;
+    for part in parts.iter_mut().take(last).skip(1) {
+        if part.starts_with("renew ") && !part.contains("--config") {
+            // The words after `--` are for another program.
+            part.insert_str(part.find(" -- ").unwrap_or(part.len()), option);
+        }
+    }
+    parts.join("`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{option, with_option};
+
+    #[test]
+    fn only_commands_of_renew_get_the_option() {
+        for (text, path, expected) in [
+            ("renew says `renew why a`; `ls`", "x", "renew says `renew why a --config x`; `ls`"),
+            ("`renew compose a -- ps`", "x y", "`renew compose a --config 'x y' -- ps`"),
+            ("`renew --config z run`, `renew cut", "x", "`renew --config z run`, `renew cut"),
+        ] {
+            assert_eq!(with_option(text, &option(path)), expected);
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Formats the releases that a service can go back to.
+
+use crate::reconcile::short;
+use crate::status::time::minute;
+use crate::status::{KeptImage, KeptRelease};
+
+/// Lists the releases, the newest first, each with the command that returns to it.
+pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> {
+    if current == 0 {
+        return Vec::new();
+    }
+    if releases.is_empty() {
+        return vec![format!("{name} is on release {current}; there is no other to go back to.")];
+    }
+    let mut lines = vec![format!("{name} is on release {current}, and can go back to:")];
+    for KeptRelease { id, at, commit, other_images } in releases.iter().rev() {
+        let when = at.map(|at| format!(" of {}", minute(at))).unwrap_or_default();
+        lines.push(format!("  release {id}{when}, commit {}", short(commit)));
+        for KeptImage { compose_service, declared, image_id } in other_images {
+            let declared = declared.as_deref().unwrap_or("another image");
+            lines.push(format!("    {compose_service}: {declared} ({})", short_id(image_id)));
+        }
+        lines.push(format!("    -> `renew rollback {name} --to {id}`"));
+    }
+    lines
+}
+
+/// Shortens the id or the digest of an image, as `docker images` does.
+pub fn short_id(id: &str) -> &str {
+    short(id.strip_prefix("sha256:").unwrap_or(id))
+}

@@ -1,0 +1,121 @@
+//! Fits text to standard output: its width, its height and its colours.
+
+use super::hints;
+use super::table::{WIDTH, wrap};
+use super::untrusted_text::one_line;
+use crate::status::time;
+use crate::sys::env;
+
+/// The properties of standard output.
+#[derive(Debug, Clone, Copy)]
+pub struct Screen {
+    /// The number of characters in a line; at least [`WIDTH`].
+    pub width: usize,
+    /// The number of lines; unlimited in a pipe.
+    pub height: usize,
+    has_colour: bool,
+}
+
+/// The meaning of a colour. Its value is the parameter of ECMA-48's `SGR`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tone {
+    /// Something failed.
+    Bad = 31,
+    /// All is well.
+    Good = 32,
+    /// Something waits.
+    Waiting = 33,
+}
+
+impl Screen {
+    /// The terminal; in a pipe, the width of all other output.
+    pub fn of_stdout() -> Screen {
+        Screen::terminal().unwrap_or(Screen { width: WIDTH, ..Screen::ENDLESS })
+    }
+
+    /// The terminal; in a pipe, lines of any length, so that `grep` finds whole messages.
+    pub fn unwrapped_in_pipes() -> Screen {
+        Screen::terminal().unwrap_or(Screen::ENDLESS)
+    }
+
+    const ENDLESS: Screen = Screen { width: usize::MAX, height: usize::MAX, has_colour: false };
+
+    fn terminal() -> Option<Screen> {
+        let (columns, rows) = env::terminal_size()?;
+        Some(Screen {
+            width: columns.max(WIDTH),
+            height: if rows == 0 { usize::MAX } else { rows },
+            has_colour: env::text("NO_COLOR").is_none()
+                && env::text("TERM").as_deref() != Some("dumb"),
+        })
+    }
+
+    /// Colours each line of a text.
+    pub fn paint(self, text: &str, tone: Tone) -> String {
+        if !self.has_colour {
+            return text.to_owned();
+        }
+        let code = tone as u8;
+        text.lines()
+            .fold(String::new(), |all, line| all + &format!("\u{1b}[{code}m{line}\u{1b}[0m\n"))
+    }
+
+    /// As [`Screen::quote`], for renew's own messages: their times are in the zone of this host,
+    /// and their commands have the `--config` that was given.
+    pub fn say(self, lines: &[String]) -> String {
+        lines.iter().map(|line| self.fold(&hints::with_config(&time::localize(line)))).collect()
+    }
+
+    /// Joins lines into a text that is safe to print and fits the width.
+    pub fn quote(self, lines: &[String]) -> String {
+        lines.iter().map(|line| self.fold(line)).collect()
+    }
+
+    /// Wraps a line. It keeps its indent, and continuation lines get two more blanks.
+    fn fold(self, line: &str) -> String {
+        let text = line.trim_start();
+        let indent = " ".repeat((line.len() - text.len()).min(WIDTH / 2));
+        let room = self.width - indent.len() - 2;
+        let mut parts: Vec<String> = Vec::new();
+        for word in words(&one_line(text)) {
+            match parts.last_mut() {
+                Some(last) if last.chars().count() + word.chars().count() < room => {
+                    last.push_str(&format!(" {word}"));
+                }
+                // A command is never broken, so that it can be copied.
+                _ if word.contains('`') => parts.push(word.to_owned()),
+                _ => parts.extend(wrap(word, room)),
+            }
+        }
+        format!("{indent}{}\n", parts.join(&format!("\n{indent}  ")))
+    }
+}
+
+/// Splits a text at the blanks outside of backquotes.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let is_balanced = text.matches('`').count().is_multiple_of(2);
+    let mut is_quoted = false;
+    text.split(move |c| {
+        is_quoted ^= is_balanced && c == '`';
+        c == ' ' && !is_quoted
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Screen;
+
+    #[test]
+    fn a_line_is_folded_between_words_and_never_inside_a_command() {
+        let narrow = Screen { width: 16, ..Screen::ENDLESS };
+        for (line, expected) in [
+            ("  one two three four", "  one two\n    three four\n"),
+            ("run `renew retry a-long-name` now", "run\n  `renew retry a-long-name`\n  now\n"),
+            ("a ` alone is no command", "a ` alone is\n  no command\n"),
+            ("0123456789abcdefgh", "0123456789abcd\n  efgh\n"),
+        ] {
+            assert_eq!(narrow.fold(line), expected);
+            assert_eq!(Screen::ENDLESS.fold(line), format!("{line}\n"));
+        }
+    }
+}

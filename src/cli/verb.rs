@@ -1,0 +1,117 @@
+//! The common parts of the commands that store an operator's decision.
+
+use serde::Serialize;
+
+use super::command::{Args, JSON, Usage};
+use super::load::{self, UsableConfig};
+use super::output::{self, EXIT_SETUP};
+use super::screen::Screen;
+use super::signals::Signals;
+use super::sync::{self, SyncArgs};
+use crate::config::{Config, ConfigFile};
+use crate::decide::plan::Step;
+use crate::problem::Problem;
+use crate::reconcile::{Report, short};
+use crate::state::history::StoredProblem;
+use crate::state::pause;
+use crate::sys::clock::{Clock, SystemClock};
+
+#[derive(Serialize)]
+struct Document<T> {
+    services: Vec<T>,
+    errors: Vec<StoredProblem>,
+}
+
+/// Prints the effect of a command on each service: as JSON, or as the lines of `describe`. Returns
+/// the exit code.
+pub fn answer<T: Serialize>(
+    args: &Args,
+    result: Result<Vec<T>, Vec<Problem>>,
+    describe: fn(&[T]) -> Vec<String>,
+) -> u8 {
+    if !args.has(JSON) {
+        return output::print_result(result.map(|services| text(&describe(&services))));
+    }
+    let (services, errors, code) = match result {
+        Ok(services) => (services, Vec::new(), 0),
+        Err(problems) => {
+            (Vec::new(), problems.iter().map(StoredProblem::from).collect(), EXIT_SETUP)
+        }
+    };
+    output::print_json(&Document { services, errors }, code)
+}
+
+/// The place that a decision sends a service to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// An earlier release, which the confirmation names.
+    Back,
+    /// The target in git, which takes a plan to name.
+    Forward,
+}
+
+/// Stores a decision about the named service by calling `record`, prints the confirmation that it
+/// returns, and syncs the service. With `--json`, only the document of the sync is printed.
+///
+/// # Errors
+/// Fails if no service was named.
+pub fn record_and_sync(
+    file: Option<&ConfigFile>,
+    args: &Args,
+    direction: Direction,
+    record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
+) -> Usage<u8> {
+    let name = args.service()?;
+    let (signals, args) = (Signals::listen(), SyncArgs { attended: true, ..SyncArgs::from(args) });
+    let recorded = load::load(file).and_then(|usable| {
+        check_and_record(&usable, name, record).map_err(|problem| vec![problem])
+    });
+    let mut code = 0;
+    match recorded {
+        Err(problems) => return Ok(sync::refuse(problems, &args)),
+        Ok(_) if args.json => {}
+        Ok(lines) => {
+            code = output::print_text(&text(&lines), Vec::new());
+            if direction == Direction::Forward
+                && let Some(plan) = sync::preview(file, &args, &signals)
+            {
+                code = code.max(output::print_text(&text(&deployment(name, &plan)), Vec::new()));
+            }
+        }
+    }
+    Ok(sync::run(file, &args, &signals).max(code))
+}
+
+fn check_and_record(
+    usable: &UsableConfig,
+    name: &str,
+    record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
+) -> Result<Vec<String>, Problem> {
+    usable.config.service_here(name)?;
+    let state = usable.state()?;
+    let mut lines = vec![format!("{name}: {}", record(&usable.config, name)?)];
+    if pause::active(&state, name, SystemClock::default().now())?.is_some() {
+        lines.push(format!("  -> {name} is paused: nothing is done until `renew resume {name}`"));
+    }
+    Ok(lines)
+}
+
+/// Announces the changes of a plan. The sync that follows reports its problems.
+fn deployment(name: &str, plan: &Report) -> Vec<String> {
+    let mut lines = Vec::new();
+    let actions = plan.services.iter().flat_map(|service| &service.actions);
+    for action in actions.filter(|action| action.step != Step::Nothing) {
+        let image = action.image.declared.as_ref().map(|image| format!(" with {image}"));
+        let (step, member, image) =
+            (action.step, &action.compose_service, image.unwrap_or_default());
+        lines.push(format!("  {step} {member}{image} ({})", action.reason));
+    }
+    if let Some(commit) = plan.commit.as_ref().filter(|_| !lines.is_empty()) {
+        lines.insert(0, format!("{name}: deploying commit {}:", short(&commit.target)));
+    }
+    lines
+}
+
+fn text(lines: &[String]) -> String {
+    Screen::unwrapped_in_pipes().say(lines)
+}

@@ -1,0 +1,115 @@
+//! The facts that `renew why` adds to the status of a service, for both its text and its JSON.
+
+use chrono::{DateTime, Utc};
+use serde::Serialize;
+
+use crate::decide::outcome::Outcome;
+use crate::problem::Problem;
+use crate::reconcile::{Incident, IncidentKind};
+use crate::state::StateDir;
+use crate::state::StoredKey::Known;
+use crate::state::history::{HistoryEntry, StoredProblem};
+use crate::status::{KeptRelease, ServiceStatus};
+
+/// The explanation of a service's state.
+#[derive(Serialize)]
+pub struct Story<'s> {
+    /// The stored status.
+    #[serde(skip)]
+    pub service: &'s ServiceStatus,
+    /// The last change.
+    pub change: Option<&'s HistoryEntry>,
+    /// An earlier change that failed, if the service has not got past it.
+    pub failed_change: Option<&'s HistoryEntry>,
+    /// The incidents after the last change.
+    pub incidents: Vec<LaterIncident>,
+    /// The reason why docker could not be asked for incidents.
+    pub incidents_unknown: Option<StoredProblem>,
+    /// The releases that it can go back to.
+    pub releases: Vec<KeptRelease>,
+}
+
+/// An incident after the last change.
+#[derive(Serialize)]
+pub struct LaterIncident {
+    /// The compose service concerned.
+    pub compose_service: String,
+    /// Description of the incident.
+    pub message: String,
+    /// Its time, if known.
+    pub at: Option<DateTime<Utc>>,
+    /// The part that renew had in it, if any.
+    pub by_renew: Option<&'static str>,
+}
+
+impl<'s> Story<'s> {
+    /// Combines the stored state with the incidents that docker reports.
+    pub fn new(
+        state: &StateDir,
+        service: &'s ServiceStatus,
+        found: Result<Vec<Incident>, Problem>,
+    ) -> Story<'s> {
+        let ServiceStatus { name, record, history, .. } = service;
+        let change = service.last_change();
+        let mut incidents = Vec::new();
+        for finding in found.iter().flatten() {
+            // An incident before the end of the last change is part of that change.
+            if finding.at.zip(change).is_none_or(|(at, entry)| at > entry.last_at) {
+                incidents.push(LaterIncident {
+                    compose_service: finding.compose_service.clone(),
+                    message: describe_incident(finding),
+                    at: finding.at,
+                    by_renew: by_renew(finding, service),
+                });
+            }
+        }
+        // Healing another container must not hide the change that is still quarantined.
+        let is_quarantined =
+            history.last.as_ref().is_some_and(|last| last.result == Known(Outcome::Quarantined));
+        let failed = history.entries.iter().rfind(|entry| !entry.quarantined.is_empty());
+        let failed =
+            failed.or_else(|| history.entries.iter().rfind(|entry| !entry.evidence.is_empty()));
+        Story {
+            service,
+            change,
+            failed_change: failed.filter(|_| is_quarantined && failed != change),
+            incidents,
+            incidents_unknown: found.as_ref().err().map(StoredProblem::from),
+            releases: KeptRelease::list(state, name, record, history),
+        }
+    }
+}
+
+/// Describes renew's part in an incident, if any: an interrupted change or a failed one.
+fn by_renew(finding: &Incident, service: &ServiceStatus) -> Option<&'static str> {
+    let name = &finding.compose_service;
+    let mut attempts = service.record.attempts.values().flatten();
+    if attempts.any(|(other, attempt)| other == name && !attempt.ended) {
+        return Some("its change is unfinished, and the next run continues it");
+    }
+    let newest = service.history.entries.back()?;
+    let failed = !matches!(newest.result, Known(Outcome::Ok | Outcome::Changed));
+    let tried = newest.actions.iter().any(|done| done.compose_service == *name);
+    (failed && tried).then_some("it failed after the last change")
+}
+
+/// Describes an incident, as in `exit 137, OOM`.
+fn describe_incident(finding: &Incident) -> String {
+    match finding.what {
+        IncidentKind::Exited { code, oom, restarts, runs } => {
+            let mut what = format!("exit {code}");
+            if oom {
+                what.push_str(", OOM");
+            }
+            if restarts > 0 {
+                let now = if runs { "runs again" } else { "is being started again" };
+                what.push_str(&format!(", {now} after {restarts} restarts by docker"));
+            }
+            what
+        }
+        IncidentKind::Stopped => "stopped by a person or a program".to_owned(),
+        IncidentKind::Paused => "frozen by `docker pause`".to_owned(),
+        IncidentKind::Unhealthy => "its health check fails".to_owned(),
+        IncidentKind::Gone => "its container is gone".to_owned(),
+    }
+}

@@ -1,0 +1,157 @@
+//! The story of a service as text.
+
+use chrono::{DateTime, Utc};
+
+use super::story::{LaterIncident, Story};
+use crate::cli::history::images;
+use crate::cli::screen::Screen;
+use crate::cli::{last_output, releases, untrusted_text};
+use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::plan::{Reason, changed_keys_in};
+use crate::reconcile::{pause_in_words, short};
+use crate::state::StoredKey::Known;
+use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
+use crate::status::ServiceStatus;
+use crate::status::time::{ago, minute, took};
+
+/// Renders the state, the incidents, the last change and the releases.
+pub fn explain(story: &Story<'_>, now: DateTime<Utc>, screen: Screen) -> String {
+    let service = story.service;
+    let mut lines = Vec::new();
+    push_state(service, now, &mut lines);
+    for (name, how) in service.record.unlike() {
+        lines.push(format!("  {name} was made {how}: not as git declares"));
+    }
+    lines.extend(story.incidents.iter().map(|found| incident(found, now)));
+    if let Some(problem) = &story.incidents_unknown {
+        lines.push(format!("What happened since is not known: {}", problem.message));
+    }
+    if story.change.is_none() {
+        lines.push("No run has changed anything yet.".to_owned());
+    }
+    let mut text = screen.say(&lines);
+    for (heading, entry) in [("Last change", story.change), ("Failed change", story.failed_change)]
+    {
+        let Some(entry) = entry else { continue };
+        let HistoryEntry { at, trigger, result, .. } = entry;
+        let mut lines = vec![format!("{heading}: {}, by {trigger}: {result}", minute(*at))];
+        push_change(entry, &mut lines);
+        push_error(
+            entry.error.as_ref().filter(|error| service.error() != Some(*error)),
+            &mut lines,
+        );
+        push_quarantine(entry, &service.name, &mut lines);
+        text.push_str(&screen.say(&lines));
+        text.push_str(&screen.quote(&last_output::lines(&entry.evidence, "  ")));
+    }
+    text + &screen.say(&releases::lines(&service.name, service.record.release, &story.releases))
+}
+
+fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {
+    let at = found.at.map(|at| format!(" ({}, {})", minute(at), ago(at, now)));
+    let what = format!("{}: {}{}", found.compose_service, found.message, at.unwrap_or_default());
+    match found.by_renew {
+        Some(why) => format!("Since then: {what}; {why}"),
+        None => format!("Not renew: {what}"),
+    }
+}
+
+/// Appends the current state of the service.
+fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<String>) {
+    let ServiceStatus { name, record, .. } = service;
+    if let Some(pause) = &service.paused {
+        lines.push(format!("{name}: paused {}", pause_in_words(pause)));
+        return;
+    }
+    if let Some(hold) = &record.hold {
+        let since = minute(hold.since);
+        lines.push(format!("{name}: held on release {} since {since}", hold.release));
+        lines.push(format!("  -> `renew follow {name}` lets it follow git again"));
+    }
+    match &service.history.last {
+        Some(last) if last.result == Known(Outcome::Held) && record.hold.is_some() => {}
+        None => lines.push(format!("{name}: never run")),
+        Some(last) => {
+            lines.push(format!("{name}: {} since {}", last.result, minute(last.since)));
+            push_error(last.error.as_ref(), lines);
+            let delays = record.delays.notes(name, now);
+            lines.extend(delays.iter().map(|note| format!("  {}", record.hide_secrets(note))));
+            for item in &last.waits {
+                let what = format!("  {} ({}): {}", item.compose_service, item.reason, item.detail);
+                lines.push(what.trim_end_matches([' ', ':']).to_owned());
+            }
+        }
+    }
+}
+
+/// Appends a change: its causes, commit and actions.
+fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
+    if entry.times > 1 {
+        let last = minute(entry.last_at);
+        lines.push(format!("  done {} times, the last time {last}", entry.times));
+    }
+    let commit = short(&entry.commit);
+    lines.extend(entry.causes.iter().map(|cause| format!("  {cause}")));
+    lines.push(match (&entry.author, &entry.subject) {
+        // The commit did not cause this change, so its author is not named.
+        _ if entry.beside_git => format!("  at commit {commit}"),
+        (Some(author), Some(subject)) => format!("  commit {commit} by {author}: {subject}"),
+        _ => format!("  commit {commit}"),
+    });
+    let from = entry.from.as_ref().filter(|from| **from != entry.commit && !entry.beside_git);
+    if let Some(from) = from {
+        lines.push(format!("  the previous release was at commit {}", short(from)));
+    }
+    if entry.gate != Known(Gate::Unasked) {
+        lines.push(format!("  gate {}", entry.gate));
+    }
+    for done in &entry.actions {
+        push_action(done, lines);
+    }
+}
+
+/// Appends the compose services that the change left in quarantine.
+fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
+    for failed in &entry.quarantined {
+        let member = &failed.compose_service;
+        lines.push(match (&failed.with, failed.until) {
+            (Some(with), _) => format!("  {member} went back with {with} and is retried with it"),
+            (None, Some(until)) => format!("  {member} is tried again from {} on", minute(until)),
+            (None, None) => format!(
+                "  {member} is quarantined: not tried again before its target changes, or \
+                 `renew retry {name}`"
+            ),
+        });
+    }
+}
+
+/// Appends an error and its resolution.
+fn push_error(error: Option<&StoredProblem>, lines: &mut Vec<String>) {
+    let Some(error) = error else { return };
+    lines.extend(untrusted_text::lines(&error.message).map(|line| format!("  {line}")));
+    lines.push(format!("  -> {}", error.resolution));
+}
+
+fn push_action(done: &PastAction, lines: &mut Vec<String>) {
+    let down = done.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default();
+    let (action, compose_service) = (&done.action, &done.compose_service);
+    lines.push(format!("  {action} {compose_service} ({}){down}", done.reason));
+    let Some(images) = images(done) else {
+        return lines.extend((!done.detail.is_empty()).then(|| format!("    {}", done.detail)));
+    };
+    let ran = short_id(done.image.running.as_deref());
+    lines.push(match &done.image.tried {
+        Some(tried) => format!("    {images} ({ran} -> {}, went back)", short_id(Some(tried))),
+        None => format!("    {images} ({ran} -> {})", short_id(done.image.now.as_deref())),
+    });
+    if done.reason == Known(Reason::Image) {
+        // The detail of an image change repeats that line, except for the changed keys.
+        lines.extend(changed_keys_in(&done.detail).map(|keys| format!("    changed: {keys}")));
+    } else {
+        lines.push(format!("    {}", done.detail));
+    }
+}
+
+fn short_id(image_id: Option<&str>) -> &str {
+    image_id.map_or("none", releases::short_id)
+}

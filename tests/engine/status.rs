@@ -1,0 +1,145 @@
+//! `status`, `why` and `history` for somebody who knows nothing about the host.
+
+use std::fs::{self, File};
+use std::time::{Duration, SystemTime};
+
+use chrono::DateTime;
+use serde_json::{Value, json};
+
+use crate::support::{Sandbox, text};
+
+const PLAIN: &[(&str, &str)] = &[("NO_COLOR", "1")];
+
+/// A stack of one compose service with a moving tag, and one `more` line in its definition.
+pub fn web(more: &str) -> String {
+    format!("services:\n  web:\n    image: IMAGES/web:latest\n    {more}\n")
+}
+
+/// A sandbox in which renew runs that stack.
+pub fn web_running() -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:latest");
+    sandbox.commit(&[("compose.yaml", &web(""))], "A web");
+    sandbox.renew(["sync", "app"]).expect(0);
+    Some(sandbox)
+}
+
+fn status(sandbox: &Sandbox) -> Value {
+    sandbox.renew(["status", "--json"]).expect(0).json()
+}
+
+/// Moves the mark of the last run into the past. Its exact time tells it from those of other stories.
+fn age_last_run(sandbox: &Sandbox, by: Duration) {
+    let at = DateTime::parse_from_rfc3339(text(&status(sandbox), "/last_run/at")).expect("a time");
+    let at = SystemTime::from(at);
+    let folder = format!("/dev/shm/renew-{}", rustix::process::geteuid().as_raw());
+    let mut marks = fs::read_dir(folder).expect("marks").flatten();
+    let mark = marks.find(|mark| mark.metadata().and_then(|meta| meta.modified()).ok() == Some(at));
+    File::open(mark.expect("its mark").path())
+        .and_then(|file| file.set_modified(at - by))
+        .expect("aged");
+}
+
+#[test]
+fn the_last_run_is_known_without_a_write_to_disk() {
+    let Some(sandbox) = web_running() else { return };
+    age_last_run(&sandbox, Duration::from_secs(3 * 3600));
+    let silent = sandbox.renew(["status", "--check"]).expect(2);
+    assert!(!silent.stdout.contains("NEXT"), "{silent}");
+    silent.shows(&["No run for 3 h, no daemon, no timer", "`renew run --config renew.json`"]);
+    sandbox.renew(["plan"]).expect(0);
+    assert_eq!(status(&sandbox)["needs_human"][0]["reason"], "not_running", "a plan is no run");
+
+    sandbox.writes_nothing(|| sandbox.settled());
+    sandbox.renew(["status", "--check"]).expect(0).shows(&["ago by a script, no daemon, no timer"]);
+    sandbox.on_terminal((80, 24), "sync", &[]).expect(0);
+    assert_eq!(status(&sandbox)["last_run"]["by"], "hand");
+    sandbox.renew_by_shell("printf cron >/proc/$$/comm; \"$@\"; exit", ["sync"]).expect(0);
+    sandbox.renew(["status"]).shows(&["ago by cron, no daemon, timer: a cron job"]);
+
+    sandbox.config(
+        json!([{ "name": "app", "compose_files": ["compose.yaml"], "schedule": "@every 1s" }]),
+    );
+    let daemon = sandbox.start_renew(["run"]);
+    sandbox.wait_for_runs(1);
+    sandbox.renew(["status"]).shows(&["by the daemon.", "NEXT"]);
+    assert!(text(&status(&sandbox), "/services/0/next").ends_with("+00:00"));
+    daemon.terminate();
+    daemon.finish().expect(0);
+}
+
+#[test]
+fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
+    let Some(sandbox) = web_running() else { return };
+    let first = text(&sandbox.the("web"), "/Image").to_owned();
+    sandbox.publish("web:latest");
+    sandbox.renew(["sync"]).expect(0);
+    let bad = web("command: [sh, -c, 'echo no table; exit 3']");
+    sandbox.commit(&[("compose.yaml", &bad)], "A bad web");
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.renew(["sync"]).expect(2);
+
+    let india = &[("TZ", "IST-5:30")];
+    let version =
+        format!("web:latest {} built 2026-01-01", &text(&sandbox.the("web"), "/Image")[7..19]);
+    let (retry, back) = (
+        "`renew retry app --config renew.json`",
+        "`renew rollback app --to 1 --config renew.json`",
+    );
+    for output in [
+        sandbox.renew_with(["status", "--check"], india).expect(2).shows(&[
+            &version,
+            "app/web (quarantined)",
+            "you need do nothing: the version of",
+            retry,
+        ]),
+        sandbox.renew_with(["why", "app"], india).shows(&[
+            "healed: web",
+            "by Ada: A bad web",
+            "| no table",
+            back,
+        ]),
+        sandbox.renew_with(["history", "app"], india).shows(&[
+            "the tag moved in the registry",
+            &first[7..19],
+            back,
+        ]),
+    ] {
+        let shown = &output.stdout;
+        assert!(
+            shown.contains("+05:30") && !shown.contains("UTC") && !shown.contains('\u{1b}'),
+            "{output}"
+        );
+    }
+    let why = sandbox.renew(["why", "app", "--json"]).expect(0).json();
+    assert_eq!(
+        (&why["state"], &why["change"]["beside_git"]),
+        (&json!("quarantined"), &json!(true))
+    );
+    assert_eq!(why["failed_change"]["evidence"][0]["output"], json!(["no table"]));
+    assert_eq!(why["releases"][0]["other_images"][0]["image_id"], first);
+    assert_eq!(
+        sandbox.renew(["history", "--json"]).json()["services"][0]["releases"],
+        why["releases"]
+    );
+
+    let widest = |shown: String| shown.lines().map(str::len).max().unwrap_or(0);
+    assert!(widest(sandbox.renew(["status"]).stdout) > 120, "a pipe gets whole lines");
+    for (columns, expected) in [(40, 60..=80), (120, 81..=120)] {
+        let shown = sandbox.on_terminal((columns, 24), "status", PLAIN).stdout;
+        assert!(!shown.contains('\u{1b}') && expected.contains(&widest(shown.clone())), "{shown}");
+    }
+    sandbox.on_terminal((80, 24), "status", &[]).shows(&["\u{1b}[31mNeeds a human:"]);
+}
+
+#[test]
+fn the_screen_is_not_overfilled_and_watch_redraws_it() {
+    let Some(sandbox) = web_running() else { return };
+    let low = sandbox.on_terminal((80, 8), "status", PLAIN).shows(&["1 of 1 services are ok"]);
+    assert!(low.stdout.lines().count() < 8, "{low}");
+    sandbox.on_terminal((80, 8), "status --all", PLAIN).shows(&["app/web"]);
+    sandbox.on_terminal((80, 24), "", PLAIN).expect(0).shows(&["Commands:", "`renew run`"]);
+    let twice = "status --watch & until [ $(grep -c '^Last run' screen) -ge 2 ]; do sleep 0.2; done; kill $!; wait $!";
+    sandbox.on_terminal((80, 24), twice, &[("SCREEN", "screen")]).expect(0).shows(&["\u{1b}[2J"]);
+}
