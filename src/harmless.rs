@@ -57,6 +57,17 @@ pub fn uncoloured(text: &str) -> String {
     plain
 }
 
+/// Returns a text as one word of a shell command, quoted only if it has to be.
+pub fn shell_word(text: impl AsRef<std::ffi::OsStr>) -> String {
+    let text = text.as_ref().to_string_lossy();
+    if !text.is_empty()
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@=+,".contains(c))
+    {
+        return text.into_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::{one_line, uncoloured};

@@ -4,6 +4,8 @@
 //!
 //! - [`cli`]: one file per command, the only place that prints or picks an exit code.
 //! - [`daemon`]: the scheduler's thread, the workers, hot reload, the stop.
+//! - [`init`]: drafts a first configuration.
+//! - [`doctor`]: checks the host.
 //! - [`control`]: the socket on which a running daemon answers and is asked.
 //! - [`status`]: how everything stands, as one document.
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
@@ -30,6 +32,7 @@ pub mod control;
 pub mod daemon;
 pub mod decide;
 pub mod docker;
+pub mod doctor;
 pub mod events;
 #[cfg(test)]
 #[path = "../tests/fuzz/mod.rs"]
@@ -37,6 +40,7 @@ mod fuzz;
 pub mod git;
 mod harmless;
 pub mod health;
+pub mod init;
 mod key_text;
 mod nearest;
 pub mod problem;

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::config::Config;
+use crate::config::{Config, Docker};
 use crate::docker::context;
 use crate::docker::credentials::default_config_dir;
 use crate::reconcile::{Clients, DockerPlace, EngineAddress};
@@ -15,18 +15,27 @@ use crate::sys::stop::Stop;
 
 /// The engine, registry and compose clients for `config`. `stop` cancels their work.
 pub fn clients<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {
+    clients_at(clock, &config.docker, stop)
+}
+
+/// The clients of a command that has no configuration.
+pub fn default_clients(clock: &SystemClock, stop: Stop) -> Clients<'_> {
+    clients_at(clock, &Docker { host: None, config_dir: None }, stop)
+}
+
+fn clients_at<'c>(clock: &'c SystemClock, docker: &Docker, stop: Stop) -> Clients<'c> {
     let exec = SystemExec::until(stop.cancel().clone());
-    Clients::new(Arc::new(exec), clock, stop, locate_docker(config))
+    Clients::new(Arc::new(exec), clock, stop, locate_docker(docker))
 }
 
 /// The engine that the docker command would talk to, unless the configuration names one.
-fn locate_docker(config: &Config) -> DockerPlace {
+fn locate_docker(docker: &Docker) -> DockerPlace {
     let home = sys::trust::home();
-    let config_dir = config.docker.config_dir.clone().unwrap_or_else(|| {
+    let config_dir = docker.config_dir.clone().unwrap_or_else(|| {
         default_config_dir(sys::env::var("DOCKER_CONFIG").as_deref().map(Path::new), &home)
     });
     DockerPlace {
-        host: match (config.docker.host.clone(), non_empty_var("DOCKER_HOST")) {
+        host: match (docker.host.clone(), non_empty_var("DOCKER_HOST")) {
             (Some(host), _) => EngineAddress::Config(host),
             (None, Some(host)) => EngineAddress::Environment(host),
             (None, None) => match context::current(&config_dir, non_empty_var("DOCKER_CONTEXT")) {

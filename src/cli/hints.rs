@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use crate::git::quoted;
+use crate::harmless::shell_word;
 
 /// The `--config` of this process, as a shell takes it.
 static CONFIG_OPTION: OnceLock<String> = OnceLock::new();
@@ -21,8 +21,7 @@ pub fn with_config(text: &str) -> String {
 }
 
 fn option(path: &str) -> String {
-    let is_plain = path.chars().all(|c| c.is_alphanumeric() || "/._-@+".contains(c));
-    format!(" --config {}", if is_plain { path.to_owned() } else { quoted(path) })
+    format!(" --config {}", shell_word(path))
 }
 
 fn with_option(text: &str, option: &str) -> String {

@@ -8,7 +8,7 @@ use crate::state::StateDir;
 /// The message and the resolution for a missing configuration file.
 pub const NO_CONFIG: (&str, &str) = (
     "no renew.json here, in any folder above, or in /etc/renew",
-    "name one with --config, or write one: see renew.example.json",
+    "name one with --config, or run `renew init` to write one",
 );
 
 /// The configuration that a command works from.

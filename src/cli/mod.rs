@@ -7,11 +7,15 @@ mod audit;
 mod clients;
 mod command;
 mod completions;
+mod compose;
+mod doctor;
 mod follow;
 mod help;
 mod hints;
 mod history;
+mod init;
 mod last_output;
+mod leave;
 mod load;
 mod logging;
 mod man;
@@ -62,6 +66,10 @@ const COMMANDS: &[Command] = &[
     retry::COMMAND,
     accept::COMMAND,
     validate::COMMAND,
+    doctor::COMMAND,
+    init::COMMAND,
+    compose::COMMAND,
+    leave::COMMAND,
     completions::COMMAND,
     man::COMMAND,
 ];

@@ -2,7 +2,7 @@
 
 use super::hints;
 use super::table::{WIDTH, wrap};
-use super::untrusted_text::one_line;
+use super::untrusted_text::{lines, one_line};
 use crate::status::time;
 use crate::sys::env;
 
@@ -75,7 +75,17 @@ impl Screen {
     fn fold(self, line: &str) -> String {
         let text = line.trim_start();
         let indent = " ".repeat((line.len() - text.len()).min(WIDTH / 2));
-        let room = self.width - indent.len() - 2;
+        self.fold_behind(&indent, indent.len() + 2, text)
+    }
+
+    /// Wraps a message of renew behind `lead`, and indents its other lines as far.
+    pub fn item(self, lead: &str, text: &str) -> String {
+        let text = lines(text).collect::<Vec<_>>().join(" ");
+        self.fold_behind(lead, lead.len(), &hints::with_config(&text))
+    }
+
+    fn fold_behind(self, lead: &str, indent: usize, text: &str) -> String {
+        let room = self.width - indent;
         let mut parts: Vec<String> = Vec::new();
         for word in words(&one_line(text)) {
             match parts.last_mut() {
@@ -87,7 +97,7 @@ impl Screen {
                 _ => parts.extend(wrap(word, room)),
             }
         }
-        format!("{indent}{}\n", parts.join(&format!("\n{indent}  ")))
+        format!("{lead}{}\n", parts.join(&format!("\n{:indent$}", "")))
     }
 }
 

@@ -11,7 +11,7 @@ use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
 use crate::sys::fs;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
-const OVERRIDES: &[&str] = &[
+pub const OVERRIDES: &[&str] = &[
     "compose.override.yml",
     "compose.override.yaml",
     "docker-compose.override.yml",

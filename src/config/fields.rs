@@ -152,6 +152,8 @@ static TABLE: &[ConfigField] = &[
         "`observe`: plan and report, change nothing").overridable(),
     field("services[].env_file", FieldType::HostPath, Nothing, Acted,
         "secret file outside git, passed to compose after the project's own `.env`; a change of its content recreates the containers"),
+    field("services[].env_command", FieldType::List(&FieldType::Text), Nothing, Acted,
+        "program with arguments whose output is the env file instead, such as `sops` or `age`; runs in a copy of the commit being deployed"),
     field("services[].compose_project_name", FieldType::Project, Described("compose's own choice"), Acted,
         "compose project (`-p`); keeps existing volumes"),
     field("services[].recreate_on", FieldType::List(&FieldType::Choice(choice::Reason::WORDS)), Is("[\"image\",\"config\",\"files\"]"), Acted,

@@ -12,7 +12,7 @@ use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name that is searched.
-const FILE_NAME: &str = "renew.json";
+pub const FILE_NAME: &str = "renew.json";
 /// The path that the packages use.
 const SYSTEM_FILE: &str = "/etc/renew/renew.json";
 
@@ -56,6 +56,8 @@ pub enum LoadResult {
 pub struct ConfigFile {
     /// Its path.
     pub path: PathBuf,
+    /// True if the command line named it, so it need not exist.
+    pub is_named: bool,
     owners: Owners,
 }
 
@@ -66,8 +68,23 @@ impl ConfigFile {
     pub fn named(path: impl Into<PathBuf>) -> ConfigFile {
         ConfigFile {
             path: path.into(),
+            is_named: true,
             owners: env::sudo_user().map_or(Owners::Root, Owners::RootAnd),
         }
+    }
+
+    /// The file that a search from `dir` looks for first, whether or not it exists.
+    #[must_use]
+    pub fn in_folder(dir: &Path) -> ConfigFile {
+        ConfigFile { path: dir.join(FILE_NAME), is_named: false, owners: Owners::Root }
+    }
+
+    /// Checks that a file at this path would be trusted.
+    ///
+    /// # Errors
+    /// Fails if renew runs as root, and another user could replace the file.
+    pub fn check_place(&self) -> Result<(), trust::Distrust> {
+        trust::check_before_making(&self.path).or_else(|_| trust::check(&self.path, self.owners))
     }
 
     /// Searches for renew.json from a directory upwards, then in `/etc/renew`. Nobody vouches for
@@ -76,7 +93,7 @@ impl ConfigFile {
     pub fn find(start_dir: &Path) -> Option<ConfigFile> {
         let upwards = start_dir.ancestors().map(|dir| dir.join(FILE_NAME));
         let path = upwards.chain([PathBuf::from(SYSTEM_FILE)]).find(|path| path.is_file())?;
-        Some(ConfigFile { path, owners: Owners::Root })
+        Some(ConfigFile { path, is_named: false, owners: Owners::Root })
     }
 }
 

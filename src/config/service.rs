@@ -41,6 +41,8 @@ pub struct Service {
     pub per_service: BTreeMap<String, EffectivePolicy>,
     /// Secret file for interpolation, absolute.
     pub env_file: Option<PathBuf>,
+    /// A program and its arguments that print the env file instead; empty for none.
+    pub env_command: Vec<String>,
     /// Compose project; by default compose's own choice.
     pub compose_project_name: Option<String>,
     /// Time for which the daemon reuses a registry's answer about an image.
@@ -200,6 +202,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     // Go on with the default after a bad schedule, so that other errors are reported too.
     let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
     let policy = policy::read(reader, EffectivePolicy::default());
+    let (env_file, env_command) = read_env(reader, config_dir);
     let service = Service {
         name: ServiceName::default(),
         stacks: Vec::new(),
@@ -210,7 +213,8 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         windows: reader.set("windows", window::parse).unwrap_or_default(),
         per_service: policy::read_per_service(reader, &policy),
         policy,
-        env_file: reader.optional("env_file", |text| path::on_host(config_dir, text)),
+        env_file,
+        env_command,
         compose_project_name: reader.optional("compose_project_name", name::compose_project),
         image_check_every: reader.duration("image_check_every"),
         remove_orphans: reader.flag_or_preset("remove_orphans"),
@@ -234,6 +238,25 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         },
     };
     usable.then_some(service)
+}
+
+/// Reads `env_file` and `env_command`. One of them in a service replaces the other in `defaults`.
+fn read_env(reader: &mut Reader, config_dir: &Path) -> (Option<PathBuf>, Vec<String>) {
+    let file = reader.optional("env_file", |text| path::on_host(config_dir, text));
+    let command = reader.list("env_command", |text| plain(text).map(str::to_owned));
+    let (Some(command), Some(found)) = (command, reader.find("env_command")) else {
+        return (file, Vec::new());
+    };
+    let is_own = found.path.starts_with(reader.path());
+    let is_file_own = reader.find("env_file").map(|file| file.path.starts_with(reader.path()));
+    if is_own && found.node.items().is_empty() {
+        let problem = ValueError::new("is empty", "name a program and its arguments");
+        reader.sink.error(found.node.offset, found.path, problem);
+    } else if is_own && is_file_own == Some(true) {
+        let problem = ValueError::new("cannot be combined with env_file", "remove one of the two");
+        reader.sink.error(found.node.offset, found.path, problem);
+    }
+    if is_file_own == Some(true) { (file, Vec::new()) } else { (None, command) }
 }
 
 fn read_schedule(reader: &mut Reader) -> Option<Schedule> {

@@ -192,20 +192,15 @@ impl<'a> Compose<'a> {
     }
 
     fn scoped(&self, scope: &Scope, deadline: Duration) -> Job {
-        let mut job = self.job(deadline).args(["--ansi", "never", "--progress", "plain"]);
-        if let Some(project) = &scope.project {
-            job = job.arg("-p").arg(project);
-        }
-        job = job.arg("--project-directory").arg(&scope.directory);
-        for file in &scope.files {
-            job = job.arg("-f").arg(file);
-        }
-        for file in &scope.env_files {
-            job = job.arg("--env-file").arg(file);
-        }
-        for profile in &scope.profiles {
-            job = job.arg("--profile").arg(profile);
-        }
+        let mut job = self.for_terminal(scope);
+        job.args.splice(..0, ["--ansi", "never", "--progress", "plain"].map(Into::into));
+        Job { deadline, ..job }
+    }
+
+    /// A call of compose with its usual output, for [`sys::exec::attached`]. It lacks the command.
+    #[must_use]
+    pub fn for_terminal(&self, scope: &Scope) -> Job {
+        let mut job = self.job(Duration::ZERO).args(scope.args());
         job.cwd = Some(scope.directory.clone());
         for (name, value) in &scope.variables {
             job = job.env(name, value);
@@ -236,7 +231,7 @@ pub fn home() -> PathBuf {
 }
 
 /// The resolution for a missing or outdated plugin.
-const INSTALL: &str = "install the compose plugin: `apt install docker-compose-plugin` from docker's \
+pub const INSTALL: &str = "install the compose plugin: `apt install docker-compose-plugin` from docker's \
                        repository, or `docker-compose` from Debian 13 on";
 
 /// Explains why no plugin can be run: it is not executable, it is version 1, or it is missing.

@@ -9,6 +9,7 @@ pub mod dotenv;
 pub mod engine;
 pub mod reference;
 pub mod registry;
+pub mod swarm;
 pub mod temporary_name;
 
 #[cfg(test)]

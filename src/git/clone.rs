@@ -115,6 +115,24 @@ pub fn create<'a>(
     Ok(Git { credentials: git.credentials, ..opened })
 }
 
+/// Asks a remote for its default branch. Returns `None` if it does not say; a clone reports why.
+///
+/// # Errors
+/// When the URL or a credential file is refused, or git cannot be run.
+pub fn default_branch(
+    url: &str,
+    access: &CredentialFiles,
+    deadline: Duration,
+    exec: &dyn Exec,
+) -> Result<Option<String>, Problem> {
+    check_url(url)?;
+    let mut git = Git::new(exec, deadline, "/".into(), "/".into(), None, trust::home());
+    git.credentials = access::credentials_for(&git, url, access)?;
+    let text = git.run(&["ls-remote", "--symref", "--", url, "HEAD"])?.text();
+    let named = text.lines().find_map(|line| line.strip_prefix("ref: refs/heads/"));
+    Ok(named.and_then(|line| line.strip_suffix("\tHEAD")).map(str::to_owned))
+}
+
 fn into_new_folder(
     git: &Git<'_>,
     source: &CloneSource<'_>,

@@ -17,6 +17,7 @@ pub mod filtered;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod handle;
+pub mod host_keys;
 pub mod in_the_way;
 mod index;
 pub mod lfs;

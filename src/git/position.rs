@@ -1,5 +1,7 @@
 //! The commit and the branch that a working tree has checked out. Changes nothing.
 
+use chrono::{DateTime, Utc};
+
 use super::handle::Git;
 use super::objects::{Commit, is_id};
 use crate::problem::foreign::git::GitMessage;
@@ -61,6 +63,35 @@ pub fn read(git: &Git<'_>, remote: &str, branch: &str) -> Result<TreePosition, P
         upstream,
         branch: branch.to_owned(),
     })
+}
+
+/// The time of the commit that is checked out, by its committer's clock.
+#[must_use]
+pub fn committed_at(git: &Git<'_>) -> Option<DateTime<Utc>> {
+    let done = git.check(&["show", "--no-patch", "--no-show-signature", "--format=%ct"]).ok()?;
+    DateTime::from_timestamp(done.text().trim().parse().ok()?, 0)
+}
+
+/// Returns the remote and the name of the branch that is checked out. The remote is the one that
+/// the branch tracks, else the only one, else `origin`.
+///
+/// # Errors
+/// When no branch is checked out, or git fails.
+pub fn followed(git: &Git<'_>) -> Result<(String, String), Problem> {
+    let branch = git.check(&["branch", "--show-current"])?.text().trim().to_owned();
+    if branch.is_empty() {
+        let top = git.top.display();
+        return Err(Problem::setup(
+            Cause::OtherBranch,
+            format!("{top} has no branch checked out, and renew follows a branch"),
+            format!("run `git -C {top} switch BRANCH`"),
+        ));
+    }
+    let tracked = git.run(&["config", "--get", &format!("branch.{branch}.remote")])?.text();
+    let all = git.check(&["remote"])?.text();
+    let only = all.lines().next().filter(|_| all.lines().count() == 1);
+    let remote = all.lines().find(|remote| *remote == tracked.trim()).or(only);
+    Ok((remote.unwrap_or("origin").to_owned(), branch))
 }
 
 fn nothing_committed(git: &Git<'_>, remote: &str, branch: &str) -> Problem {

@@ -1,16 +1,17 @@
 //! Probes the health URLs of this host and its peers, and passes the results to
 //! [`decide::gate`](crate::decide::gate). Never stops, starts or stores anything.
 
+use std::path::Path;
 use std::time::Duration;
 
 use crate::decide::gate::{
     GateFacts, Judgement, LocalCondition, LocalUrl, Peer, Stopping, decide, local_condition,
 };
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::clock::Clock;
-use crate::sys::dns::NameResolver;
+use crate::sys::dns::{BoundedResolver, NameResolver};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Http, Method, Request};
+use crate::sys::http::{Client, Http, Method, Request, SYSTEM_ROOTS, Via};
 
 #[cfg(test)]
 pub(crate) mod fuzz;
@@ -43,6 +44,27 @@ pub struct Prober<'a> {
     pub cancel: &'a Cancel,
     /// The names and addresses of this host.
     pub identity: &'a HostIdentity,
+}
+
+/// Calls `ask` with a prober that uses the network and the name service of this host.
+///
+/// # Errors
+/// Fails if https cannot be set up, or `ask` fails.
+pub fn with_prober<T>(
+    clock: &dyn Clock,
+    cancel: &Cancel,
+    ask: impl FnOnce(&Prober<'_>) -> Result<T, Problem>,
+) -> Result<T, Problem> {
+    let http = Client::tcp_with_roots(Path::new(SYSTEM_ROOTS), Via::Direct).map_err(|error| {
+        Problem::engine(
+            Cause::HealthTls,
+            format!("cannot set up https: {error}"),
+            "check /etc/ssl/certs/ca-certificates.crt",
+        )
+    })?;
+    let names = BoundedResolver::system();
+    let identity = HostIdentity::read();
+    ask(&Prober { http: &http, names: &names, clock, cancel, identity: &identity })
 }
 
 /// The recorded history of the local URL.

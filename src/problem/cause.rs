@@ -160,7 +160,14 @@ causes! {
         DockerHost = "docker_host", RunsAlready = "runs_already", SubnetTaken = "subnet_taken",
         NetworkForeign = "network_foreign", VolumeMissing = "volume_missing",
         Credentials = "credentials", DiskFull = "disk_full", HealthTls = "health_tls",
-        NetworkInUse = "network_in_use",
+        NetworkInUse = "network_in_use", EnvCommand = "env_command",
+        EnginePodman = "engine_podman", EngineRootless = "engine_rootless",
+        SwarmStack = "swarm_stack", TreeUnwritable = "tree_unwritable",
+        CloneBehind = "clone_behind", OverrideUnlisted = "override_unlisted",
+        StateMounted = "state_mounted", DiskUnknown = "disk_unknown", PeerDown = "peer_down",
+        ClockBehind = "clock_behind", ClockUnsynchronized = "clock_unsynchronized",
+        UnitMissing = "unit_missing", UnitInactive = "unit_inactive", UnitRestart = "unit_restart",
+        OldTimer = "old_timer", RivalUpdater = "rival_updater", NoStacks = "no_stacks",
     }
     (Owner::Renew, Blame::None, Retry::Later) {
         Config = "config", ServiceRemoved = "service_removed", NoRelease = "no_release",

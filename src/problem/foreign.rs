@@ -2,6 +2,7 @@
 //! engine have no error codes, so their wording is matched here, and in no other module.
 
 pub mod compose;
+pub mod decrypt;
 pub mod engine;
 pub mod git;
 pub mod hints;

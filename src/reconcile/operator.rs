@@ -2,7 +2,10 @@
 //! run changes the containers.
 
 pub mod accept;
+pub mod by_hand;
+pub mod inspect;
 mod kept_failures;
+pub mod leave;
 
 use std::collections::BTreeMap;
 use std::path::Path;

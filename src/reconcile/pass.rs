@@ -37,6 +37,15 @@ pub struct PassRequest<'a> {
     pub moved: Arc<AtomicBool>,
 }
 
+impl PassRequest<'_> {
+    /// A request for all services of this host that does not restart.
+    #[must_use]
+    pub fn for_all(config: &Config) -> PassRequest<'_> {
+        let services = config.here().collect();
+        PassRequest { config, services, restart: Restart::Done, moved: Arc::default() }
+    }
+}
+
 /// Permission to restart a pass with a configuration that it fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Restart {

@@ -1,6 +1,7 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
+pub mod env_command;
 pub mod env_file;
 pub mod export;
 mod inputs;
@@ -12,7 +13,7 @@ pub mod spec;
 pub mod survey;
 pub mod unset_variables;
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -65,6 +66,8 @@ pub struct Resolver<'a> {
     state_dir: PathBuf,
     export: OnceCell<Export>,
     version: OnceCell<String>,
+    /// The results of `env_command`, by service.
+    env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
 
 impl<'a> Resolver<'a> {
@@ -80,7 +83,17 @@ impl<'a> Resolver<'a> {
         state_dir: PathBuf,
     ) -> Resolver<'a> {
         let (export, version) = (OnceCell::new(), OnceCell::new());
-        Resolver { git, repository, revision, compose, temp, state_dir, export, version }
+        Resolver {
+            git,
+            repository,
+            revision,
+            compose,
+            temp,
+            state_dir,
+            export,
+            version,
+            env_outputs: RefCell::default(),
+        }
     }
 
     /// The repository.

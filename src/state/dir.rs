@@ -20,6 +20,18 @@ const FOLDERS: &[&str] = &[
     "tmp",
 ];
 
+/// The files directly in the state directory that only runs need.
+const FILES: &[&str] = &[
+    "entries.json",
+    "troubles.json",
+    "said.json",
+    "put-aside.json",
+    "silent-registries.json",
+    "last-good-config.json",
+    "accepted",
+    "first-head",
+];
+
 /// The state directory.
 #[derive(Debug, Clone)]
 pub struct StateDir {
@@ -100,6 +112,23 @@ impl StateDir {
         }
         trust::check_before_making(&self.root)
             .map_err(|distrust| open_to_others(&self.root, distrust))
+    }
+
+    /// Removes the files of runs, and the directory if nothing else is in it. Models stay, and so
+    /// does every file that renew did not make. The caller sees from the directory if anything is left.
+    pub fn clear(&self) {
+        for folder in FOLDERS.iter().map(|name| self.root.join(name)) {
+            let _ = match folder == self.models() {
+                true => Files::OWN.remove_dir(&folder),
+                false => Files::OWN.remove_all(&folder),
+            };
+        }
+        for name in FILES {
+            let _ = Files::OWN.remove(&self.root.join(name));
+        }
+        if Files::OWN.list(&self.root).is_ok_and(|left| left == [self.root.join(".gitignore")]) {
+            let _ = Files::OWN.remove_all(&self.root);
+        }
     }
 
     /// The file that records the child process of a run of `service`.

@@ -38,7 +38,7 @@ mod unchecked_images;
 pub use attempt::Attempt;
 pub use cache::Resolved;
 pub use delays::{Awaited, Delay, DelayKey, Delays};
-pub use dir::StateDir;
+pub use dir::{STACKS_MAX, StateDir};
 pub use history::History;
 pub use images::Images;
 pub use known_services::{ComposeFilesByService, FormerServices};

@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use crate::sys::child_record::{ChildRecord, MARK};
 use crate::sys::pipes::{Pipes, STDOUT_BYTES_MAX};
 
+pub mod attached;
 pub mod helper;
 mod job;
 

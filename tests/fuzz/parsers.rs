@@ -65,6 +65,8 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/resolve/export/filtered.rs",
             "reconcile/resolve/export/lay_out.rs",
             "reconcile/takeover/origin.rs",
+            "reconcile/operator/leave.rs",
+            "init/running.rs",
             "reconcile/handover/partners.rs",
             "reconcile/images/pull.rs",
             "reconcile/stack/containment.rs",

@@ -12,6 +12,8 @@ const LAYERS: &[(&str, &[&str])] = &[
         "cli",
         &[
             "daemon",
+            "init",
+            "doctor",
             "control",
             "status",
             "reconcile",
@@ -39,6 +41,14 @@ const LAYERS: &[(&str, &[&str])] = &[
             "problem",
             "sys",
         ],
+    ),
+    (
+        "init",
+        &["doctor", "reconcile", "docker", "git", "state", "config", "decide", "problem", "sys"],
+    ),
+    (
+        "doctor",
+        &["control", "reconcile", "docker", "git", "health", "state", "config", "problem", "sys"],
     ),
     ("control", &["status", "events", "state", "problem", "sys"]),
     ("status", &["events", "state", "config", "decide", "problem", "sys"]),

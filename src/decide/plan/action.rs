@@ -26,6 +26,9 @@ pub struct Action {
 }
 
 impl Action {
+    /// The detail of an adoption on which there is nothing more to say.
+    pub const ADOPTED: &str = "first seen; taken over as it runs";
+
     /// The key of its compose service.
     #[must_use]
     pub fn key(&self) -> ServiceKey {

@@ -234,7 +234,7 @@ fn no_step(
     containers: &[&ContainerFact],
 ) -> Decision {
     if past.is_none_or(|past| past.first_seen.is_some()) {
-        return Decision::new(Step::Nothing, Reason::Adopted, "first seen; taken over as it runs");
+        return Decision::new(Step::Nothing, Reason::Adopted, Action::ADOPTED);
     }
     if completed(service, containers) {
         return Decision::new(Step::Nothing, Reason::Completed, "exited with code 0");

@@ -1,6 +1,7 @@
 //! The options of compose invocations, as plain values.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +22,20 @@ pub struct Scope {
     pub pwd: Option<PathBuf>,
     /// More variables. They may be secret.
     pub variables: BTreeMap<String, String>,
+}
+
+impl Scope {
+    /// The options as arguments of compose.
+    #[must_use]
+    pub fn args(&self) -> Vec<&OsStr> {
+        let mut options: Vec<(&str, &OsStr)> = Vec::new();
+        options.extend(self.project.iter().map(|project| ("-p", project.as_ref())));
+        options.push(("--project-directory", self.directory.as_ref()));
+        options.extend(self.files.iter().map(|file| ("-f", file.as_os_str())));
+        options.extend(self.env_files.iter().map(|file| ("--env-file", file.as_os_str())));
+        options.extend(self.profiles.iter().map(|profile| ("--profile", profile.as_ref())));
+        options.into_iter().flat_map(|(name, value)| [name.as_ref(), value]).collect()
+    }
 }
 
 /// One `up` of some services, without pulling or building.

@@ -1,9 +1,11 @@
 //! The forms of `docker compose up` that renew runs. None of them pulls or builds.
 
+use std::time::Duration;
+
 use super::Compose;
-use super::options::{DependencyScales, Existing, Up};
+use super::options::{DependencyScales, Existing, Scope, Up};
 use crate::problem::Problem;
-use crate::problem::foreign::compose::touches_only;
+use crate::problem::foreign::compose::{recreated, touches_only};
 use crate::sys::exec::{Done, Job};
 
 impl Compose<'_> {
@@ -48,6 +50,15 @@ impl Compose<'_> {
         // containers.
         let must_name = if done.ok() { &[] } else { others };
         Ok(touches_only(&done.complaint(), own, must_name))
+    }
+
+    /// Names the containers that a plain `up` would recreate; `None` if a dry run cannot tell.
+    #[must_use]
+    pub fn would_recreate(&self, scope: &Scope, deadline: Duration) -> Option<Vec<String>> {
+        let args = ["--dry-run", "up", "--no-start", "--no-build", "--pull", "never"];
+        let done = self.exec.run(&self.scoped(scope, deadline).args(args)).ok()?;
+        let names = recreated(&done.complaint());
+        (done.ok() || !names.is_empty()).then_some(names)
     }
 
     fn run_up(&self, job: Job, up: &Up<'_>) -> Result<Done, Problem> {

@@ -81,6 +81,12 @@ impl Engine {
         Ok(Engine { http, socket, limits, version: format!("{major}.{minor}") })
     }
 
+    /// The API version in use, such as `1.41`.
+    #[must_use]
+    pub fn api_version(&self) -> &str {
+        &self.version
+    }
+
     /// Reads the description of the engine and its host.
     ///
     /// # Errors

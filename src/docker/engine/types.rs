@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 
@@ -33,6 +34,12 @@ pub struct Info {
     pub platform: Platform,
     /// The name of the host.
     pub name: String,
+    /// The version of the engine.
+    pub version: String,
+    /// True if podman serves docker's API.
+    pub is_podman: bool,
+    /// True if the engine runs as an ordinary user.
+    pub is_rootless: bool,
     /// True on a swarm node. Some networks of a swarm are known to other nodes only.
     pub in_a_swarm: bool,
     /// The names of the container runtimes.
@@ -197,6 +204,32 @@ impl Container {
     #[must_use]
     pub fn belongs_to(&self, key: &ServiceKey) -> bool {
         self.project == key.project && self.compose_service == key.service
+    }
+
+    /// The compose files that it was created from.
+    #[must_use]
+    pub fn compose_files(&self) -> Vec<PathBuf> {
+        self.paths_in(self.config_files.as_ref())
+    }
+
+    /// The env files that compose was given.
+    #[must_use]
+    pub fn env_files(&self) -> Vec<PathBuf> {
+        self.paths_in(self.labels.get("com.docker.compose.project.environment_file"))
+    }
+
+    /// Splits a label into paths. Those of compose 1 are relative to the project directory.
+    fn paths_in(&self, label: Option<&String>) -> Vec<PathBuf> {
+        let folder = Path::new(self.working_dir.as_deref().unwrap_or("/"));
+        let names = label.into_iter().flat_map(|label| label.split_terminator(','));
+        names.map(|name| folder.join(name)).collect()
+    }
+
+    /// Finds a bind mount that contains the real path `path` of the host.
+    #[must_use]
+    pub fn mount_around(&self, path: &Path) -> Option<&ContainerMount> {
+        let mut binds = self.mounts.iter().filter(|mount| mount.kind == "bind");
+        binds.find(|mount| path.starts_with(crate::sys::fs::real(Path::new(&mount.source))))
     }
 
     /// Returns true if the status text shows an uptime below two minutes (docker/go-units

@@ -29,6 +29,9 @@ wire!(Info {
     architecture: String,
     name: String,
     swarm: Swarm,
+    server_version: String,
+    security_options: Vec<String>,
+    buildah_version: String,
     runtimes: BTreeMap<String, serde::de::IgnoredAny>,
     #[serde(rename = "CDISpecDirs")]
     cdi_spec_dirs: Vec<String>,

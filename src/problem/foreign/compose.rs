@@ -70,3 +70,10 @@ pub fn touches_only(dry_run: &str, own: &[&str], others: &[&str]) -> bool {
     }
     others.iter().all(|name| dry_run.split_whitespace().any(|word| word == *name))
 }
+
+/// Returns the names in the lines `Container shop-db-1 Recreate` of a dry run.
+#[must_use]
+pub fn recreated(dry_run: &str) -> Vec<String> {
+    let lines = dry_run.lines().filter_map(|line| line.trim_end().strip_suffix(" Recreate"));
+    lines.filter_map(|line| Some(line.split_whitespace().last()?.to_owned())).collect()
+}

@@ -9,6 +9,7 @@ use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::state::Record;
@@ -78,7 +79,7 @@ pub fn remove_unneeded(cx: &Context<'_>, record: &mut Record, observation: &Obse
     }
     let used = observation.containers.iter().map(|container| container.image_id.as_str()).collect();
     for (id, name) in superfluous(record, &used) {
-        match remove(cx, &name) {
+        match remove(cx.clients, &name) {
             Ok(()) => drop(record.images.retained.remove(&id)),
             Err(problem) => log::debug!("cannot remove {name}: {problem}"),
         }
@@ -89,8 +90,8 @@ pub fn remove_unneeded(cx: &Context<'_>, record: &mut Record, observation: &Obse
 ///
 /// # Errors
 /// Fails if the engine refuses or does not answer.
-pub fn remove(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
-    match cx.clients.engine()?.remove(&ContainerId(name.to_owned())) {
+pub fn remove(clients: &Clients<'_>, name: &str) -> Result<(), Problem> {
+    match clients.engine()?.remove(&ContainerId(name.to_owned())) {
         Err(EngineError::Refused { status: 404, .. }) => Ok(()),
         removed => Ok(removed?),
     }

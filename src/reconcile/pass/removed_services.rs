@@ -13,7 +13,7 @@ use crate::reconcile::images::retain;
 use crate::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
-fn former(config: &Config, state: &StateDir) -> FormerServices {
+pub fn former(config: &Config, state: &StateDir) -> FormerServices {
     known_services::former(state, &config.path, &config.files_here())
 }
 
@@ -80,7 +80,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     }
     warn_unmanaged(cx, name, &record)?;
     for retainer in record.images.retained.values() {
-        retain::remove(cx, retainer)?;
+        retain::remove(cx.clients, retainer)?;
     }
     known_services::forget(&cx.state, &lock)
 }

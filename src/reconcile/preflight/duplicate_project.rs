@@ -1,8 +1,9 @@
-//! Detects a stack that already runs under another project name. A second copy would write the
-//! same data.
+//! Detects a stack that already runs under another project name, or in a swarm. A second copy would
+//! write the same data.
 
 use super::lookup::{Candidate, Preflight};
 use crate::decide::plan::ServiceKey;
+use crate::docker::swarm;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::data::{writes, written_by};
 
@@ -15,6 +16,10 @@ pub(super) fn check(
     let ServiceKey { project, service: name } = &candidate.key;
     let is_known = preflight.observation.containers_of(&candidate.key).next().is_some()
         || preflight.observation.record.service(&candidate.key).is_some();
+    let may_be_swarmed = !is_known && preflight.clients.info().is_some_and(|info| info.in_a_swarm);
+    if may_be_swarmed && swarm::stacks(preflight.running()?).contains(project.as_str()) {
+        return Ok(Some(swarm::refusal(project)));
+    }
     let data = writes(candidate.model(), candidate.declared);
     if is_known || data.is_empty() {
         return Ok(None);

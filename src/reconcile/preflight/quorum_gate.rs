@@ -2,21 +2,18 @@
 //! refused action stays in the plan, marked as refused. Starting a stopped container needs no gate.
 
 use std::cell::{Cell, RefCell};
-use std::path::Path;
 use std::time::Duration;
 
 use crate::config::Service;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use crate::decide::plan::{Action, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
-use crate::health::{GateQuery, HealthUrl, HostIdentity, Prober, UrlHistory};
-use crate::problem::{Cause, Problem};
+use crate::health::{GateQuery, HealthUrl, Prober, UrlHistory, with_prober};
+use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
-use crate::sys::dns::BoundedResolver;
-use crate::sys::http::{Client, SYSTEM_ROOTS, Via};
 
 /// The pause between two probes of `local_url` after a change.
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -228,23 +225,7 @@ impl<'a> QuorumGate<'a> {
         &self,
         ask: impl FnOnce(&Prober<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
-        let http =
-            Client::tcp_with_roots(Path::new(SYSTEM_ROOTS), Via::Direct).map_err(|error| {
-                Problem::engine(
-                    Cause::HealthTls,
-                    format!("cannot set up https: {error}"),
-                    "check /etc/ssl/certs/ca-certificates.crt",
-                )
-            })?;
-        let names = BoundedResolver::system();
-        let identity = HostIdentity::read();
-        ask(&Prober {
-            http: &http,
-            names: &names,
-            clock: self.clients.clock,
-            cancel: &self.clients.cancel,
-            identity: &identity,
-        })
+        with_prober(self.clients.clock, &self.clients.cancel, ask)
     }
 }
 

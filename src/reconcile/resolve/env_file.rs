@@ -26,7 +26,11 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 /// The time between two reads during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const MEANWHILE: &str =
+/// Stands for the path in messages about the output of a command. Real paths are absolute.
+const OF_COMMAND: &str = "<output of env_command>";
+
+/// The end of each resolution for variables that are not available.
+pub(super) const MEANWHILE: &str =
     "until then running containers stay as they are, and stopped ones are still started";
 
 /// The secret env file of a service, as one run sees it.
@@ -57,6 +61,15 @@ impl Env {
     pub fn read(path: Option<&Path>, clients: &Clients<'_>) -> Result<Env, Problem> {
         let Some(path) = path else { return Ok(Env::None) };
         let content = read_when_stable(path, || sample(path), clients.clock, &clients.cancel)?;
+        Env::with_content(path, content)
+    }
+
+    /// Takes the output of `env_command` as the env file.
+    pub(super) fn from_command(output: Vec<u8>) -> Result<Env, Problem> {
+        Env::with_content(Path::new(OF_COMMAND), output)
+    }
+
+    fn with_content(path: &Path, content: Vec<u8>) -> Result<Env, Problem> {
         let text = String::from_utf8_lossy(&content);
         secrets::know(of_env_file(&text));
         refuse_compose_keys(path, &text)?;
@@ -97,11 +110,13 @@ impl Env {
         }
     }
 
-    /// Returns true if the file still has the content that was read, or none is configured.
+    /// Returns true if the file still has the content that was read, or none is configured. The
+    /// output of a command is in no file that could be read again.
     #[must_use]
     pub fn is_unchanged(&self) -> bool {
         match self {
             Env::None => true,
+            Env::Read(file) if file.path == Path::new(OF_COMMAND) => false,
             Env::Read(file) => {
                 read_bounded(&file.path, BYTES_MAX).is_ok_and(|now| now == file.content)
             }

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::config::Service;
+use crate::docker::compose::Scope;
 use crate::key_text::KeyText;
 use crate::state::Resolved;
 use crate::sys::fs::{Stamp, read_bounded};
@@ -47,6 +49,28 @@ impl StackSpec {
     #[must_use]
     pub fn folder_in(&self, root: &Path) -> PathBuf {
         root.join(self.folder()).components().collect()
+    }
+}
+
+/// The options with which compose reads a stack's `files` in the folder `here` of the working tree.
+#[must_use]
+pub fn scope_in_tree(
+    service: &Service,
+    files: &[PathBuf],
+    here: &Path,
+    env_file: Option<PathBuf>,
+) -> Scope {
+    let files: Vec<PathBuf> = files.iter().map(|file| here.join(file)).collect();
+    let directory = files.first().and_then(|file| file.parent()).unwrap_or(here).to_path_buf();
+    // Naming any env file turns compose's own `.env` off.
+    let own = Some(directory.join(".env")).filter(|own| own.is_file() && env_file.is_some());
+    Scope {
+        project: service.compose_project_name.clone(),
+        env_files: own.into_iter().chain(env_file).collect(),
+        profiles: service.profiles.clone(),
+        directory,
+        files,
+        ..Scope::default()
     }
 }
 

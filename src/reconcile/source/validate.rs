@@ -38,7 +38,10 @@ pub fn clone_check(config: &Config) -> impl Fn(&Listing) -> Result<(), Problem> 
 
 /// Refuses a commit that contains renew's state directory, or replaces one of its parent folders
 /// with something else. `top` is the root of the working tree.
-fn refuse_state(state_dir: &Path, top: &Path, listing: &Listing) -> Result<(), Problem> {
+///
+/// # Errors
+/// `state_in_commit`.
+pub fn refuse_state(state_dir: &Path, top: &Path, listing: &Listing) -> Result<(), Problem> {
     let real = state_dir.parent().and_then(|above| std::fs::canonicalize(above).ok());
     let real = real.zip(state_dir.file_name()).map(|(above, name)| above.join(name));
     let real = real.as_deref().unwrap_or(state_dir);

@@ -13,14 +13,13 @@ use crate::config::value::name::normalised_project;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Service, tree_top};
 use crate::decide::plan::{Desired, ServiceKey};
-use crate::docker::compose::Scope;
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::data::{Data, writes};
 use crate::reconcile::model::privileges::asks;
-use crate::reconcile::resolve::spec::DEADLINE;
+use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::reconcile::resolve::survey::{Authors, Reached, Survey};
 use crate::state::Record;
 use crate::sys;
@@ -236,18 +235,8 @@ pub fn asked_for(
     let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
     let mut stacks = Vec::new();
     for files in &service.stacks {
-        let files: Vec<PathBuf> = files.iter().map(|file| here.join(file)).collect();
-        let directory = files.first().and_then(|file| file.parent()).unwrap_or(&here).to_path_buf();
         let given = service.env_file.clone().filter(|file| file.is_file());
-        let own = Some(directory.join(".env")).filter(|own| own.is_file() && given.is_some());
-        let scope = Scope {
-            project: service.compose_project_name.clone(),
-            env_files: own.into_iter().chain(given).collect(),
-            profiles: service.profiles.clone(),
-            directory,
-            files,
-            ..Scope::default()
-        };
+        let scope = scope_in_tree(service, files, &here, given);
         let mut survey = Survey { compose: &compose, scope, root: top.clone(), temp: &temp };
         survey.refuse_special_files(Authors::Contained)?;
         let (text, _) = compose.config(&survey.scope, DEADLINE)?;

@@ -15,6 +15,7 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
@@ -49,7 +50,7 @@ impl Stacks {
         clients: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
         let mut list = Vec::new();
-        let (env, mut fallen_back) = match Env::read(service.env_file.as_deref(), clients) {
+        let (env, mut fallen_back) = match env_of(service, resolver, clients) {
             Ok(env) => (env, None),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => (Env::Lost, Some(problem)),

@@ -21,8 +21,6 @@ use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::{Stack, Stacks};
 
-/// The label that lists the env files that compose was given.
-const ENV_FILES: &str = "com.docker.compose.project.environment_file";
 /// The label with compose's version.
 const VERSION: &str = "com.docker.compose.version";
 
@@ -149,9 +147,8 @@ pub fn definition_from_labels(
     unrecorded: &Unrecorded,
 ) -> Option<Value> {
     let container = unrecorded.containers.first().filter(|_| cx.trusts_tree())?;
-    let files = split_paths(container.config_files.as_deref()?);
-    let env_files = container.labels.get(ENV_FILES).map_or_else(Vec::new, |text| split_paths(text));
-    if !files.iter().chain(&env_files).all(|path| path.is_file()) {
+    let (files, env_files) = (container.compose_files(), container.env_files());
+    if files.is_empty() || !files.iter().chain(&env_files).all(|path| path.is_file()) {
         return None;
     }
     let scope = Scope {
@@ -177,10 +174,6 @@ pub fn definition_from_labels(
     let model = origin.stack.model();
     let service = model.service(&unrecorded.name).filter(|_| origin.matches(unrecorded))?;
     Some(model.definition(service))
-}
-
-fn split_paths(label: &str) -> Vec<PathBuf> {
-    label.split(',').map(PathBuf::from).collect()
 }
 
 /// A version without its leading `v` and its pre-release or build suffix.

@@ -1,0 +1,89 @@
+//! `renew compose`: runs docker compose on the stacks of a service. Takes no lock and writes no state.
+
+use super::clients::clients;
+use super::command::{Args, Command, Flag, Operands, Usage};
+use super::{load, output};
+use crate::config::{Config, ConfigFile, Service};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::ByHand;
+use crate::state::StateDir;
+use crate::sys;
+use crate::sys::clock::SystemClock;
+use crate::sys::exec::attached;
+use crate::sys::stop::Stop;
+
+/// The `compose` command.
+pub(super) const COMMAND: Command = Command {
+    name: "compose",
+    summary: "run docker compose with the files and variables of a service",
+    help: HELP,
+    options: &[STACK],
+    operands: Operands::ServiceAndArguments,
+    run,
+};
+
+const STACK: Flag = Flag::with_value(
+    "--stack",
+    "PATH",
+    "a compose file or its folder",
+    "only the stack with this compose file or folder, as in renew.json",
+);
+
+const HELP: &str = "Usage: renew [--config PATH] compose [--stack PATH] NAME -- ARGS
+
+Runs `docker compose ARGS` with the project, files, profiles and variables that
+renew uses for service NAME, in the working tree. Variables of your shell have
+no effect. With several stacks it runs for each in turn, until one fails. The
+output is compose's own: `config` shows secrets.
+
+The next run of renew starts what you stop: `renew pause NAME` first.
+
+{options}
+
+Exit codes: that of compose; 1 if it cannot be started.
+
+Example:
+  renew compose shop -- logs -f web
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let name = args.service()?;
+    if args.rest.is_empty() {
+        return Err("compose needs a command, as in `renew compose NAME -- ps`".to_owned());
+    }
+    let code = load::load(file).and_then(|usable| {
+        usable.file_errors.iter().for_each(|problem| log::warn!("{problem}"));
+        call(&usable.config, name, args).map_err(|problem| vec![problem])
+    });
+    Ok(code.unwrap_or_else(|problems| output::print_text("", problems)))
+}
+
+fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
+    let service = narrowed(config.service_here(name)?, args.value(STACK))?;
+    let record = StateDir::at(&config.state_dir).record(name).unwrap_or_default();
+    if record.hold.is_some() || !record.quarantine.is_empty() {
+        log::warn!("{name} went back to an earlier version: `up` may deploy the newer one again");
+    }
+    let clock = SystemClock::default();
+    let clients = clients(&clock, config, Stop::default());
+    let (compose, by_hand) = (clients.compose()?, ByHand::new(&clients, config, &service)?);
+    let jobs = by_hand.scopes.iter().map(|scope| compose.for_terminal(scope).args(&args.rest));
+    attached::run_all(&jobs.collect::<Vec<_>>()).map_err(|cause| {
+        let message = format!("cannot run docker compose: {cause}");
+        Problem::engine(Cause::ComposeFailed, message, "run `renew doctor`")
+    })
+}
+
+/// The service with only the stacks that have a compose file at, or directly in, `path`.
+fn narrowed(service: &Service, path: Option<String>) -> Result<Service, Problem> {
+    let mut service = service.clone();
+    let Some(text) = path else { return Ok(service) };
+    let path = sys::path::normal(text.as_ref());
+    let stacks = &mut service.stacks;
+    stacks.retain(|files| files.iter().any(|file| *file == path || file.parent() == Some(&path)));
+    if stacks.is_empty() {
+        let message = format!("{} has no stack at {text}", service.name);
+        return Err(Problem::setup(Cause::Config, message, "`renew validate` lists its stacks"));
+    }
+    Ok(service)
+}

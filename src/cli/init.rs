@@ -1,0 +1,114 @@
+//! `renew init`: writes a first renew.json, and says what it could not know.
+
+use std::path::PathBuf;
+
+use super::clients::default_clients;
+use super::command::{Args, Command, Flag, Operands, Usage};
+use super::output;
+use super::screen::Screen;
+use super::signals::Signals;
+use crate::config::ConfigFile;
+use crate::init::{self, CloneRequest, Draft};
+use crate::sys;
+use crate::sys::clock::SystemClock;
+
+/// The `init` command.
+pub(super) const COMMAND: Command = Command {
+    name: "init",
+    summary: "write a first renew.json, from what runs here or from git",
+    help: HELP,
+    options: &[DIR, BRANCH, SSH_KEY, HOST_KEY, TOKEN_FILE],
+    operands: Operands::Word,
+    run,
+};
+
+const DIR: Flag = Flag::with_value(
+    "--dir",
+    "DIR",
+    "a folder",
+    "clone into this folder; else into one named after the repository",
+);
+const BRANCH: Flag =
+    Flag::with_value("--branch", "BRANCH", "a branch", "follow this branch; else the default one");
+const SSH_KEY: Flag =
+    Flag::with_value("--ssh-key", "FILE", "a file", "the private key for an ssh address");
+const HOST_KEY: Flag = Flag::with_value(
+    "--host-key",
+    "SHA256",
+    "a fingerprint",
+    "the fingerprint (SHA256:...) that the ssh server must have",
+);
+const TOKEN_FILE: Flag =
+    Flag::with_value("--token-file", "FILE", "a file", "the access token for an https address");
+
+const HELP: &str = "Usage: renew [--config PATH] init
+       renew [--config PATH] init GIT-URL [OPTIONS]
+
+Writes renew.json in this folder, or at the path of --config, and lists what it
+could not know. It never overwrites a file and touches no container.
+
+Without an address it describes the compose projects that run from one git
+working tree: the one you are in, else the one with the most. Whatever a first
+sync would change is set to \"mode\": \"observe\", so taking over restarts nothing.
+
+With GIT-URL it clones the repository, shows and pins the host key of an ssh
+server, and adds a service for each folder with a compose file.
+
+{options}
+
+Exit codes: 0; 1 if no configuration was written.
+
+Example:
+  cd /srv/stacks && renew --config /etc/renew/renew.json init
+";
+
+const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    if let (None, Some((flag, _))) = (args.operand(), args.options.first()) {
+        return Err(format!("{} goes with an address: `renew init GIT-URL`", flag.name));
+    }
+    let (signals, clock, cwd) =
+        (Signals::listen(), SystemClock::default(), sys::env::current_dir());
+    let file = file.filter(|file| file.is_named).cloned().unwrap_or(ConfigFile::in_folder(&cwd));
+    let clients = default_clients(&clock, signals.stop.clone());
+    let mut draft = Draft::new(&file.path, clients.docker_host());
+    let drafted = Draft::check_place(&file).and_then(|()| match args.operand() {
+        Some(url) => init::from_url(clients.exec.as_ref(), &clone_request(url, args), &mut draft),
+        None => init::from_host(&clients, &cwd, &mut draft),
+    });
+    let notes = section("Please check:", &draft.notes);
+    let code = match drafted.and_then(|()| draft.write()) {
+        Ok(()) => {
+            let wrote = section(&format!("Wrote {} with:", draft.path.display()), &draft.summary());
+            output::print_text(
+                &(wrote + &notes + &Screen::of_stdout().item("Next: ", NEXT)),
+                Vec::new(),
+            )
+        }
+        Err(problem) => output::print_text(&notes, vec![problem]),
+    };
+    Ok(signals.exit_code().unwrap_or(code))
+}
+
+fn clone_request<'a>(url: &'a str, args: &Args) -> CloneRequest<'a> {
+    CloneRequest {
+        url,
+        dir: args.value(DIR).map(PathBuf::from),
+        branch: args.value(BRANCH),
+        ssh_key_file: args.value(SSH_KEY).map(PathBuf::from),
+        token_file: args.value(TOKEN_FILE).map(PathBuf::from),
+        host_key: args.value(HOST_KEY),
+    }
+}
+
+fn section(heading: &str, items: &[String]) -> String {
+    if items.is_empty() {
+        return String::new();
+    }
+    let mut text = Screen::of_stdout().item("", heading);
+    for item in items {
+        text += &Screen::of_stdout().item("  - ", item);
+    }
+    text + "\n"
+}

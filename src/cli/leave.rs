@@ -1,0 +1,95 @@
+//! `renew leave`: gives services back to plain docker compose. Their containers keep running.
+
+use super::clients::clients;
+use super::command::{Args, Command, Operands, Usage};
+use super::screen::Screen;
+use super::signals::Signals;
+use super::{audit, load, output};
+use crate::config::{Config, ConfigFile};
+use crate::doctor::{self, Host};
+use crate::harmless;
+use crate::problem::Problem;
+use crate::reconcile::{self, Handback};
+use crate::state::Pause;
+use crate::sys::clock::{Clock, SystemClock};
+
+/// The `leave` command.
+pub(super) const COMMAND: Command = Command {
+    name: "leave",
+    summary: "give services back to plain docker compose",
+    help: HELP,
+    options: &[],
+    operands: Operands::Service,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] leave [NAME]
+
+Gives service NAME, or every service, back to you. Removes its state, with its
+history and earlier releases, and the stopped containers that keep old images
+for a rollback. Prints the `docker compose up` that carries on without
+recreating anything. Running containers, volumes, images, the working tree and
+renew.json stay as they are.
+
+Turn off the daemon or timer first. If one is still on, the service stays
+paused, so that it is not taken over again.
+
+Exit codes: 0; 1 if a run is in progress, or something cannot be removed.
+
+Example:
+  systemctl disable --now renew && renew leave
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let signals = Signals::listen();
+    let code = output::print_result(load::load(file).and_then(|usable| {
+        usable.file_errors.iter().for_each(|problem| log::warn!("{problem}"));
+        leave(&usable.config, args.operand(), &signals).map_err(|problem| vec![problem])
+    }));
+    Ok(signals.exit_code().unwrap_or(code))
+}
+
+fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<String, Problem> {
+    let only = name.map(|name| config.service_here(name)).transpose()?;
+    let clock = SystemClock::default();
+    let clients = clients(&clock, config, signals.stop.clone());
+    let runner = doctor::runner_of(Host { config, clients: &clients });
+    let pause = Pause::new(clock.now(), None, Some("given back by `renew leave`".to_owned()));
+    let stacks = reconcile::leave(&clients, config, only, runner.as_ref().map(|_| &pause))?;
+    if config.state_dir.exists() {
+        for service in load::selected(config, name.map(str::to_owned).as_slice()) {
+            audit::record(config, "leave", service.name.as_str(), "");
+        }
+    }
+    let (subject, path) = (name.unwrap_or("every service"), config.path.display());
+    let mut end = match &runner {
+        Some(runner) => format!(
+            "Since {runner} still runs renew, {subject} stays paused. Take it out of {path}, or \
+             turn that off and run this again."
+        ),
+        None => format!("A later sync takes {subject} over again, as long as it is in {path}."),
+    };
+    if name.is_none() && runner.is_none() && config.state_dir.exists() {
+        end += &format!(" The event log stays in {}.", config.state_dir.display());
+    }
+    Ok(stacks.iter().map(describe).collect::<String>() + &Screen::of_stdout().item("", &end))
+}
+
+fn describe(Handback { service, command, recreates, instead, .. }: &Handback) -> String {
+    let given_back = format!("{service}: given back. This command recreates nothing:");
+    let Some(instead) = instead else { return paragraph(&given_back, command) };
+    let warning = match recreates {
+        Some(names) => format!(
+            "The working tree differs from what runs, as it does after a rollback or with a \
+             pending change. Following it would recreate {}:",
+            names.join(", ")
+        ),
+        None => "Compose could not tell what following the working tree would recreate:".to_owned(),
+    };
+    paragraph(&given_back, instead) + &paragraph(&warning, command)
+}
+
+/// A sentence and its command. The command comes from renew.json alone, and must stay as it is.
+fn paragraph(sentence: &str, command: &str) -> String {
+    format!("{}  {}\n\n", Screen::of_stdout().item("", sentence), harmless::one_line(command))
+}

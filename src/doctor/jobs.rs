@@ -1,0 +1,161 @@
+//! Lists the commands that systemd and cron start on this host. Starts and stops none of them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::finding::output_of;
+use crate::reconcile::Clients;
+use crate::sys::files::Files;
+use crate::sys::fs::text_or_empty;
+
+/// Larger files are programs, not scripts or tables.
+const SCRIPT_BYTES_MAX: u64 = 256 << 10;
+/// The folders of cron's tables on Debian and Red Hat (cron(8)).
+const CRON_TABLES: &[&str] = &["/etc/cron.d", "/var/spool/cron/crontabs", "/var/spool/cron"];
+/// The folders whose scripts cron runs.
+const CRON_SCRIPTS: &[&str] = &["/etc/cron.hourly", "/etc/cron.daily", "/etc/cron.weekly"];
+const PROPERTIES: &str =
+    "--property=Id,ExecStart,WorkingDirectory,Restart,ActiveState,UnitFileState,TriggeredBy";
+
+/// A command that the host starts by itself.
+pub struct HostJob {
+    /// Its origin.
+    pub starter: Starter,
+    /// Its working directory and command line.
+    pub command: String,
+}
+
+/// The origin of a [`HostJob`].
+pub enum Starter {
+    /// A service of systemd that no active timer starts.
+    Unit {
+        /// The name of the unit.
+        name: String,
+        /// Its `Restart=`.
+        restart: String,
+        /// True if it runs now.
+        is_active: bool,
+        /// True if it starts at boot.
+        is_enabled: bool,
+    },
+    /// The active timer of this name.
+    Timer(String),
+    /// This file of cron.
+    Cron(PathBuf),
+}
+
+impl HostJob {
+    /// The command, followed by the text of the scripts that it names.
+    pub fn with_scripts(&self) -> String {
+        let mut text = self.command.clone();
+        let mut folder = PathBuf::from("/");
+        for word in words(&self.command) {
+            let path = folder.join(word);
+            if path.is_dir() {
+                folder = path;
+                continue;
+            }
+            let script = text_or_empty(&path, SCRIPT_BYTES_MAX);
+            if script.starts_with("#!") || word.ends_with(".sh") {
+                text = format!("{text}\n{script}");
+            }
+        }
+        text
+    }
+}
+
+/// Lists the jobs that this user can see. The units of users' own systemd are not among them.
+pub fn list(clients: &Clients<'_>) -> Vec<HostJob> {
+    // A pattern matches only loaded units, and a disabled one is not loaded.
+    let args = ["show", "--all", PROPERTIES, "renew.service", "*.service", "*.timer"];
+    let mut jobs = of_systemd(&output_of(clients, "systemctl", &args).unwrap_or_default());
+    for table in files_in(CRON_TABLES).chain(["/etc/crontab".into()]) {
+        for line in code(&text_or_empty(&table, SCRIPT_BYTES_MAX)) {
+            jobs.push(HostJob { starter: Starter::Cron(table.clone()), command: line.to_owned() });
+        }
+    }
+    for script in files_in(CRON_SCRIPTS) {
+        jobs.push(HostJob {
+            command: script.display().to_string(),
+            starter: Starter::Cron(script),
+        });
+    }
+    jobs
+}
+
+fn files_in(folders: &[&str]) -> impl Iterator<Item = PathBuf> {
+    folders.iter().flat_map(|dir| Files::OWN.list(Path::new(dir)).unwrap_or_default())
+}
+
+/// Reads the output of `systemctl show`: a block of `NAME=value` lines for each unit.
+fn of_systemd(text: &str) -> Vec<HostJob> {
+    let units: BTreeMap<_, _> =
+        text.split("\n\n").map(|unit| (property(unit, "Id"), unit)).collect();
+    let is_active =
+        |name: &str| units.get(name).is_some_and(|unit| property(unit, "ActiveState") == "active");
+    let mut jobs = Vec::new();
+    for (name, unit) in &units {
+        let triggers = property(unit, "TriggeredBy");
+        let starter = match triggers.split(' ').find(|by| by.ends_with(".timer") && is_active(by)) {
+            Some(timer) => Starter::Timer(timer.to_owned()),
+            None => Starter::Unit {
+                name: name.clone(),
+                restart: property(unit, "Restart"),
+                is_active: is_active(name),
+                is_enabled: property(unit, "UnitFileState") == "enabled",
+            },
+        };
+        let command = [property(unit, "WorkingDirectory"), property(unit, "ExecStart")].join(" ");
+        jobs.push(HostJob { starter, command });
+    }
+    jobs
+}
+
+/// All values of a property of a unit, joined by blanks.
+fn property(unit: &str, name: &str) -> String {
+    let values = unit.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+    values.collect::<Vec<_>>().join(" ")
+}
+
+/// Returns true if a shell script brings a compose stack up or moves a git working tree.
+#[must_use]
+pub fn deploys(script: &str) -> bool {
+    code(&script.replace("\\\n", " ").to_lowercase()).any(|line| {
+        calls(line, "compose", &["up"]) || calls(line, "git", &["pull", "reset", "merge"])
+    })
+}
+
+/// Returns true if one of `verbs` follows a word that ends in `program`.
+pub fn calls(line: &str, program: &str, verbs: &[&str]) -> bool {
+    words(line).skip_while(|word| !word.ends_with(program)).any(|word| verbs.contains(&word))
+}
+
+/// Splits shell text into words, roughly: it is searched, never run.
+pub fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| c.is_whitespace() || "\"'=;&|(){}".contains(c))
+        .filter(|word| !word.is_empty())
+}
+
+/// The lines that are neither empty nor comments.
+pub fn code(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::deploys;
+
+    #[test]
+    fn a_script_that_deploys_is_told_from_a_backup() {
+        for (script, expected) in [
+            ("cd /srv && docker compose up -d", true),
+            ("/usr/bin/docker-compose -f a.yml \\\n  up -d", true),
+            ("\"${COMPOSE}\" up -d", true),
+            ("git -C /srv reset --hard origin/main", true),
+            ("# docker compose up -d", false),
+            ("docker compose exec db pg_dump\necho backed up", false),
+        ] {
+            assert_eq!(deploys(script), expected, "{script}");
+        }
+    }
+}

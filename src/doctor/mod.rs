@@ -1,0 +1,44 @@
+//! The checks of `renew doctor`. Each has a time limit, and none leaves a change behind.
+
+mod clock;
+mod files;
+mod finding;
+mod jobs;
+mod peers;
+mod repository;
+mod rivals;
+mod runners;
+mod stacks;
+mod tools;
+
+pub use finding::{Finding, Host, Severity};
+pub use jobs::deploys;
+pub use rivals::updaters;
+pub use runners::{old_timers, runner_of};
+
+use crate::config::Config;
+use crate::reconcile::Clients;
+
+/// The checks that need no configuration, in order.
+const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, tools::compose];
+
+/// The other checks, in order.
+const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
+    repository::check,
+    files::state,
+    files::disks,
+    files::env_files,
+    peers::check,
+    clock::check,
+    runners::check,
+    rivals::check,
+];
+
+/// Runs all checks, and hands each finding to `report` as soon as it is known. Without a
+/// configuration only git, the engine and compose are checked.
+pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn FnMut(Finding)) {
+    let host = config.map(|config| Host { config, clients });
+    let tools = TOOLS.iter().flat_map(|check| check(clients));
+    let others = CHECKS.iter().flat_map(|check| host.map(check).unwrap_or_default());
+    tools.chain(others).take_while(|_| !clients.cancel.is_set()).for_each(report);
+}

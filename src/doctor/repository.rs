@@ -1,0 +1,91 @@
+//! Checks the working tree, its remote and the stacks of the newest commit. Moves no file or branch.
+
+use std::os::unix::fs::MetadataExt;
+
+use super::files::try_write;
+use super::finding::{DEADLINE, Finding, Host};
+use super::stacks;
+use crate::config::Config;
+use crate::git::{self, Git};
+use crate::harmless::shell_word;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::{self, Commits, short};
+
+/// Runs the checks that need the repository.
+pub fn check(host: Host<'_>) -> Vec<Finding> {
+    let Host { config, clients } = host;
+    let git = match reconcile::open_for_plan(clients, config, DEADLINE) {
+        Ok(git) => git,
+        Err(problem) => return vec![Finding::fail("tree", problem)],
+    };
+    let mut findings = vec![Finding::of("tree", tree(config, &git))];
+    let mut impatient = config.clone();
+    for service in &mut impatient.services {
+        service.timeouts.git = service.timeouts.git.min(DEADLINE);
+    }
+    match reconcile::inspect(clients, &impatient) {
+        Ok(inspection) => {
+            let is_fetched = inspection.fetch_error.is_none();
+            findings.push(remote(config, inspection.fetch_error));
+            match inspection.refused {
+                Some(problem) => findings.push(Finding::fail("clone", problem)),
+                None if is_fetched => findings.push(clone(&inspection.commits)),
+                None => {}
+            }
+            findings.extend(stacks::check(host, inspection.services));
+        }
+        Err(problem) => {
+            let fetched = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch);
+            findings.push(remote(config, fetched.err()));
+            let message = format!("no stack was checked: {}", problem.message);
+            findings.push(Finding::fail("stack", problem.with_message(message)));
+        }
+    }
+    findings
+}
+
+/// Checks that the tree is trusted, and writes a file wherever a sync has to.
+fn tree(config: &Config, git: &Git<'_>) -> Result<String, Problem> {
+    if let Some(problem) = git.distrust() {
+        return Err(problem.clone());
+    }
+    let top = git.top();
+    let owner = top.metadata().map(|meta| meta.uid()).unwrap_or_default();
+    let mut folders = vec![top.to_path_buf(), git.git_dir().to_path_buf()];
+    folders.extend(["objects", "refs"].map(|name| git.common_dir().join(name)));
+    for file in config.files_here().values().flatten() {
+        folders.extend(top.join(file).parent().filter(|dir| dir.is_dir()).map(Into::into));
+    }
+    for folder in folders {
+        try_write(git.files(), &folder).map_err(|cause| {
+            let word = shell_word(&folder);
+            Problem::setup(
+                Cause::TreeUnwritable,
+                format!("cannot write in {}, in a tree of user {owner}: {cause}", folder.display()),
+                format!(
+                    "run `chown {owner} {word} && chmod u+w {word}`; `findmnt -T {word}` shows if \
+                     the disk is read-only"
+                ),
+            )
+        })?;
+    }
+    Ok(format!("{} belongs to user {owner} and is writable", top.display()))
+}
+
+fn remote(config: &Config, error: Option<Problem>) -> Finding {
+    let message = format!("{} answers and has {}", config.repo.remote, config.repo.branch);
+    Finding::of("remote", error.map_or(Ok(message), Err))
+}
+
+fn clone(Commits { current, target }: &Commits) -> Finding {
+    let (here, there) = (short(current), short(target));
+    if current == target {
+        return Finding::ok("clone", format!("at the newest commit, {here}"));
+    }
+    let problem = Problem::setup(
+        Cause::CloneBehind,
+        format!("the clone is at {here}, behind or apart from the remote branch at {there}"),
+        "run `renew plan` to see what the next run deploys, then `renew sync`",
+    );
+    Finding::warn("clone", problem)
+}

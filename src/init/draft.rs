@@ -1,0 +1,236 @@
+//! A configuration in the making, with notes on everything that could not be known.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
+use crate::docker::engine::{Container, DEFAULT_HOST};
+use crate::git::{self, Git};
+use crate::problem::{Cause, Problem};
+use crate::state::StateDir;
+use crate::sys;
+use crate::sys::files::Files;
+use crate::sys::fs::real;
+use crate::sys::sha256::sha256;
+
+/// The time limit of git, which has to cover a first clone.
+pub const GIT_DEADLINE: Duration = Duration::from_secs(600);
+/// Larger compose files and scripts are not searched.
+pub const TEXT_BYTES_MAX: u64 = 1 << 20;
+/// The folder from which the packaged units read their configuration.
+const PACKAGED_DIR: &str = "/etc/renew";
+
+/// Fields of renew.json whose values are text.
+type Fields = BTreeMap<&'static str, String>;
+
+/// A configuration that has not been written yet.
+#[derive(Default, Serialize)]
+pub struct Draft {
+    /// The absolute path that it is meant for.
+    #[serde(skip)]
+    pub path: PathBuf,
+    /// Remarks for the operator, also if drafting fails.
+    #[serde(skip)]
+    pub notes: Vec<String>,
+    pub(super) repo: BTreeMap<&'static str, serde_json::Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    state_dir: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Fields::is_empty")]
+    control: Fields,
+    #[serde(skip_serializing_if = "Fields::is_empty")]
+    docker: Fields,
+    pub(super) services: Vec<DraftService>,
+}
+
+/// An entry of `services`; its fields are those of renew.json.
+#[derive(Default, Serialize)]
+pub(super) struct DraftService {
+    pub name: String,
+    #[serde(serialize_with = "flat_if_possible")]
+    pub compose_files: Vec<Vec<PathBuf>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compose_project_name: Option<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub profiles: BTreeSet<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub env_file: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<&'static str>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub per_service: BTreeMap<String, Fields>,
+}
+
+impl Draft {
+    /// Begins a draft for the engine at `docker_host`. A unit sees neither the shell's
+    /// `DOCKER_HOST` nor its docker context, so an unusual address is written down.
+    #[must_use]
+    pub fn new(path: &Path, docker_host: &str) -> Draft {
+        let mut draft = Draft { path: absolute(path), ..Draft::default() };
+        if ![DEFAULT_HOST, ""].contains(&docker_host) {
+            draft.docker.insert("host", docker_host.to_owned());
+        }
+        draft
+    }
+
+    /// Checks that `file` is new, and that renew would read it.
+    ///
+    /// # Errors
+    /// Fails if it exists, or another user could replace it.
+    pub fn check_place(file: &ConfigFile) -> Result<(), Problem> {
+        refuse_existing(&file.path)?;
+        file.check_place().map_err(|distrust| {
+            let message =
+                format!("root would not trust {}: it {}", file.path.display(), distrust.why);
+            Problem::setup(
+                Cause::Config,
+                message,
+                format!("add `--config {PACKAGED_DIR}/renew.json`"),
+            )
+        })
+    }
+
+    /// The text of the file.
+    #[must_use]
+    pub fn text(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+    }
+
+    /// One line for each service: its name and its files.
+    #[must_use]
+    pub fn summary(&self) -> Vec<String> {
+        let lines = self.services.iter().map(|service| {
+            format!("{}: {}", service.name, listed(service.compose_files.iter().flatten()))
+        });
+        lines.collect()
+    }
+
+    /// Writes the file.
+    ///
+    /// # Errors
+    /// Fails if it exists by now, or cannot be written.
+    pub fn write(&self) -> Result<(), Problem> {
+        write_new(&self.path, &self.text())
+    }
+
+    /// Sets the working tree and its branch, and a state directory that none of `running` mounts.
+    pub(super) fn follow(&mut self, git: &Git<'_>, running: &[Container]) -> Result<(), Problem> {
+        let (top, (remote, branch)) = (git.top(), git::position::followed(git)?);
+        if self.path.parent().map(real).as_deref() != Some(top) {
+            self.repo.insert("dir", top.to_string_lossy().into());
+        }
+        self.repo.extend([("remote", remote.into()), ("branch", branch.into())]);
+        if top.join(".gitmodules").is_file() {
+            self.repo.insert("submodules", true.into());
+        }
+        let usual = top.join(".renew");
+        let mut mounts = running.iter().filter_map(|container| container.mount_around(&usual));
+        if self.path.parent() == Some(Path::new(PACKAGED_DIR)) {
+            // The folders that renew.service and renew@.service create.
+            let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
+            let name = if stem == "renew" { stem.into_owned() } else { format!("renew-{stem}") };
+            self.control.insert("socket", format!("/run/{name}/renew.sock"));
+            self.state_dir = Some(Path::new("/var/lib").join(name));
+        } else if StateDir::at(&usual).check().is_err() || mounts.any(|mount| mount.source != "/") {
+            let parent = match sys::env::effective_uid() {
+                0 => PathBuf::from("/var/lib"),
+                _ => sys::trust::home().join(".local/state"),
+            };
+            let hash = sha256(top.to_string_lossy().as_bytes());
+            self.state_dir = Some(parent.join(format!("renew-{hash:.8}")));
+        }
+        Ok(())
+    }
+
+    /// Returns `wanted`, with a number if a service has that name.
+    pub(super) fn unused_name(&self, wanted: &str) -> String {
+        let mut names =
+            [wanted.to_owned()].into_iter().chain((2..).map(|n| format!("{wanted}-{n}")));
+        names.find(|name| self.services.iter().all(|one| one.name != *name)).unwrap_or_default()
+    }
+
+    /// The compose files of all services.
+    pub(super) fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.services.iter().flat_map(|service| service.compose_files.iter().flatten())
+    }
+
+    /// Adds a note for each problem.
+    pub(super) fn note_all(&mut self, problems: impl IntoIterator<Item = Problem>) {
+        self.notes.extend(problems.into_iter().map(|problem| problem.to_string()));
+    }
+
+    /// Parses the draft.
+    pub(super) fn load(&self) -> Result<Loaded, Problem> {
+        config::parse(self.text().as_bytes(), &self.path).map_err(|errors| invalid(&errors))
+    }
+
+    /// Checks the draft as `renew validate` would, and notes the warnings.
+    pub(super) fn validate(&mut self) -> Result<Config, Problem> {
+        let loaded = self.load()?;
+        let checked = config::disk::check(&loaded, &self.path);
+        if !checked.errors.is_empty() {
+            return Err(invalid(&checked.errors));
+        }
+        self.notes.extend(checked.warnings.iter().map(in_words));
+        Ok(loaded.config)
+    }
+}
+
+/// Writes the files of a single stack in a single folder as a plain list, which means the same.
+fn flat_if_possible<S: serde::Serializer>(
+    stacks: &[Vec<PathBuf>],
+    out: S,
+) -> Result<S::Ok, S::Error> {
+    match stacks {
+        [files] if files.iter().all(|file| file.parent() == files[0].parent()) => {
+            files.serialize(out)
+        }
+        _ => stacks.serialize(out),
+    }
+}
+
+fn invalid(errors: &[Diagnostic]) -> Problem {
+    let errors: Vec<String> = errors.iter().map(in_words).collect();
+    let message = format!("the configuration would not be valid: {}", errors.join("; "));
+    Problem::setup(Cause::Config, message, "write it by hand: see renew.example.json")
+}
+
+fn in_words(Diagnostic { path, message, hint, .. }: &Diagnostic) -> String {
+    format!(
+        "{path}: {message}{}",
+        hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default()
+    )
+}
+
+/// Joins paths for a message.
+pub fn listed<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
+    paths.into_iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(", ")
+}
+
+/// Resolves a path of the command line against the current directory.
+pub fn absolute(path: &Path) -> PathBuf {
+    sys::path::normal(&sys::env::current_dir().join(path))
+}
+
+/// Writes a file that holds no secret and does not exist yet.
+pub fn write_new(path: &Path, text: &str) -> Result<(), Problem> {
+    refuse_existing(path)?;
+    Files::OWN
+        .create_dirs(path.parent().unwrap_or(path))
+        .and_then(|()| sys::fs::replace(path, text.as_bytes()))
+        .and_then(|()| Files::OWN.set_mode(path, 0o644))
+        .map_err(|cause| {
+            let message = format!("cannot write {}: {cause}", path.display());
+            Problem::setup(Cause::Config, message, "name another place with --config")
+        })
+}
+
+fn refuse_existing(path: &Path) -> Result<(), Problem> {
+    if path.symlink_metadata().is_err() {
+        return Ok(());
+    }
+    let message = format!("{} exists already, and is not overwritten", path.display());
+    Err(Problem::setup(Cause::Config, message, "move it away, or name a new file with --config"))
+}

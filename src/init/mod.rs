@@ -1,0 +1,93 @@
+//! Drafts a first renew.json, from running containers or from a repository. Changes no container
+//! and overwrites no file.
+
+mod clone;
+mod discover;
+mod draft;
+mod running;
+mod settle;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+pub use clone::{CloneRequest, from_url};
+pub use draft::Draft;
+
+use crate::config::tree_top;
+use crate::docker::swarm;
+use crate::doctor::{self, Host};
+use crate::git;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::Clients;
+use crate::sys::files::Files;
+use crate::sys::fs::text_or_empty;
+use draft::{GIT_DEADLINE, TEXT_BYTES_MAX};
+use running::RunningStack;
+
+/// Fills a draft with the compose projects of one working tree: the one around `cwd` if it has
+/// stacks, else the one with the most running stacks.
+///
+/// # Errors
+/// Fails if the engine does not answer, or there is no stack that renew can manage.
+pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result<(), Problem> {
+    let engine = clients.engine()?;
+    let containers = engine.running_containers()?;
+    let swarmed = swarm::stacks(&containers).into_iter().map(swarm::refusal);
+    draft.note_all(swarmed.chain(doctor::updaters(&containers)));
+    let all = running::stacks(engine.all_compose_containers()?);
+    let around = git::open(cwd, GIT_DEADLINE, clients.exec.as_ref()).ok();
+    let has_stacks = around.is_some_and(|git| {
+        count_in(&all, git.top()) > 0 || discover::stacks(&git).is_ok_and(|all| !all.is_empty())
+    });
+    let busiest =
+        all.iter().filter_map(|one| one.tree.clone()).max_by_key(|top| count_in(&all, top));
+    let top = has_stacks.then(|| tree_top(cwd)).or(busiest);
+    let runs_here = top.as_ref().is_some_and(|top| count_in(&all, top) > 0);
+    let usable = running::usable(all, top.as_deref(), draft);
+    let top = top.ok_or_else(nothing_found)?;
+    let git = git::open(&top, GIT_DEADLINE, clients.exec.as_ref())?;
+    draft.follow(&git, &containers)?;
+    if runs_here {
+        running::add_services(clients, &git, &usable, draft)?;
+        discover::note_idle(&git, draft)?;
+        settle::until_quiet(clients, draft)?;
+    } else {
+        discover::add_services(&git, draft)?;
+    }
+    if draft.services.is_empty() {
+        return Err(nothing_found());
+    }
+    let config = draft.validate()?;
+    draft.note_all(doctor::old_timers(Host { config: &config, clients }));
+    note_scripts(&top, draft);
+    Ok(())
+}
+
+fn count_in(stacks: &[RunningStack], top: &Path) -> usize {
+    stacks.iter().filter(|stack| stack.tree.as_deref() == Some(top)).count()
+}
+
+/// Notes the deployment scripts beside the compose files, in the tree's root, and beside the tree.
+fn note_scripts(top: &Path, draft: &mut Draft) {
+    let mut folders = BTreeSet::from([top.to_path_buf(), top.join("scripts"), top.join("bin")]);
+    folders.extend(top.parent().map(Path::to_path_buf));
+    folders.extend(draft.files().filter_map(|file| Some(top.join(file.parent()?))));
+    for path in folders.iter().flat_map(|folder| Files::OWN.list(folder).unwrap_or_default()) {
+        let is_script = path.extension().is_some_and(|extension| extension == "sh");
+        if is_script && doctor::deploys(&text_or_empty(&path, TEXT_BYTES_MAX)) {
+            draft.notes.push(format!(
+                "{} deploys too: turn off whatever starts it. Its schedule, variables and other \
+                 steps were not taken over; see schedule, env_file, pre_script and clean_script",
+                path.display()
+            ));
+        }
+    }
+}
+
+fn nothing_found() -> Problem {
+    Problem::setup(
+        Cause::NoStacks,
+        "found no compose project in a git working tree that renew could manage",
+        "run this in a clone with compose files, or run `renew init GIT-URL`",
+    )
+}

@@ -1,0 +1,209 @@
+//! Reads from the labels of containers how their stacks were started.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::draft::{Draft, DraftService, listed};
+use crate::config::tree_top;
+use crate::docker::compose::Scope;
+use crate::docker::engine::{Container, State};
+use crate::docker::reference::Reference;
+use crate::git::{self, Git};
+use crate::harmless::shell_word;
+use crate::problem::Problem;
+use crate::reconcile::Clients;
+use crate::sys::fs::real;
+
+/// The time limit of `docker compose config`.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// The containers of a project that have the same first compose file.
+pub struct RunningStack {
+    /// The root of the git working tree that it was started in.
+    pub tree: Option<PathBuf>,
+    project: String,
+    /// The options of the call that created its newest container.
+    scope: Scope,
+    containers: Vec<Container>,
+}
+
+/// Groups containers into stacks, and drops those in which nothing runs.
+pub fn stacks(mut containers: Vec<Container>) -> Vec<RunningStack> {
+    // Compose relabels only the containers that it recreates, so the newest knows the last call.
+    containers.sort_by_cached_key(|one| Reverse((one.created, one.compose_files().len())));
+    let mut stacks = BTreeMap::new();
+    for container in containers {
+        let files: Vec<PathBuf> =
+            container.compose_files().iter().map(|file| in_real_folder(file)).collect();
+        let project = container.project.clone();
+        let stack = stacks.entry((project.clone(), files.first().cloned())).or_insert_with(|| {
+            let directory = real(Path::new(container.working_dir.as_deref().unwrap_or("/")));
+            let tree = Some(tree_top(&directory)).filter(|top| top.join(".git").exists());
+            let env_files = container.env_files().iter().map(|file| in_real_folder(file)).collect();
+            let scope = Scope {
+                project: Some(project.clone()),
+                directory,
+                files,
+                env_files,
+                ..Scope::default()
+            };
+            RunningStack { tree, project, scope, containers: Vec::new() }
+        });
+        stack.containers.push(container);
+    }
+    let alive = [State::Running, State::Restarting, State::Paused];
+    stacks.retain(|_, stack| stack.containers.iter().any(|one| alive.contains(&one.state)));
+    stacks.into_values().collect()
+}
+
+/// Resolves the links above a file. A link to the file itself does not move the project directory.
+fn in_real_folder(file: &Path) -> PathBuf {
+    real(file.parent().unwrap_or(file)).join(file.file_name().unwrap_or_default())
+}
+
+/// Keeps the stacks that a configuration for the tree at `top` can describe, and notes the others.
+pub fn usable(
+    mut stacks: Vec<RunningStack>,
+    top: Option<&Path>,
+    draft: &mut Draft,
+) -> Vec<RunningStack> {
+    stacks.retain(|stack| {
+        let Some(why) = obstacle(stack, top) else { return true };
+        draft.notes.push(format!("{} is left out: {why}", stack.project));
+        false
+    });
+    stacks
+}
+
+fn obstacle(stack: &RunningStack, top: Option<&Path>) -> Option<String> {
+    let Scope { directory, files, .. } = &stack.scope;
+    let Some(first) = files.first() else {
+        return Some("its containers do not name their compose files".to_owned());
+    };
+    if let Some(gone) = files.iter().find(|file| !file.is_file()) {
+        return Some(format!("its file {} is not on this host", gone.display()));
+    }
+    let Some(tree) = &stack.tree else {
+        return Some(format!(
+            "{} is not in git; commit and push its files first",
+            directory.display()
+        ));
+    };
+    if Some(tree.as_path()) != top {
+        let tree = shell_word(tree);
+        return Some(format!("it is in another repository; run `cd {tree} && renew init` too"));
+    }
+    if let Some(outside) =
+        files.iter().find(|file| !real(file).starts_with(tree) || !file.starts_with(tree))
+    {
+        return Some(format!("its file {} is outside the repository", outside.display()));
+    }
+    (first.parent() != Some(directory)).then(|| {
+        format!("its project directory is not the folder of its first file, {}", first.display())
+    })
+}
+
+/// Adds a service for each stack.
+pub fn add_services(
+    clients: &Clients<'_>,
+    git: &Git<'_>,
+    stacks: &[RunningStack],
+    draft: &mut Draft,
+) -> Result<(), Problem> {
+    let (compose, tracked) = (clients.compose()?, git::tracked::list(git)?);
+    for stack in stacks {
+        let inside = stack.scope.files.iter().filter_map(|file| git.inside(file));
+        let files: Vec<PathBuf> = inside.map(PathBuf::from).collect();
+        let mut notes = Vec::new();
+        for file in files.iter().filter(|file| !tracked.has(file)) {
+            notes.push(format!("{} is not in git, so only this host has it", file.display()));
+        }
+        let calls: BTreeSet<_> = stack.containers.iter().map(|one| &one.config_files).collect();
+        if calls.len() > 1 {
+            notes.push("its containers name different compose files; the newest decided".into());
+        }
+        let mut service = DraftService {
+            name: draft.unused_name(&stack.project),
+            compose_files: vec![files],
+            compose_project_name: Some(stack.project.clone()),
+            env_file: env_file(&stack.scope, &mut notes),
+            ..DraftService::default()
+        };
+        // The plan reports a stack that does not resolve, with its secrets hidden.
+        let everything = Scope { profiles: vec!["*".to_owned()], ..stack.scope.clone() };
+        let (text, _) = compose.config(&everything, DEADLINE).unwrap_or_default();
+        let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+        let present = stack.containers.iter().map(|one| one.compose_service.as_str()).collect();
+        service.profiles = profiles(&model["services"], &present);
+        if !service.profiles.is_empty() {
+            notes.push("its profiles are a guess from the containers that exist".into());
+        }
+        for name in built_here(clients, stack, &model["services"])? {
+            notes.push(format!(
+                "the image of {name} was built or loaded here. renew never builds: it deploys the \
+                 local image when you have built it again"
+            ));
+            service.per_service.entry(name).or_default().insert("image_check", "local".into());
+        }
+        draft.notes.extend(notes.iter().map(|note| format!("{}: {note}", service.name)));
+        draft.services.push(service);
+    }
+    Ok(())
+}
+
+/// The last `--env-file` other than the project's own `.env`.
+fn env_file(scope: &Scope, notes: &mut Vec<String>) -> Option<PathBuf> {
+    let mut given = scope.env_files.clone();
+    given.retain(|file| *file != scope.directory.join(".env") && file != Path::new("/dev/null"));
+    let last = given.pop_if(|file| file.is_file());
+    if !given.is_empty() {
+        notes.push(format!("it also read {}; put those variables in its env_file", listed(&given)));
+    }
+    last
+}
+
+/// Chooses profiles that enable all `present` compose services and as few others as possible.
+fn profiles(services: &Value, present: &BTreeSet<&str>) -> BTreeSet<String> {
+    let mut members: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (name, service) in services.as_object().into_iter().flatten() {
+        for profile in
+            service["profiles"].as_array().into_iter().flatten().filter_map(Value::as_str)
+        {
+            members.entry(profile).or_default().insert(name);
+        }
+    }
+    let mut chosen = BTreeSet::new();
+    for name in present {
+        let own = members.iter().filter(|(_, all)| all.contains(name));
+        let best = own.min_by_key(|(_, all)| (all.difference(present).count(), Reverse(all.len())));
+        chosen.extend(best.map(|(profile, _)| (*profile).to_owned()));
+    }
+    chosen
+}
+
+/// The compose services whose image did not come from a registry.
+fn built_here(
+    clients: &Clients<'_>,
+    stack: &RunningStack,
+    services: &Value,
+) -> Result<BTreeSet<String>, Problem> {
+    let mut built = BTreeSet::new();
+    for Container { compose_service: name, image_id, .. } in &stack.containers {
+        let (Some(declared), Ok(id)) = (services.get(name), Reference::parse(image_id.as_str()))
+        else {
+            continue;
+        };
+        // In the containerd store a built image has a digest too.
+        let is_only_built = declared.get("image").is_none();
+        if is_only_built
+            || clients.engine()?.image(&id)?.is_some_and(|one| one.repo_digests.is_empty())
+        {
+            built.insert(name.clone());
+        }
+    }
+    Ok(built)
+}

@@ -1,0 +1,76 @@
+//! Resolves every stack for `renew doctor`. Asks no registry and changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use crate::config::{Config, Service};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::pass::{PassRequest, with_preview_context};
+use crate::reconcile::preflight::exposure::{Exposure, exposures};
+use crate::reconcile::report::Commits;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::secrets::of_service;
+use crate::secrets;
+
+/// The repository and its stacks as the next sync would find them.
+pub struct Inspection {
+    /// The commit of the working tree, and the target.
+    pub commits: Commits,
+    /// The error of the fetch.
+    pub fetch_error: Option<Problem>,
+    /// The reason why the newest commit is not the target.
+    pub refused: Option<Problem>,
+    /// The services of this host, with their names.
+    pub services: Vec<(String, Result<ServiceFacts, Problem>)>,
+}
+
+/// A service whose stacks resolve.
+pub struct ServiceFacts {
+    /// Its stacks.
+    pub stacks: Vec<StackFacts>,
+    /// A warning for each mount of the git directory or the state directory.
+    pub exposures: Vec<String>,
+}
+
+/// A resolved stack.
+pub struct StackFacts {
+    /// Its compose project.
+    pub project: String,
+    /// Its compose files in the working tree.
+    pub files: Vec<PathBuf>,
+    /// Its compose services.
+    pub services: BTreeSet<String>,
+    /// The variables that nothing sets.
+    pub unset: Vec<String>,
+}
+
+/// Inspects the services of this host. Their secrets stay registered, for the caller to hide.
+///
+/// # Errors
+/// Fails if the repository, the state or compose is not available.
+pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Problem> {
+    with_preview_context(clients, &PassRequest::for_all(config), |cx, fetch_error| Inspection {
+        commits: cx.commits(),
+        fetch_error,
+        refused: cx.worktree.choice.refused.clone(),
+        services: config.here().map(|one| (one.name.to_string(), facts(cx, one))).collect(),
+    })
+}
+
+fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
+    secrets::know(of_service(service));
+    let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients)?;
+    if let Some(problem) = stacks.fallen_back {
+        return Err(problem.without_secrets());
+    }
+    let facts = stacks.list.iter().map(|stack| StackFacts {
+        project: stack.project().to_owned(),
+        files: stack.files(cx.git.top()),
+        services: stack.resolved.services.clone(),
+        unset: stack.resolved.warnings.clone(),
+    });
+    let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
+    Ok(ServiceFacts { stacks: facts.collect(), exposures })
+}

@@ -1,0 +1,178 @@
+//! `renew leave`: removes the state and the retaining containers of services, and finds the compose
+//! commands that carry on. Touches no container of a stack, no image and no file of the working tree.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::by_hand::{ByHand, scopes};
+use crate::config::{Config, Service};
+use crate::docker::compose::{Compose, Scope};
+use crate::docker::engine::DEFAULT_HOST;
+use crate::harmless::shell_word;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::images::retain;
+use crate::reconcile::model::Model;
+use crate::reconcile::pass::removed_services;
+use crate::reconcile::resolve::spec::DEADLINE;
+use crate::state::{Pause, Record, STACKS_MAX, ServiceLock, StateDir, known_services, pause};
+use crate::sys::files::Files;
+use crate::sys::fs::read_own;
+
+/// The shell variable with the path of the output of `env_command`, as it is written in a command.
+const ENV_VARIABLE: &str = "\"$f\"";
+
+/// The way to carry on with one stack by hand.
+pub struct Handback {
+    /// The name of its service.
+    pub service: String,
+    /// The `up` of its files in the working tree.
+    pub command: String,
+    /// The containers that `command` would recreate; `None` if compose cannot tell.
+    pub recreates: Option<Vec<String>>,
+    /// An `up` that recreates nothing, unless `command` is one.
+    pub instead: Option<String>,
+    /// The file in the state directory that `instead` reads.
+    model: Option<PathBuf>,
+}
+
+/// Gives back one service, or all. A `pause` stays in place of each, for a daemon or timer that
+/// would otherwise take it over again. Can be repeated after an interruption.
+///
+/// # Errors
+/// Fails before any change if a run is in progress or the engine does not answer; later if a
+/// retaining container or a file cannot be removed.
+pub fn leave(
+    clients: &Clients<'_>,
+    config: &Config,
+    only: Option<&Service>,
+    pause: Option<&Pause>,
+) -> Result<Vec<Handback>, Problem> {
+    let compose = clients.compose()?;
+    clients.engine()?;
+    let state = StateDir::at(&config.state_dir);
+    let services: Vec<&Service> = only.map_or_else(|| config.here().collect(), |one| vec![one]);
+    let mut locked = Vec::new();
+    if state.root().exists() || pause.is_some() {
+        state.prepare()?;
+        if let Some(problem) = removed_services::carry_over(config, &state).into_values().next() {
+            return Err(problem);
+        }
+        let mut names: BTreeSet<String> = services.iter().map(|one| one.name.to_string()).collect();
+        if only.is_none() {
+            names.extend(removed_services::former(config, &state).removed);
+        }
+        for name in &names {
+            locked.push((state.lock(name)?, state.record(name)?));
+        }
+    }
+    let all: Vec<Handback> =
+        services.iter().flat_map(|service| hand_back(clients, &compose, config, service)).collect();
+    if clients.cancel.is_set() {
+        return Err(Problem::interrupted());
+    }
+    for (lock, record) in &locked {
+        forget(clients, &state, lock, record, &all)?;
+        if let Some(pause) = pause.filter(|_| config.service(lock.service()).is_some()) {
+            pause::begin(&state, lock.service(), pause, clients.clock)?;
+        }
+    }
+    // Another configuration may share the directory.
+    let is_last = services.len() == config.here().count() && state.recorded().is_empty();
+    if is_last && pause::services(&state).is_ok_and(|paused| paused.is_empty()) {
+        state.clear();
+    }
+    Ok(all)
+}
+
+/// Removes everything that renew keeps for a service, except for the models that `all` need.
+fn forget(
+    clients: &Clients<'_>,
+    state: &StateDir,
+    lock: &ServiceLock,
+    record: &Record,
+    all: &[Handback],
+) -> Result<(), Problem> {
+    for retainer in record.images.retained.values() {
+        retain::remove(clients, retainer)?;
+    }
+    for path in (0..STACKS_MAX).map(|index| state.model(lock.service(), index)) {
+        if path.exists() && all.iter().all(|stack| stack.model.as_ref() != Some(&path)) {
+            Files::OWN.remove(&path).map_err(|cause| {
+                let message = format!("cannot remove {}: {cause}", path.display());
+                Problem::setup(Cause::StateWrite, message, "make the state directory writable")
+            })?;
+        }
+    }
+    known_services::forget(state, lock)
+}
+
+/// Finds the commands for the stacks of a service, and has compose try each in a dry run.
+fn hand_back(
+    clients: &Clients<'_>,
+    compose: &Compose<'_>,
+    config: &Config,
+    service: &Service,
+) -> Vec<Handback> {
+    // A lost key must not keep anybody from leaving.
+    let by_hand = ByHand::new(clients, config, service).inspect_err(|why| log::warn!("{why}")).ok();
+    let variable = Some(Path::new(ENV_VARIABLE)).filter(|_| !service.env_command.is_empty());
+    let mut stacks = Vec::new();
+    for (index, scope) in
+        scopes(config, service, variable.or(service.env_file.as_deref())).iter().enumerate()
+    {
+        let tried = by_hand.as_ref().and_then(|by_hand| by_hand.scopes.get(index));
+        let recreates = tried.and_then(|scope| compose.would_recreate(scope, DEADLINE));
+        let up = up_command(clients, scope);
+        let (mut instead, mut model) = (None, None);
+        if recreates != Some(Vec::new()) {
+            let path = StateDir::at(&config.state_dir).model(service.name.as_str(), index);
+            (instead, model) = match as_running(compose, scope, &path) {
+                Some(scope) => (Some(up_command(clients, &scope)), Some(path)),
+                None => (Some(with_env(config, service, &format!("{up} --no-recreate"))), None),
+            };
+        }
+        let (command, service) = (with_env(config, service, &up), service.name.to_string());
+        stacks.push(Handback { service, command, recreates, instead, model });
+    }
+    stacks
+}
+
+/// The options for the model that renew last applied, such as that of a rollback, if the containers
+/// still match it.
+fn as_running(compose: &Compose<'_>, in_tree: &Scope, path: &Path) -> Option<Scope> {
+    let model: Value = serde_json::from_slice(&read_own(path).ok()?).ok()?;
+    let scope = Scope {
+        project: Some(Model::new(&model).project().to_owned()),
+        files: vec![path.to_path_buf()],
+        env_files: vec!["/dev/null".into()],
+        profiles: Model::new(&model).profiles(),
+        ..in_tree.clone()
+    };
+    compose.would_recreate(&scope, DEADLINE)?.is_empty().then_some(scope)
+}
+
+/// The shell command that brings a stack up. It changes directory, since files may use `${PWD}`.
+fn up_command(clients: &Clients<'_>, scope: &Scope) -> String {
+    let mut words = vec![format!("cd {} && docker", shell_word(&scope.directory))];
+    if clients.docker_host() != DEFAULT_HOST {
+        words.push(format!("-H {}", shell_word(clients.docker_host())));
+    }
+    words.push("compose".to_owned());
+    for arg in scope.args() {
+        words.push(if arg == ENV_VARIABLE { ENV_VARIABLE.to_owned() } else { shell_word(arg) });
+    }
+    words.join(" ") + " up -d"
+}
+
+/// Wraps a shell command, so that it has the output of `env_command` in a private file.
+fn with_env(config: &Config, service: &Service, command: &str) -> String {
+    if service.env_command.is_empty() {
+        return command.to_owned();
+    }
+    let env: Vec<String> = service.env_command.iter().map(shell_word).collect();
+    let (env, dir, f) = (env.join(" "), shell_word(&config.repo.dir), ENV_VARIABLE);
+    format!("(f=$(mktemp) && trap 'rm {f}' EXIT && cd {dir} && {env} >{f} && {command})")
+}

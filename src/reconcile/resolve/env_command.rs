@@ -1,0 +1,115 @@
+//! Runs `env_command` in the export of a commit. Quotes neither of its output streams: after a
+//! failure the secrets are unknown, so they could not be hidden.
+
+use std::path::{Path, PathBuf};
+
+use super::Resolver;
+use super::env_file::{BYTES_MAX, Env, MEANWHILE};
+use super::export::Export;
+use crate::config::Service;
+use crate::docker::dotenv::assignments;
+use crate::git::EntryKind;
+use crate::problem::foreign::decrypt::lacks_key;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::sys;
+use crate::sys::exec::{Done, ExecError, Exit, Job};
+
+/// Returns the secret variables of a service, from its `env_file` or `env_command`. The command
+/// runs once per resolver.
+///
+/// # Errors
+/// As [`Env::read`]; or the command may not run, fails, or prints no variable.
+pub fn env_of(
+    service: &Service,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Env, Problem> {
+    let Some((program, args)) = service.env_command.split_first() else {
+        return Env::read(service.env_file.as_deref(), clients);
+    };
+    let mut outputs = resolver.env_outputs.borrow_mut();
+    let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
+        let job = job(service, program, resolver)?.args(args);
+        variables(program, clients.exec.run(&job))
+    });
+    Env::from_command(output.clone()?)
+}
+
+fn job(service: &Service, program: &str, resolver: &Resolver<'_>) -> Result<Job, Problem> {
+    if !service.runs_on(&[sys::env::hostname()]) {
+        return Err(failure(program, "is for another host", "see `hosts` in renew.json"));
+    }
+    // Any argument may be a script of the commit, as in `sh decrypt.sh`.
+    if !service.may_run_scripts() {
+        return Err(Problem::setup(
+            Cause::NotAllowed,
+            "env_command would run on files of the commit, which `contained` does not allow",
+            "add \"scripts\" to `contained.allow`, or use env_file",
+        ));
+    }
+    let (export, base) = (resolver.export()?, resolver.git.base());
+    export.complete(resolver.git)?;
+    let mut job = Job::new(locate(program, export, base)?, service.timeouts.script)
+        .env("PATH", sys::env::search_path())
+        .env("HOME", sys::trust::home())
+        .env("LANG", "C.UTF-8")
+        .env("RENEW_SERVICE", service.name.as_str())
+        .env("RENEW_COMMIT", &resolver.revision.commit.id);
+    job.cwd = Some(export.root().join(export.links().inside(base)?));
+    Ok(job)
+}
+
+/// Finds the program. A relative path means a file of the commit, never an untracked one.
+fn locate(program: &str, export: &Export, base: &Path) -> Result<PathBuf, Problem> {
+    if program.starts_with('/') || !program.contains('/') {
+        return Ok(program.into());
+    }
+    let path = export.links().inside(&sys::path::normal(&base.join(program)))?;
+    match export.entry(&path.to_string_lossy()) {
+        Some(entry) if entry.kind == EntryKind::Program => Ok(export.root().join(path)),
+        Some(_) | None => Err(failure(
+            program,
+            "is not an executable file of the commit",
+            &format!("run `git add --chmod=+x {}` and push that", path.display()),
+        )),
+    }
+}
+
+/// Returns the output of the command if it can serve as an env file.
+fn variables(program: &str, result: Result<Done, ExecError>) -> Result<Vec<u8>, Problem> {
+    let by_hand = "run it in repo.dir as renew's user to see its messages, which may hold secrets";
+    let done = result.map_err(|error| match error {
+        ExecError::Cancelled => Problem::interrupted(),
+        ExecError::NotFound(_) => {
+            failure(program, "is not installed", "install it, or give its path")
+        }
+        ExecError::Deadline(_, limit, _) => {
+            let what = format!("did not finish within {} s (timeouts.script)", limit.as_secs());
+            failure(program, &what, by_hand)
+        }
+        ExecError::Io(_, cause) => failure(program, &format!("cannot be run: {cause}"), by_hand),
+        ExecError::TooMuchOutput(_) => failure(program, "printed more than 1 MiB", by_hand),
+    })?;
+    let text = done.text();
+    let what = match done.exit {
+        // A script may go on after one of several files has failed.
+        _ if lacks_key(&done.complaint()) => {
+            let resolution = "put the key on this host, or encrypt the file for this host's key";
+            return Err(failure(program, "has no key that decrypts the file", resolution));
+        }
+        Exit::Code(0) if done.stdout.len() as u64 > BYTES_MAX => {
+            "printed more than 1 MiB".to_owned()
+        }
+        Exit::Code(0) if assignments(&text).is_empty() => "printed no variable".to_owned(),
+        Exit::Code(0) => return Ok(done.stdout),
+        Exit::Code(code) => format!("exited with code {code}"),
+        Exit::Signal(signal) => format!("was ended by signal {signal}"),
+    };
+    Err(failure(program, &what, by_hand))
+}
+
+fn failure(program: &str, what: &str, resolution: &str) -> Problem {
+    let message = format!("env_command `{program}` {what}");
+    Problem::setup(Cause::EnvCommand, message, format!("{resolution}; {MEANWHILE}"))
+}
