@@ -1,9 +1,12 @@
 //! A cancellation flag that doubles as a sign of life. Work checks it before and during every wait,
 //! and the time of the last check is kept.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
+
+use super::mutex::locked;
 
 /// A flag that asks a piece of work and all its children to end; seen at every wait.
 #[derive(Debug, Clone)]
@@ -15,6 +18,8 @@ struct Inner {
     made: Instant,
     /// The time of the last check, in milliseconds since `made`.
     checked_ms: AtomicU64,
+    /// The threads in [`Cancel::park`].
+    parked: Mutex<Vec<Thread>>,
 }
 
 impl Default for Cancel {
@@ -24,6 +29,7 @@ impl Default for Cancel {
             set: AtomicBool::new(false),
             made: Instant::now(),
             checked_ms: AtomicU64::new(0),
+            parked: Mutex::default(),
         }))
     }
 }
@@ -32,6 +38,17 @@ impl Cancel {
     /// Requests cancellation.
     pub fn set(&self) {
         self.0.set.store(true, Ordering::SeqCst);
+        locked(&self.0.parked).iter().for_each(Thread::unpark);
+    }
+
+    /// Blocks until the flag is set, the thread is unparked or `limit` has passed. May return early.
+    pub fn park(&self, limit: Duration) {
+        let caller = thread::current();
+        locked(&self.0.parked).push(caller.clone());
+        if !self.is_set() {
+            thread::park_timeout(limit);
+        }
+        locked(&self.0.parked).retain(|parked| parked.id() != caller.id());
     }
 
     /// Returns true if cancellation was requested, and notes the time of this check.

@@ -2,6 +2,8 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
+mod release;
+
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -12,6 +14,9 @@ use crate::sys::cancel::Cancel;
 use crate::sys::clock::Clock;
 use crate::sys::files::Files;
 use crate::sys::fs::open_plain;
+
+/// A waiter opens the lock file again after this time, in case somebody has replaced it.
+const REOPEN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A held lock. Dropping it, or dying, frees it.
 #[derive(Debug)]
@@ -45,21 +50,22 @@ impl Lock {
     /// # Errors
     /// [`LockError::Busy`] when another process or thread holds it, [`LockError::Io`] otherwise.
     pub fn try_take(path: &Path) -> Result<Lock, LockError> {
-        Lock::try_take_as(path, Files::OWN)
+        Lock::attempt(path, Files::OWN)?.map_err(|file| LockError::Busy(holder(&file)))
     }
 
-    fn try_take_as(path: &Path, files: Files) -> Result<Lock, LockError> {
+    /// Returns the lock, or the open file if the lock is taken.
+    fn attempt(path: &Path, files: Files) -> Result<Result<Lock, File>, LockError> {
         let fail = |cause| LockError::Io(path.to_path_buf(), cause);
         let file = files.work(|| open(path)).map_err(fail)?;
         match file.try_lock() {
-            Ok(()) => Ok(Lock { file, path: path.to_path_buf() }),
-            Err(TryLockError::WouldBlock) => Err(LockError::Busy(holder(&file))),
+            Ok(()) => Ok(Ok(Lock { file, path: path.to_path_buf() })),
+            Err(TryLockError::WouldBlock) => Ok(Err(file)),
             Err(TryLockError::Error(cause)) => Err(fail(cause)),
         }
     }
 
     /// Takes the lock at `path`, waiting at most `patience` for another holder. The lock file is
-    /// opened or created with the rights of `files`.
+    /// opened or created with the rights of `files`. The wait uses no processor time.
     ///
     /// # Errors
     /// As [`Lock::try_take`]; [`LockError::Busy`] once `patience` is used up, or we are to stop.
@@ -72,14 +78,18 @@ impl Lock {
         let (clock, cancel) = waits;
         let start = clock.monotonic();
         loop {
-            match Lock::try_take_as(path, files) {
-                Err(LockError::Busy(_))
-                    if clock.monotonic() - start < patience && !cancel.is_set() =>
-                {
-                    clock.sleep(Duration::from_millis(20));
-                }
-                outcome => return outcome,
+            let file = match Lock::attempt(path, files)? {
+                Ok(lock) => return Ok(lock),
+                Err(file) => file,
+            };
+            let left = patience.saturating_sub(clock.monotonic() - start);
+            if left.is_zero() || cancel.is_set() {
+                return Err(LockError::Busy(holder(&file)));
             }
+            if let Err(cause) = release::unpark_when_free(file) {
+                log::debug!("cannot watch {}: {cause}", path.display());
+            }
+            cancel.park(left.min(REOPEN_INTERVAL));
         }
     }
 
