@@ -12,7 +12,7 @@ use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, RunJob, Setup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, PassRequest, ProcessCache, Synced};
+use crate::reconcile::{self, CurrentRound, PassRequest, ProcessCache, Synced};
 use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
@@ -83,6 +83,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     // A panic in a run is logged like any other error.
     std::panic::set_hook(Box::new(|fault| log::error!("a bug in renew: {fault}")));
     let (clock, cache) = (SystemClock::default(), Arc::new(ProcessCache::default()));
+    let round = CurrentRound::default();
     let inbox = Setup::inbox();
     Signals::forward(inbox.0.clone());
     let setup = Setup {
@@ -91,7 +92,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
         rejected: !usable.file_errors.is_empty(),
         load: &|| reload(file),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
-        work: Arc::new(move |job: &RunJob| work(job, &clock, &cache)),
+        work: Arc::new(move |job: &RunJob| work(job, &clock, &cache, &round)),
         listen_to_engine: |config, listener| {
             let clock = SystemClock::default();
             reconcile::listen_to_engine(&clients(&clock, config, Stop::default()), listener)
@@ -113,14 +114,19 @@ fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 }
 
 /// One run of one service.
-fn work(job: &RunJob, clock: &SystemClock, cache: &Arc<ProcessCache>) -> JobResult {
+fn work(
+    job: &RunJob,
+    clock: &SystemClock,
+    cache: &Arc<ProcessCache>,
+    round: &CurrentRound,
+) -> JobResult {
     starter::note_run(&job.config.state_dir, &job.service, Runner::Daemon);
     let mut clients = clients(clock, &job.config, job.stop.clone());
     clients.run.clone_from(&job.run);
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
     let services = job.config.service(&job.service).into_iter().collect();
-    let moved = Arc::clone(&job.moved);
-    let request = PassRequest { config: &job.config, services, restart: job.restart, moved };
+    let (moved, round) = (Arc::clone(&job.moved), round.of(&job.config));
+    let request = PassRequest { config: &job.config, services, restart: job.restart, moved, round };
     match reconcile::sync(&clients, &request) {
         Synced::Done(report) => JobResult::Done(report),
         Synced::ConfigMoved(_) => JobResult::ConfigMoved,

@@ -313,7 +313,7 @@ fn unknown(config: &Config, args: &SyncArgs) -> Option<Problem> {
 /// The request for the services of this host: the named ones, or all.
 pub fn pass_request<'c>(config: &'c Config, args: &SyncArgs, restart: Restart) -> PassRequest<'c> {
     let services = load::selected(config, &args.services);
-    PassRequest { config, services, restart, moved: Arc::default() }
+    PassRequest { config, services, restart, moved: Arc::default(), round: None }
 }
 
 /// The request for a pass that does not start over, so every named service must be known.

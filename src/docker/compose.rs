@@ -36,6 +36,7 @@ const NO_HOST_PATH: &[u8] = br#"{"services": {"one": {"image": "one", "volumes":
 ]}}}"#;
 
 /// The compose plugin of this host, and the environment it always runs in.
+#[derive(Clone)]
 pub struct Compose<'a> {
     exec: &'a dyn Exec,
     program: PathBuf,
@@ -70,6 +71,13 @@ impl<'a> Compose<'a> {
         let stamp = Stamp::of(&program);
         let (host, config_dir) = (host.to_owned(), config_dir.to_path_buf());
         Ok(Compose { exec, program, stamp, host, config_dir })
+    }
+
+    /// Returns the same plugin with another way to start processes.
+    #[must_use]
+    pub fn with_exec<'e>(&self, exec: &'e dyn Exec) -> Compose<'e> {
+        let Compose { exec: _, program, stamp, host, config_dir } = self.clone();
+        Compose { exec, program, stamp, host, config_dir }
     }
 
     /// Returns a cache key for the output of this plugin: executable, engine and configuration.

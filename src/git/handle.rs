@@ -83,6 +83,41 @@ impl<'a> Git<'a> {
         }
     }
 
+    /// Returns the same handle with another way to start processes.
+    #[must_use]
+    pub fn with_exec<'e>(&self, exec: &'e dyn Exec) -> Git<'e> {
+        let Git {
+            exec: _,
+            deadline,
+            top,
+            base,
+            git_dir,
+            env,
+            identity,
+            home,
+            credentials,
+            distrust,
+            record,
+            alternates,
+            submodules,
+        } = self.clone();
+        Git {
+            exec,
+            deadline,
+            top,
+            base,
+            git_dir,
+            env,
+            identity,
+            home,
+            credentials,
+            distrust,
+            record,
+            alternates,
+            submodules,
+        }
+    }
+
     /// Records every git process that changes the repository in the file `record` while it runs.
     #[must_use]
     pub fn recorded_at(self, record: PathBuf) -> Git<'a> {

@@ -14,6 +14,7 @@ mod discovery;
 pub mod fast_forward;
 pub mod fetch;
 pub mod filtered;
+pub mod fingerprint;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod handle;

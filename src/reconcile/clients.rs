@@ -1,7 +1,10 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
+pub mod engine_look;
+mod lookup_failure;
 pub mod process_cache;
 mod registries;
+pub mod sharing;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -17,15 +20,18 @@ use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::docker::context::DockerContext;
 use crate::docker::digest::Digest;
-use crate::docker::engine::{DEFAULT_HOST, Engine, Info};
-use crate::docker::reference::Named;
+use crate::docker::engine::{Container, DEFAULT_HOST, Engine, Image, Info};
+use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{RegistryClient, RegistryError};
 use crate::problem::Problem;
 use crate::state::Silences;
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::stop::Stop;
-use process_cache::ProcessCache;
+use process_cache::{LastFetch, ProcessCache};
+use sharing::{Freshness, Sharing};
+
+pub use lookup_failure::LookupFailure;
 
 /// The location of docker, from the configuration and the environment.
 #[derive(Debug, Clone, Default)]
@@ -81,21 +87,6 @@ impl EngineAddress {
     }
 }
 
-/// The reason why the digest of a tag is unknown.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LookupFailure {
-    /// The error message.
-    pub why: String,
-    /// Advice for the operator.
-    pub resolution: &'static str,
-}
-
-impl From<RegistryError> for LookupFailure {
-    fn from(error: RegistryError) -> LookupFailure {
-        LookupFailure { why: error.to_string(), resolution: error.way_out() }
-    }
-}
-
 /// The delays that a pass skips because a person asked for it. The default skips none.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Urgency {
@@ -129,6 +120,8 @@ pub struct Clients<'a> {
     pub trigger: &'static str,
     /// The id under which this pass publishes its events.
     pub run: String,
+    /// The facts that this pass takes from other runs.
+    pub round: Sharing,
     /// The cache shared with other passes of this process, and the monotonic start time of this
     /// pass.
     shared: Option<(Arc<ProcessCache>, Duration)>,
@@ -159,6 +152,7 @@ impl<'a> Clients<'a> {
             stop,
             trigger: "sync",
             run: format!("{}-p{}", clock.now().format("%Y%m%dT%H%M%SZ"), std::process::id()),
+            round: Sharing::default(),
             shared: None,
             place,
             engine: OnceCell::new(),
@@ -175,7 +169,33 @@ impl<'a> Clients<'a> {
     /// # Errors
     /// Fails if the engine cannot be reached. The first result is kept for the whole pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
-        self.engine.get_or_init(|| self.connect_engine()).as_ref().map_err(Problem::clone)
+        let engine = self.engine.get_or_init(|| match self.round.engine_look() {
+            Some(look) => look.engine(|| self.connect_engine()),
+            None => self.connect_engine(),
+        });
+        engine.as_ref().map_err(Problem::clone)
+    }
+
+    /// The containers of a project, from the round's look while the run uses that.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn observed_containers(&self, project: &str) -> Result<Vec<Container>, Problem> {
+        match self.round.engine_look() {
+            Some(look) => look.containers(self.engine()?, project),
+            None => Ok(self.engine()?.containers(project)?),
+        }
+    }
+
+    /// The local image of a reference, from the round's look while the run uses that.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn observed_image(&self, reference: &Reference) -> Result<Option<Image>, Problem> {
+        match self.round.engine_look() {
+            Some(look) => look.image(self.engine()?, reference),
+            None => Ok(self.engine()?.image(reference)?),
+        }
     }
 
     /// Opens a new connection to the engine. An engine that is shutting down accepts none.
@@ -196,13 +216,22 @@ impl<'a> Clients<'a> {
 
     /// The engine's description of itself, if it answers. Requested once in a pass.
     pub fn info(&self) -> Option<&Info> {
-        self.info.get_or_init(|| self.engine().ok()?.info().ok()).as_ref()
+        let ask = || self.engine().ok()?.info().ok();
+        let info = self.info.get_or_init(|| match self.round.engine_look() {
+            Some(look) => look.info.get_or_init(ask).clone(),
+            None => ask(),
+        });
+        info.as_ref()
     }
 
     /// Runs `work` while fetching [`Clients::info`], which takes some milliseconds and is needed
     /// next.
     pub fn while_prefetching_info<T>(&self, work: impl FnOnce() -> T) -> T {
-        let (Ok(engine), None) = (self.engine(), self.info.get()) else { return work() };
+        let (Ok(engine), None, Freshness::Own) =
+            (self.engine(), self.info.get(), self.round.freshness.get())
+        else {
+            return work();
+        };
         thread::scope(|threads| {
             let asked = thread::Builder::new().spawn_scoped(threads, || engine.info().ok());
             let done = work();
@@ -225,16 +254,34 @@ impl<'a> Clients<'a> {
         Clients { shared: Some((Arc::clone(shared), self.clock.monotonic())), ..self }
     }
 
-    /// Returns the result of another pass's fetch, if it ended after this pass began.
-    pub fn fetched_meanwhile(&self, config: &Config) -> Option<Result<(), Problem>> {
-        let (fetches, began) = self.shared.as_ref()?;
-        fetches.fetch_since(config, *began)
+    /// Returns the last fetch of any pass of this process.
+    pub fn last_fetch(&self, config: &Config) -> Option<LastFetch> {
+        self.shared.as_ref()?.0.last_fetch(config)
     }
 
-    /// Shares the result of a fetch that has just ended.
-    pub fn note_fetch(&self, config: &Config, outcome: Result<(), Problem>) {
+    /// Returns the result of another pass's fetch, if this pass may use it. Unless that result is
+    /// older than the pass, its facts count as [`Freshness::Own`] from here on.
+    pub fn fetched_meanwhile(&self, config: &Config) -> Option<Result<(), Problem>> {
+        let wanted = self.round.freshness.replace(Freshness::Own);
+        let (began, last) = (self.shared.as_ref()?.1, self.last_fetch(config)?);
+        if last.ended + self.round.age_max.get() < began {
+            return None;
+        }
+        // A fetch that began earlier may have missed the push for which this pass was requested.
+        // A failure is shared regardless, so that a hanging remote delays healing only once.
+        if last.outcome.is_ok() && last.began < began {
+            if wanted == Freshness::Own {
+                return None;
+            }
+            self.round.freshness.set(wanted);
+        }
+        Some(last.outcome)
+    }
+
+    /// Shares the result of a fetch that `began` at this monotonic time and has just ended.
+    pub fn note_fetch(&self, config: &Config, began: Duration, outcome: Result<(), Problem>) {
         if let Some((fetches, _)) = &self.shared {
-            fetches.note_fetch(config, self.clock.monotonic(), outcome);
+            fetches.note_fetch(config, LastFetch { began, ended: self.clock.monotonic(), outcome });
         }
     }
 

@@ -5,15 +5,17 @@ mod providers;
 pub mod run_queue;
 pub mod shared_projects;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::{Commit, Git};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::report::{Commits, Report};
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::worktree::Worktree;
@@ -49,6 +51,8 @@ pub struct Context<'a> {
     pub previews_partner: Cell<bool>,
     /// Cache of the stacks of other services, by service name.
     pub declared: RefCell<BTreeMap<String, DeclaredStacks>>,
+    /// Cache of [`Context::directories`].
+    pub directories: OnceCell<Arc<BTreeSet<String>>>,
     /// The configuration of this pass.
     pub config: &'a Config,
     /// The working tree.
@@ -60,7 +64,8 @@ impl<'a> Context<'a> {
     /// Creates the context of a pass towards the target of `worktree`.
     pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>) -> Context<'a> {
         let Worktree { clients, config, state, git, repository, choice, .. } = worktree;
-        let temp = repository.map_or_else(sys::trust::temp_dir, |_| state.temp());
+        let is_sync = repository.is_some() || clients.round.freshness.get() == Freshness::Shared;
+        let temp = if is_sync { state.temp() } else { sys::trust::temp_dir() };
         let skip = config.state_dir.clone();
         let revision = Revision {
             commit: &choice.target,
@@ -78,6 +83,7 @@ impl<'a> Context<'a> {
             queue: RunQueue::default(),
             previews_partner: Cell::new(false),
             declared: RefCell::default(),
+            directories: OnceCell::new(),
             config,
             worktree,
             replaced: RefCell::default(),
@@ -88,6 +94,17 @@ impl<'a> Context<'a> {
     pub fn commits(&self) -> Commits {
         let current = self.worktree.choice.position.head.id.clone();
         Commits { current, target: self.target.id.clone() }
+    }
+
+    /// Returns the directories that the containers of the configuration's stacks belong to.
+    pub fn directories(&self) -> Arc<BTreeSet<String>> {
+        Arc::clone(self.directories.get_or_init(|| {
+            let place = self.git.top().join(self.git.base());
+            let stacks = self.config.services.iter().flat_map(|service| &service.stacks);
+            let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
+            let real = folders.chain([place.clone()]).map(|dir| sys::fs::real(&dir));
+            Arc::new(real.map(|dir| dir.to_string_lossy().into_owned()).collect())
+        }))
     }
 
     /// Starts a report with the problems that concern the whole pass.

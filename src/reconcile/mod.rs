@@ -51,6 +51,7 @@ pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
 pub use operator::{follow, retry, rollback};
+pub use pass::round::CurrentRound;
 pub use pass::{PassRequest, Restart, Synced, plan, sync};
 pub use report::{Commits, Gate, Outcome, Report, STEP_LOG, ServiceReport};
 pub use resolve::env_file::Env;

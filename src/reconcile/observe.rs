@@ -97,7 +97,7 @@ pub fn observe(
     let clients = cx.clients;
     let mut containers = Vec::new();
     for project in stacks.projects() {
-        containers.extend(clients.engine()?.containers(&project)?);
+        containers.extend(clients.observed_containers(&project)?);
     }
     // Compose removes the highest numbers first, and so does renew.
     containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
@@ -210,7 +210,16 @@ fn image_facts(
         }
     }
     let references: Vec<Reference> = parsed.values().cloned().collect();
-    let local = clients.engine()?.images(&references)?;
+    let mut local = BTreeMap::new();
+    // A listing makes the engine go through all its images, which pays only for several at once.
+    if references.len() > 1 && clients.round.engine_look().is_none() {
+        local = clients.engine()?.images(&references)?;
+    } else {
+        for reference in references {
+            let image = clients.observed_image(&reference)?;
+            local.insert(reference, image);
+        }
+    }
     let mut facts = BTreeMap::new();
     for (name, is_due) in wanted {
         let reference = parsed.get(name);

@@ -2,6 +2,7 @@
 //! branch, then each service has its run.
 
 pub mod removed_services;
+pub mod round;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,6 +24,7 @@ use crate::reconcile::source::repository::{Repository, with_repair_hint};
 use crate::reconcile::source::target;
 use crate::reconcile::source::worktree::Worktree;
 use crate::state::{StateDir, silent_registries};
+use round::Round;
 
 /// The input of a pass.
 pub struct PassRequest<'a> {
@@ -35,6 +37,8 @@ pub struct PassRequest<'a> {
     /// Set once any pass with this configuration has replaced its file. Accessed under the
     /// repository lock. Later passes need it, because they find nothing left to move.
     pub moved: Arc<AtomicBool>,
+    /// The looks that the passes of a daemon share.
+    pub round: Option<Arc<Round>>,
 }
 
 impl PassRequest<'_> {
@@ -42,7 +46,7 @@ impl PassRequest<'_> {
     #[must_use]
     pub fn for_all(config: &Config) -> PassRequest<'_> {
         let services = config.here().collect();
-        PassRequest { config, services, restart: Restart::Done, moved: Arc::default() }
+        PassRequest { config, services, restart: Restart::Done, moved: Arc::default(), round: None }
     }
 }
 
@@ -65,7 +69,7 @@ pub enum Synced {
 
 /// Brings the services in step with the repository.
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let synced = try_sync(clients, request);
+    let synced = sync_in_round(clients, request);
     let problems: &[Problem] = match &synced {
         Ok(Synced::Done(report)) => {
             publish::pass(clients, request.config, report);
@@ -93,6 +97,26 @@ fn stopped(request: &PassRequest<'_>, problem: Problem) -> Report {
     // Without a service to report it, the problem would be lost and the exit code be 0.
     let problems = if services.is_empty() { vec![problem] } else { Vec::new() };
     Report { services, problems, ..Report::default() }
+}
+
+/// Syncs with the looks of other runs, and again with fresher ones if those show work.
+fn sync_in_round(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, Problem> {
+    if let (Some(round), [service]) = (&request.round, &request.services[..])
+        && let Some(report) = round.try_run(clients, request.config, service)
+    {
+        return Ok(Synced::Done(report));
+    }
+    if request.services.len() > 1 {
+        clients.round.within_pass();
+    }
+    let mut synced = try_sync(clients, request);
+    if clients.round.begin_repeat() {
+        synced = try_sync(clients, request);
+    }
+    if let (Some(round), Err(_)) = (&request.round, &synced) {
+        round.withdraw();
+    }
+    synced
 }
 
 fn try_sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, Problem> {
@@ -124,6 +148,11 @@ fn try_sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, 
         };
     let cx = Context::new(worktree, &compose);
     let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
+    match &request.round {
+        Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),
+        Some(round) => round.publish(&cx, &compose),
+        None => {}
+    }
     drop(lock);
     if config_moved && request.restart == Restart::Allowed {
         return Ok(Synced::ConfigMoved(cx.commits()));
@@ -147,6 +176,7 @@ fn try_sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, 
         report.problems.push(Problem::interrupted());
     } else {
         removed_services::clean_up(&cx);
+        cx.worktree.remember_if_clean();
     }
     if let Some(updated) = clients.silence().filter(|now| *now != silent)
         && let Err(problem) = silent_registries::save(&cx.state, &updated)

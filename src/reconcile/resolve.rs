@@ -17,7 +17,7 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
@@ -51,7 +51,7 @@ pub struct Revision<'a> {
     /// The commit.
     pub commit: &'a Commit,
     /// The files of the commit, if they have been listed already.
-    pub listing: Option<Rc<Listing>>,
+    pub listing: Option<Arc<Listing>>,
     /// The services whose stacks may be resolved.
     pub services: &'a [Service],
 }

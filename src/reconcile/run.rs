@@ -22,6 +22,7 @@ mod release;
 mod rollback;
 pub mod scope;
 mod scripts;
+mod settled;
 mod soak;
 mod summary;
 pub mod target;
@@ -74,7 +75,7 @@ fn reconcile(
     let mut target = Target::resolve(scope, record)?;
     let mut report = summary::begin(scope, &target, record);
     // 3. Observe
-    let observation = target.observe(scope, record)?;
+    let observation = settled::observe(scope, &mut target, record)?;
     let mut applied = Applied::new(&observation);
     // 4. Plan
     let mut plan = Plan::new(scope, target, observation, record)?;
@@ -137,10 +138,12 @@ fn lock_and_run(cx: &Context<'_>, service: &Service) -> Result<ServiceReport, Pr
     }
     let scope = RunScope::sync(cx, service, &lock);
     let began = scope.now();
+    cx.clients.round.begin_run(cx.state.last_written(name), cx.clients.clock);
     let done = scope.load_record().and_then(|record| reconcile(scope, &lock, record));
+    cx.clients.round.end_engine_look();
     let report = done.unwrap_or_else(|problem| ServiceReport::stopped(name, problem));
     let report = report.without_secrets();
-    if cx.queue.is_postponed(name) {
+    if cx.queue.is_postponed(name) || cx.clients.round.must_repeat() {
         return Ok(report);
     }
     history::write(cx, &lock, &report, began);

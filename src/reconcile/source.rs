@@ -1,5 +1,6 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
+pub mod clean_tree;
 pub mod open;
 pub mod path_owners;
 pub mod repository;

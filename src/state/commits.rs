@@ -69,6 +69,6 @@ pub fn save_accepted(state: &StateDir, _repository: &Lock, commit: &str) -> Resu
 }
 
 fn read_line(path: &Path) -> Option<String> {
-    let text = String::from_utf8(file::read(path).ok()??).ok()?;
+    let text = String::from_utf8(file::read_cached(path).ok()??).ok()?;
     text.strip_suffix('\n').map(str::to_owned)
 }

@@ -80,12 +80,15 @@ impl StateDir {
         self.check()?;
         for folder in [""].iter().chain(FOLDERS) {
             let path = self.root.join(folder);
-            if !path.is_dir() {
-                Files::OWN.create_private_dirs(&path).map_err(fail)?;
+            // The root comes first. Once it is trusted, one stat(2) settles a folder in it.
+            if folder.is_empty() || !trust::is_closed_folder(&path) {
+                if !path.is_dir() {
+                    Files::OWN.create_private_dirs(&path).map_err(fail)?;
+                }
+                // Under a world-writable parent, another user may have created the folder first.
+                trust::check(&path, Owners::Root)
+                    .map_err(|distrust| open_to_others(&path, distrust))?;
             }
-            // Under a world-writable parent, another user may have created the folder first.
-            trust::check(&path, Owners::Root)
-                .map_err(|distrust| open_to_others(&path, distrust))?;
             sys::temp::sweep_dead(Files::OWN, &path).map_err(fail)?;
         }
         // Inside a working tree it must not show up as work to be committed.

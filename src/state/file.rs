@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::checksum;
+use super::{checksum, read_cache};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::{read_own, replace};
@@ -17,10 +17,13 @@ pub trait StateFile: Default + Serialize + DeserializeOwned {
     const FORMAT: u32 = 1;
     /// The newest format this renew reads.
     const FORMAT_MAX: u32 = Self::FORMAT;
+    /// True if a round needs the file more than once, so that its content is kept in memory.
+    const IS_CACHED: bool = false;
 
     /// Reads the file; `None` if it does not exist. Fails if it is unreadable or too new.
     fn load(path: &Path) -> Result<Option<Self>, Problem> {
-        read(path)?.map(|text| Self::parse(&text, path)).transpose()
+        let text = if Self::IS_CACHED { read_cached(path) } else { read(path) };
+        text?.map(|text| Self::parse(&text, path)).transpose()
     }
 
     /// Reads a file that renew can do without: any failure gives the default.
@@ -65,6 +68,11 @@ impl<const N: u32> Default for FileFormat<N> {
 /// Reads a file; `None` if it does not exist.
 pub fn read(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
     if_found(read_own(path)).map_err(|cause| unreadable(path, &cause))
+}
+
+/// Like [`read`], from memory if the file has not changed.
+pub fn read_cached(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
+    if_found(read_cache::read(path)).map_err(|cause| unreadable(path, &cause))
 }
 
 /// Reads a JSON file with a checksum; `None` if it is missing, unreadable or damaged.

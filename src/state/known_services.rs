@@ -24,7 +24,9 @@ struct File {
     configs: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
-impl StateFile for File {}
+impl StateFile for File {
+    const IS_CACHED: bool = true;
+}
 
 /// The configured services of this host: name, and compose files relative to the working tree.
 pub type ComposeFilesByService = BTreeMap<String, BTreeSet<String>>;

@@ -1,11 +1,14 @@
 //! Loading and storing of the checksummed files of a service: its record and its cached stacks.
 
+use chrono::{DateTime, Utc};
+
 use super::cache::Resolved;
 use super::dir::{STACKS_MAX, StateDir};
 use super::locks::ServiceLock;
 use super::record::Record;
 use super::{checksum, file};
 use crate::problem::Problem;
+use crate::sys::fs::Stamp;
 
 impl StateDir {
     /// Loads the record of a service. A service that never ran has an empty record.
@@ -14,10 +17,27 @@ impl StateDir {
     /// Fails if the file is unreadable or too new. For a broken file see [`Record::parse`].
     pub fn record(&self, service: &str) -> Result<Record, Problem> {
         let path = self.record_path(service);
-        match file::read(&path)? {
+        match file::read_cached(&path)? {
             Some(text) => Record::parse(&text, &path),
             None => Ok(Record::default()),
         }
+    }
+
+    /// Returns true if a service has a record.
+    #[must_use]
+    pub fn has_record(&self, service: &str) -> bool {
+        self.record_path(service).exists()
+    }
+
+    /// Returns the time at which a run last wrote the record or the history of a service; `None` if
+    /// either is missing.
+    #[must_use]
+    pub fn last_written(&self, service: &str) -> Option<DateTime<Utc>> {
+        let written = |folder| match Stamp::of(&self.file_of(folder, service)) {
+            Stamp::Present { changed_ns, .. } => Some(changed_ns),
+            Stamp::Absent => None,
+        };
+        Some(DateTime::from_timestamp_nanos(written("services")?.max(written("history")?)))
     }
 
     /// Writes the record of a service if it changed. A broken file is kept as `NAME.json.corrupt`.
@@ -27,7 +47,7 @@ impl StateDir {
     pub fn store(&self, lock: &ServiceLock, record: &Record) -> Result<(), Problem> {
         let path = self.record_path(lock.service());
         debug_assert!(lock.path().starts_with(self.root()), "a lock of another state");
-        if let Ok(Some(text)) = file::read(&path) {
+        if let Ok(Some(text)) = file::read_cached(&path) {
             if Record::parse(&text, &path)? == *record {
                 return Ok(());
             }

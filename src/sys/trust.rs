@@ -136,7 +136,7 @@ pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
             // Nobody else can swap an entry of a trusted folder, so one stat is enough. A link has
             // all mode bits set, and so gets the full check.
             let Ok(meta) = entry.metadata() else { continue };
-            if meta.uid() != 0 || meta.mode() & GROUP_OR_OTHERS_WRITE != 0 {
+            if !is_closed(&meta) {
                 check(&entry.path(), Owners::Root).map_err(|distrust| Distrust {
                     why: format!("holds {}, which {}", entry.path().display(), distrust.why),
                     ..distrust
@@ -148,6 +148,17 @@ pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
         }
     }
     Ok(())
+}
+
+/// Returns true for a folder, not a link, that only root can write. That says as much as [`check`]
+/// if its parent has passed it.
+#[must_use]
+pub fn is_closed_folder(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|meta| meta.is_dir() && is_closed(&meta))
+}
+
+fn is_closed(meta: &Metadata) -> bool {
+    meta.uid() == 0 && meta.mode() & GROUP_OR_OTHERS_WRITE == 0
 }
 
 /// Returns true if only its owner can enter this folder, or one above it.
@@ -207,12 +218,14 @@ impl Walk {
     /// cannot replace our entries in it.
     fn along(path: &Path, owners: Owners) -> Result<Walk, ReadError> {
         let whole = std::path::absolute(path)?;
-        // The parts that are still to come, the next one last. The first is `/`.
+        // The parts that are still to come after `/`, the next one last.
         let mut ahead = parts(&whole);
+        ahead.pop();
         let handle =
             File::from(rustix::fs::open("/", HANDLE, Mode::empty()).map_err(io::Error::from)?);
         let meta = handle.metadata()?;
         let mut walk = Walk { whole, owners, at: PathBuf::from("/"), handle, meta, missing: None };
+        walk.check_step(&walk.meta, &walk.at).map_err(ReadError::Distrusted)?;
         let mut links = 0;
         while let Some(part) = ahead.pop() {
             let handle = match open_part(&walk.handle, &part) {

@@ -63,6 +63,7 @@ mod quiet;
 mod registries;
 mod renamed;
 mod review;
+mod round;
 mod scale;
 mod scripts;
 mod stacks;

@@ -22,7 +22,7 @@ impl Sandbox {
     }
 
     /// The id of each service's last finished run.
-    fn last_runs(&self) -> Option<Vec<Value>> {
+    pub fn last_runs(&self) -> Option<Vec<Value>> {
         let mut socket = UnixStream::connect(self.state().join("renew.sock")).ok()?;
         socket.set_read_timeout(Some(Duration::from_secs(60))).ok()?;
         socket.write_all(b"GET /status HTTP/1.1\r\nHost: renew\r\n\r\n").ok()?;

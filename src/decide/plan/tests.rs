@@ -61,7 +61,7 @@ pub(super) fn world() -> World {
     World {
         desired: Desired {
             service: "app".into(),
-            directories: ["/srv/p".to_owned()].into(),
+            directories: std::sync::Arc::new(["/srv/p".to_owned()].into()),
             known_services: BTreeMap::from([("p".to_owned(), ["s".to_owned()].into())]),
             stacks: vec![stack],
             ..Desired::default()

@@ -1,6 +1,7 @@
 //! The inputs of the planner: desired, recorded and observed state. Plain values.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::key::ServiceKey;
 use super::mounts::{Mount, Mounts};
@@ -13,7 +14,7 @@ pub struct Desired {
     /// The name of the service in the configuration, used in messages.
     pub service: String,
     /// Directories that containers of the configuration's stacks may belong to.
-    pub directories: BTreeSet<String>,
+    pub directories: Arc<BTreeSet<String>>,
     /// The stacks in the order of the configuration.
     pub stacks: Vec<DesiredStack>,
     /// Per project, the names of all compose services that any stack of this configuration defines,

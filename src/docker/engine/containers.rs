@@ -27,7 +27,8 @@ impl Engine {
         self.list(&format!("{PROJECT}={project}"))
     }
 
-    /// Like [`Engine::containers`], for all compose projects of the host in one request.
+    /// Like [`Engine::containers`], for all compose projects of the host in one request, sorted by
+    /// project.
     ///
     /// # Errors
     /// See [`EngineError`].

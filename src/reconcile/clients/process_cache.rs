@@ -24,7 +24,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The results of fetches and registry requests that outlive a pass.
 #[derive(Debug, Default)]
 pub struct ProcessCache {
-    last: Mutex<Option<LastFetch>>,
+    last: Mutex<Option<(String, LastFetch)>>,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
     answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,
@@ -46,27 +46,27 @@ struct RateLimit {
     wanted: Duration,
 }
 
-#[derive(Debug)]
-struct LastFetch {
-    fetch_key: String,
-    ended: Duration,
-    outcome: Result<(), Problem>,
+/// A request to the remote.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastFetch {
+    /// The monotonic time at which it began.
+    pub began: Duration,
+    /// The monotonic time at which it ended.
+    pub ended: Duration,
+    /// Its result.
+    pub outcome: Result<(), Problem>,
 }
 
 impl ProcessCache {
-    /// Records the result of a fetch that `ended` at this monotonic time.
-    pub fn note_fetch(&self, config: &Config, ended: Duration, outcome: Result<(), Problem>) {
-        let last = LastFetch { fetch_key: fetch_key(config), ended, outcome };
-        *locked(&self.last) = Some(last);
+    /// Records a fetch.
+    pub fn note_fetch(&self, config: &Config, fetch: LastFetch) {
+        *locked(&self.last) = Some((fetch_key(config), fetch));
     }
 
-    /// Returns the result of a fetch of the same branch that ended after `began`, if there is one.
-    pub fn fetch_since(&self, config: &Config, began: Duration) -> Option<Result<(), Problem>> {
-        let last = locked(&self.last);
-        let last = last
-            .as_ref()
-            .filter(|last| last.ended >= began && last.fetch_key == fetch_key(config))?;
-        Some(last.outcome.clone())
+    /// Returns the last fetch, if it was of the same branch.
+    pub fn last_fetch(&self, config: &Config) -> Option<LastFetch> {
+        let (key, fetch) = locked(&self.last).clone()?;
+        (key == fetch_key(config)).then_some(fetch)
     }
 
     /// Returns the digest of a tag, if it was requested less than `every` ago. `here` is the id of
@@ -140,7 +140,7 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    use super::ProcessCache;
+    use super::{LastFetch, ProcessCache};
     use crate::config::{self, Config};
     use crate::docker::digest::Digest;
     use crate::problem::Problem;
@@ -154,16 +154,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_fetch_of_the_same_that_ended_after_a_run_began_is_shared() {
+    fn only_a_fetch_of_the_same_branch_is_shared() {
         let s = Duration::from_secs;
         let (shared, main, other) = (ProcessCache::default(), of("main"), of("other"));
-        assert_eq!(shared.fetch_since(&main, s(0)), None);
-        shared.note_fetch(&main, s(10), Ok(()));
-        assert_eq!(shared.fetch_since(&main, s(9)), Some(Ok(())));
-        assert_eq!(shared.fetch_since(&main, s(11)), None, "it asks for itself");
-        assert_eq!(shared.fetch_since(&other, s(9)), None);
-        shared.note_fetch(&main, s(20), Err(Problem::interrupted()));
-        assert_eq!(shared.fetch_since(&main, s(9)), Some(Err(Problem::interrupted())));
+        assert_eq!(shared.last_fetch(&main), None);
+        for outcome in [Ok(()), Err(Problem::interrupted())] {
+            let fetch = LastFetch { began: s(9), ended: s(10), outcome };
+            shared.note_fetch(&main, fetch.clone());
+            assert_eq!(shared.last_fetch(&main), Some(fetch));
+            assert_eq!(shared.last_fetch(&other), None);
+        }
     }
 
     #[test]

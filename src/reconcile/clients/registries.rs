@@ -43,9 +43,10 @@ impl Clients<'_> {
         let now = self.clock.monotonic();
         let known =
             shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
-        let answer = match known {
-            Some(digest) => Ok(digest),
-            None => self.ask_for_digest(image, here).map_err(LookupFailure::from),
+        let answer = match (known, self.round.engine_look()) {
+            (Some(digest), _) => Ok(digest),
+            (None, Some(look)) => look.digest(image, here, || self.ask_for_digest(image, here)),
+            (None, None) => self.ask_for_digest(image, here),
         };
         if let Err(unknown) = &answer {
             log::debug!("cannot ask the registry for {image}: {}", unknown.why);
@@ -65,13 +66,13 @@ impl Clients<'_> {
     }
 
     /// Asks a registry and its mirrors, and shares the answer.
-    fn ask_for_digest(&self, image: &Named, here: Option<&str>) -> Result<Digest, RegistryError> {
+    fn ask_for_digest(&self, image: &Named, here: Option<&str>) -> Result<Digest, LookupFailure> {
         let now = self.clock.monotonic();
         let answer = self.request_digest(image);
         if let (Some((shared, _)), Ok(digest)) = (&self.shared, &answer) {
             shared.store_digest(image.to_string(), here, now, digest.clone());
         }
-        answer
+        Ok(answer?)
     }
 
     /// Returns true if the registry answers for an image now. Does not count as a pull on docker.io.

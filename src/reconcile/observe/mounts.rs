@@ -1,7 +1,7 @@
 //! Input for the data guard: the mounts of containers and the directories of our stacks. Looks at
 //! paths of this host; reads no content and changes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
@@ -11,18 +11,8 @@ use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::context::Context;
 use crate::reconcile::model::mounts::clean;
 use crate::sys::fs::real;
-
-/// The directories that the containers of a configuration's stacks belong to.
-#[must_use]
-pub fn directories(cx: &Context<'_>) -> BTreeSet<String> {
-    let place = cx.git.top().join(cx.git.base());
-    let stacks = cx.config.services.iter().flat_map(|service| &service.stacks);
-    let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
-    folders.chain([place.clone()]).map(|dir| real(&dir).to_string_lossy().into_owned()).collect()
-}
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked
 /// file, a socket or a device. `files` are the mounted paths of the repository at `top`.
@@ -90,7 +80,7 @@ pub fn add_image_volumes(
                 continue;
             }
             if let Ok(reference) = Reference::parse(&service.image) {
-                let image = clients.engine()?.image(&reference)?;
+                let image = clients.observed_image(&reference)?;
                 fact.volumes = image.map(|image| image.volumes);
             }
         }

@@ -2,6 +2,7 @@
 //! can write one of them is root on the host at the next run; one that can read them learns the
 //! host's secrets. Refuses nothing itself.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -41,7 +42,9 @@ impl Exposure {
 /// Lists the exposures of some stacks, wherever the links of the commit and of this host lead.
 #[must_use]
 pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
-    let sensitive = Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()]);
+    let sensitive = LazyCell::new(|| {
+        Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()])
+    });
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
     for stack in stacks {
         let model = stack.model();

@@ -12,6 +12,7 @@ use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Baseline, Outcome, ServiceReport};
 use crate::secrets::hide;
@@ -81,7 +82,9 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
 /// Stores the problems of a pass that belong to no single service.
 pub fn write_pass_problems(clients: &Clients<'_>, config: &Config, problems: &[Problem]) {
     let state = StateDir::at(&config.state_dir);
-    if !state.root().exists() || state.check().is_err() {
+    // The pass that took a shared look has stored its problems.
+    let is_shared = clients.round.freshness.get() == Freshness::Shared;
+    if is_shared || !state.root().exists() || state.check().is_err() {
         return;
     }
     let lasting = problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted);

@@ -10,7 +10,7 @@ pub mod surroundings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 use std::{fs, io};
 
 use super::env_file::BYTES_MAX;
@@ -35,7 +35,7 @@ pub struct Export {
     root: PathBuf,
     surroundings: Surroundings,
     top: PathBuf,
-    listing: Rc<Listing>,
+    listing: Arc<Listing>,
     links: Links,
     /// The real paths of the untracked files that are linked in.
     untracked: Vec<PathBuf>,
@@ -65,7 +65,7 @@ impl Export {
     pub fn make(
         git: &Git<'_>,
         target: &Commit,
-        listing: Option<Rc<Listing>>,
+        listing: Option<Arc<Listing>>,
         selection: Selection,
         parent: &Path,
         state_dir: &Path,
@@ -75,14 +75,14 @@ impl Export {
         }
         let fail = |cause: io::Error| WriteError::from(cause).into_problem(parent);
         let listing =
-            listing.map_or_else(|| git::tree::list(git, &target.tree).map(Rc::new), Ok)?;
+            listing.map_or_else(|| git::tree::list(git, &target.tree).map(Arc::new), Ok)?;
         let space = TempDir::create_in(parent).map_err(fail)?;
         let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
         let root = surroundings.place(git.top());
         let links = Links::new(git.top(), &root, space.path());
         let mut export = Export {
             commit: target.clone(),
-            filters: Filters::new(&root, &target.tree, Rc::clone(&listing)),
+            filters: Filters::new(&root, &target.tree, Arc::clone(&listing)),
             root,
             surroundings,
             top: git.top().to_path_buf(),
@@ -189,7 +189,7 @@ impl Export {
     }
 
     fn link_untracked(&mut self, tracked: &Tracked, state_dir: &Path) -> io::Result<()> {
-        let listing = Rc::clone(&self.listing);
+        let listing = Arc::clone(&self.listing);
         let folders = listing.entries().filter(is_folder).map(|entry| PathBuf::from(entry.path));
         for folder in std::iter::once(PathBuf::new()).chain(folders) {
             let Ok(present) = fs::read_dir(self.top.join(&folder)) else { continue };

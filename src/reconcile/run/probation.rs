@@ -10,8 +10,9 @@ use super::neighbours::Neighbours;
 use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Inspected, State};
+use crate::docker::engine::{Container, Inspected, State};
 use crate::docker::temporary_name::is_temporary;
+use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::{RESTARTS_MAX, was_stopped};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
@@ -76,12 +77,15 @@ fn find_faults(
     let mut faults = Vec::new();
     for (project, names) in &probation.services {
         let engine = neighbours.cx.clients.engine()?;
-        let containers = engine.containers(project)?;
+        let containers = neighbours.cx.clients.observed_containers(project)?;
         for name in names {
             let key = ServiceKey::new(project, name);
             let Some(recorded) = neighbours.record.service(&key) else { continue };
             for container in containers.iter().filter(|c| c.compose_service == *name) {
-                if is_temporary(&container.name) || !recorded.containers.contains(&container.id.0) {
+                if is_steady(container)
+                    || is_temporary(&container.name)
+                    || !recorded.containers.contains(&container.id.0)
+                {
                     continue;
                 }
                 let Some(inspected) = engine.inspect(&container.id)? else { continue };
@@ -97,6 +101,12 @@ fn find_faults(
         }
     }
     Ok(faults)
+}
+
+/// Returns true if the list shows that a container has no [`symptom`], which spares an inspection.
+fn is_steady(container: &Container) -> bool {
+    let doubts = [StatusText::Unhealthy, StatusText::UpUnderTwoMinutes];
+    container.state == State::Running && !doubts.iter().any(|doubt| doubt.is_in(&container.status))
 }
 
 /// Describes the failure of a container, if any. Restarts do not count if it has become stable, or

@@ -8,7 +8,6 @@ use super::scope::RunScope;
 use super::waits;
 use crate::decide::plan::{Changes, Desired, ImageFact, ServiceKey, Wait, Waits, ties};
 use crate::problem::Problem;
-use crate::reconcile::observe::mounts::directories;
 use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::window;
@@ -123,7 +122,7 @@ impl Target {
 
     fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {
         self.desired = read_desired(&self.stacks, scope.service, scope.top(), &changes);
-        self.desired.directories = directories(scope.cx);
+        self.desired.directories = scope.cx.directories();
         exposure::enter(&self.exposures, &mut self.desired);
         if let Changes::Deferred(until) = changes {
             self.deferred_until = Some(until);
@@ -157,7 +156,7 @@ impl Target {
             stacks.keep_secret(scope.top(), scope.top());
             let changes = self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred);
             let mut desired = read_desired(&stacks, scope.service, scope.top(), &changes);
-            desired.directories = self.desired.directories.clone();
+            desired.directories = scope.cx.directories();
             self.fallback = Some(Fallback { stacks, desired, waits });
         }
         Ok(())

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::target::config_path;
 use crate::config::{Config, Service};
@@ -11,12 +12,12 @@ use crate::git::{Git, Move};
 use crate::state::{Record, StateDir};
 
 /// The owners of paths and compose services.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Ownership {
     /// The used paths by service name. A folder includes everything below it.
     used: BTreeMap<String, BTreeSet<String>>,
     /// The services whose record has each compose service, in configuration order.
-    recorded: BTreeMap<ServiceKey, Vec<String>>,
+    recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
     config: Option<PathBuf>,
 }
@@ -37,11 +38,18 @@ impl Ownership {
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    all.recorded.entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut all.recorded).entry(key).or_default().push(name.to_owned());
                 }
             }
         }
         all
+    }
+
+    /// Returns a copy without the paths of other services, for a run that moves nothing.
+    #[must_use]
+    pub fn narrowed_to(&self, service: &str) -> Ownership {
+        let used = [(service.to_owned(), self.paths(service))].into();
+        Ownership { used, recorded: Arc::clone(&self.recorded), config: self.config.clone() }
     }
 
     /// The services whose record has a compose service, in the order of the configuration.

@@ -2,9 +2,10 @@
 //! accepted commit remains the target.
 
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::clean_tree;
 use super::open::open;
 use super::repository::Repository;
 use super::validate::{CheckedListing, check_commit};
@@ -17,13 +18,14 @@ use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
 
 /// The commit that a pass works towards, and how the tree differs from it.
+#[derive(Clone)]
 pub struct TargetChoice {
     /// The position of the working tree at the start of the pass.
     pub position: TreePosition,
     /// The chosen commit.
     pub target: Commit,
     /// The paths in which the working tree differs from the target, if already listed.
-    pub differences: Option<Rc<Vec<Move>>>,
+    pub differences: Option<Arc<Vec<Move>>>,
     /// The reason why the newest commit was not chosen.
     pub refused: Option<Problem>,
     /// The paths of the target, if validation had to list them.
@@ -69,14 +71,15 @@ pub fn fetch_and_choose(
     let (remote, branch) = (&repo.remote, &repo.branch);
     let read_position =
         || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
-    let settled = settled(config, state, repository.git);
+    let settled = clean_tree::position(config, state, repository.git);
     let was_settled = settled.is_some();
     let mut position = settled.map_or_else(read_position, Ok)?;
     let known = position.upstream.as_ref();
     let shared = clients.fetched_meanwhile(config);
-    let is_shared = shared.is_some();
+    let (is_shared, began) = (shared.is_some(), clients.clock.monotonic());
     let fetched = match shared {
-        Some(outcome) => outcome.map(|()| FetchOutcome::Fetched),
+        // That fetch ended before this pass took the lock and read the position.
+        Some(outcome) => outcome.map(|()| FetchOutcome::Unchanged),
         None => {
             repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
         }
@@ -85,7 +88,7 @@ pub fn fetch_and_choose(
         return Err(Problem::interrupted());
     }
     if !is_shared {
-        clients.note_fetch(config, fetched.as_ref().map(|_| ()).map_err(Problem::clone));
+        clients.note_fetch(config, began, fetched.as_ref().map(|_| ()).map_err(Problem::clone));
     }
     if fetched == Ok(FetchOutcome::Fetched) {
         position = read_position()?;
@@ -119,21 +122,6 @@ pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &Ta
     {
         log::warn!("{problem}");
     }
-}
-
-/// Returns the position of a working tree that `git status` shows as clean and up to date. The
-/// tree id comes from the state, because `git status` does not print it.
-fn settled(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
-    let (remote, branch) = (&config.repo.remote, &config.repo.branch);
-    // Read the state first: without it, running `git status` is useless.
-    let (id, tree) = commits::head(state)?;
-    let head = Commit { id, tree };
-    (git::status::settled_commit(git, remote, branch)? == head.id).then(|| TreePosition {
-        upstream: Some(head.clone()),
-        head,
-        before: None,
-        branch: format!("refs/heads/{branch}"),
-    })
 }
 
 /// Reads the position of the working tree and checks that the configured branch is checked out.
@@ -181,7 +169,7 @@ pub fn choose(
     if let Err(problem) = git::in_the_way::check(git, &moving, &wanted) {
         return refuse(problem);
     }
-    let (position, differences) = (position.clone(), Some(Rc::new(differences)));
+    let (position, differences) = (position.clone(), Some(Arc::new(differences)));
     Ok(TargetChoice { position, target: wanted, differences, refused: None, listing, fallback })
 }
 

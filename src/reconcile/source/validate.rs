@@ -1,7 +1,7 @@
 //! Validates the tree of a commit, which is untrusted input. Deploys nothing.
 
 use std::path::Path;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::config::Config;
 use crate::git::{self, Commit, EntryKind, Git, Listing};
@@ -9,7 +9,7 @@ use crate::problem::{Cause, Problem};
 use crate::state::{StateDir, commits};
 
 /// The paths of a commit, if validation had to list them.
-pub type CheckedListing = Option<Rc<Listing>>;
+pub type CheckedListing = Option<Arc<Listing>>;
 
 /// Checks all paths of a commit before any is used. Returns `None` if an earlier pass checked it.
 ///
@@ -26,7 +26,7 @@ pub fn check_commit(
     }
     let listing = git::tree::list(git, &wanted.tree)?;
     refuse_state(&config.state_dir, git.top(), &listing)?;
-    Ok(Some(Rc::new(listing)))
+    Ok(Some(Arc::new(listing)))
 }
 
 /// Returns the check for a first clone, whose working tree does not exist yet.

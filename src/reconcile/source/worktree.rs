@@ -6,8 +6,9 @@ mod local_work;
 use std::cell::{Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::rc::Rc;
+use std::sync::Arc;
 
+use super::clean_tree;
 use super::path_owners::{Ownership, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
@@ -54,7 +55,7 @@ pub struct Worktree<'a> {
     pub choice: &'a TargetChoice,
     position: RefCell<TreePosition>,
     ownership: RefCell<Ownership>,
-    differences: RefCell<Option<Rc<Vec<Move>>>>,
+    differences: RefCell<Option<Arc<Vec<Move>>>>,
 }
 
 impl<'a> Worktree<'a> {
@@ -67,15 +68,31 @@ impl<'a> Worktree<'a> {
         repository: Option<Repository<'a>>,
         choice: &'a TargetChoice,
     ) -> Worktree<'a> {
+        let ownership = Ownership::read(config, git, state);
+        Worktree {
+            repository,
+            ..Worktree::read_only(clients, config, state, git, choice, ownership)
+        }
+    }
+
+    /// Creates a working tree that moves nothing, with known owners.
+    pub fn read_only(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        state: &'a StateDir,
+        git: &'a Git<'a>,
+        choice: &'a TargetChoice,
+        ownership: Ownership,
+    ) -> Worktree<'a> {
         Worktree {
             clients,
             config,
             state,
             git,
-            repository,
+            repository: None,
             choice,
             position: RefCell::new(choice.position.clone()),
-            ownership: RefCell::new(Ownership::read(config, git, state)),
+            ownership: RefCell::new(ownership),
             differences: RefCell::new(choice.differences.clone()),
         }
     }
@@ -83,6 +100,26 @@ impl<'a> Worktree<'a> {
     /// Returns the position of the tree after the moves so far.
     pub fn position(&self) -> TreePosition {
         self.position.borrow().clone()
+    }
+
+    /// Returns the choice as a pass that began now would make it.
+    ///
+    /// # Errors
+    /// Fails if git cannot compare the files.
+    pub fn remaining(&self) -> Result<TargetChoice, Problem> {
+        let mut choice = self.choice.clone();
+        choice.position = self.position();
+        (choice.differences, choice.listing) = (Some(self.differences()?), None);
+        Ok(choice)
+    }
+
+    /// Spares later passes a git process, if the whole tree has arrived at the remote's commit.
+    pub fn remember_if_clean(&self) {
+        let TreePosition { head, upstream, .. } = &self.position();
+        let has_arrived = *head == self.choice.target && upstream.as_ref() == Some(head);
+        if has_arrived && self.differences().is_ok_and(|moves| moves.is_empty()) {
+            clean_tree::remember(self.config, self.state, self.git, head, self.clients.clock);
+        }
     }
 
     /// Returns the owners of paths and compose services.
@@ -269,7 +306,7 @@ impl<'a> Worktree<'a> {
             // Only the branch moved, so the differences can usually be derived without git.
             let remaining: Option<Vec<Move>> =
                 staying.iter().map(|change| change.after_index_update()).collect();
-            *self.differences.borrow_mut() = remaining.map(Rc::new);
+            *self.differences.borrow_mut() = remaining.map(Arc::new);
         }
         let mut position = self.position.borrow_mut();
         if position.head != *target {
@@ -279,12 +316,12 @@ impl<'a> Worktree<'a> {
     }
 
     /// Returns the paths that differ from the target. They are cached until the next move.
-    fn differences(&self) -> Result<Rc<Vec<Move>>, Problem> {
+    fn differences(&self) -> Result<Arc<Vec<Move>>, Problem> {
         if let Some(known) = self.differences.borrow().as_ref() {
-            return Ok(Rc::clone(known));
+            return Ok(Arc::clone(known));
         }
-        let found = Rc::new(git::differences::list(self.git, &self.choice.target)?);
-        *self.differences.borrow_mut() = Some(Rc::clone(&found));
+        let found = Arc::new(git::differences::list(self.git, &self.choice.target)?);
+        *self.differences.borrow_mut() = Some(Arc::clone(&found));
         Ok(found)
     }
 

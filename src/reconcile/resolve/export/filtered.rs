@@ -3,7 +3,7 @@
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml, is_yaml_or_env};
 use crate::git::{self, Git, Listing, TreeEntry};
@@ -18,7 +18,7 @@ const FILES_AT_ONCE: usize = 16;
 pub(super) struct Filters {
     root: PathBuf,
     tree: String,
-    listing: Rc<Listing>,
+    listing: Arc<Listing>,
     /// True once attributes were found that may change files on checkout.
     in_use: Cell<bool>,
     failed: RefCell<BTreeSet<String>>,
@@ -26,7 +26,7 @@ pub(super) struct Filters {
 
 impl Filters {
     /// Creates the filters of the tree object `tree`, which is exported at `root`.
-    pub(super) fn new(root: &Path, tree: &str, listing: Rc<Listing>) -> Filters {
+    pub(super) fn new(root: &Path, tree: &str, listing: Arc<Listing>) -> Filters {
         let (root, tree) = (root.to_path_buf(), tree.to_owned());
         Filters { root, tree, listing, in_use: Cell::new(false), failed: RefCell::default() }
     }

@@ -4,7 +4,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
 use super::{Export, WriteError};
@@ -29,7 +29,7 @@ impl Export {
     /// Writes the folders and the links of the commit.
     pub(super) fn write_folders_and_links(&mut self, git: &Git<'_>) -> Result<(), WriteError> {
         let mut beneath = Beneath::create(&self.root)?;
-        let listing = Rc::clone(&self.listing);
+        let listing = Arc::clone(&self.listing);
         let mut links = Vec::new();
         for entry in listing.entries() {
             match entry.kind {

@@ -1,0 +1,104 @@
+//! The answers of the engine and the registries that the runs of a round share. Each question is
+//! asked once, by the first run that has it. No run changes anything because of these answers.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use super::lookup_failure::LookupFailure;
+use crate::docker::digest::Digest;
+use crate::docker::engine::{Container, Engine, Image, Info};
+use crate::docker::reference::{Named, Reference};
+use crate::problem::Problem;
+use crate::sys::clock::Clock;
+use crate::sys::mutex::locked;
+
+/// The newest look at one engine.
+#[derive(Default)]
+pub struct LatestEngineLook(Mutex<Option<Arc<EngineLook>>>);
+
+impl LatestEngineLook {
+    /// Returns the look, or begins a new one if it is older than `age_max` or a request has failed.
+    pub fn get(&self, age_max: Duration, clock: &dyn Clock) -> Arc<EngineLook> {
+        let mut latest = locked(&self.0);
+        let began = clock.monotonic();
+        latest.take_if(|look| look.began + age_max < began || look.failed.load(Ordering::SeqCst));
+        let begin = || EngineLook { began, began_at: clock.now(), ..EngineLook::default() };
+        Arc::clone(latest.get_or_insert_with(|| Arc::new(begin())))
+    }
+}
+
+/// Answers by question. A run that has the same question as another waits for that answer.
+type Answers<Q, A> = Mutex<BTreeMap<Q, Arc<OnceLock<A>>>>;
+
+/// One look at the engine and the registries.
+#[derive(Default)]
+pub struct EngineLook {
+    /// The wall time at which it began. No answer is older.
+    pub began_at: DateTime<Utc>,
+    /// The engine's description of itself.
+    pub info: OnceLock<Option<Info>>,
+    began: Duration,
+    failed: AtomicBool,
+    engine: OnceLock<Result<Engine, Problem>>,
+    containers: OnceLock<Result<Vec<Container>, Problem>>,
+    images: Answers<Reference, Result<Option<Image>, Problem>>,
+    digests: Answers<(Named, Option<String>), Result<Digest, LookupFailure>>,
+}
+
+impl EngineLook {
+    /// Returns the connection to the engine.
+    ///
+    /// # Errors
+    /// Returns the error of `connect`.
+    pub fn engine(
+        &self,
+        connect: impl FnOnce() -> Result<Engine, Problem>,
+    ) -> Result<Engine, Problem> {
+        self.checked(self.engine.get_or_init(connect)).cloned()
+    }
+
+    /// Returns the containers of a project, from one list of all projects.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn containers(&self, engine: &Engine, project: &str) -> Result<Vec<Container>, Problem> {
+        let listed = self.containers.get_or_init(|| Ok(engine.all_compose_containers()?));
+        let sorted = self.checked(listed)?;
+        let first = sorted.partition_point(|container| container.project.as_str() < project);
+        Ok(sorted[first..].iter().take_while(|next| next.project == project).cloned().collect())
+    }
+
+    /// Returns the local image that a reference names.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn image(&self, engine: &Engine, reference: &Reference) -> Result<Option<Image>, Problem> {
+        let answer = Arc::clone(locked(&self.images).entry(reference.clone()).or_default());
+        self.checked(answer.get_or_init(|| Ok(engine.image(reference)?))).cloned()
+    }
+
+    /// Returns the registry's digest of a tag whose local image has the id `here`.
+    ///
+    /// # Errors
+    /// Returns the error of `ask`.
+    pub fn digest(
+        &self,
+        image: &Named,
+        here: Option<&str>,
+        ask: impl FnOnce() -> Result<Digest, LookupFailure>,
+    ) -> Result<Digest, LookupFailure> {
+        let question = (image.clone(), here.map(str::to_owned));
+        let answer = Arc::clone(locked(&self.digests).entry(question).or_default());
+        answer.get_or_init(ask).clone()
+    }
+
+    /// Ends the look after a failure, so that only the runs which waited for the answer share it.
+    fn checked<'a, T>(&self, answer: &'a Result<T, Problem>) -> Result<&'a T, Problem> {
+        self.failed.fetch_or(answer.is_err(), Ordering::SeqCst);
+        answer.as_ref().map_err(Problem::clone)
+    }
+}

@@ -1,0 +1,121 @@
+//! The facts that a pass takes from other runs, and its demand for fresher ones. Asks nobody.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::engine_look::{EngineLook, LatestEngineLook};
+use crate::sys::clock::Clock;
+use crate::sys::exec::{Done, Exec, ExecError, Job};
+
+/// The longest time for which the services of one `renew sync` share a look at the engine.
+const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The time by which a file may be newer than its timestamp says.
+const FILE_TIME_LAG: TimeDelta = TimeDelta::seconds(1);
+
+/// The origin of what a pass knows about the repository.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Freshness {
+    /// Another pass of the round has looked. This one can only find its service settled.
+    Shared,
+    /// The pass reads the repository, and reuses a recent answer of the remote. It may resolve
+    /// stacks, but changes no container and no file of a service.
+    Local,
+    /// The pass asks the remote, and may act.
+    #[default]
+    Own,
+}
+
+/// The part of one pass in its round. By default it shares nothing.
+#[derive(Default)]
+pub struct Sharing {
+    /// The origin of its facts about the repository.
+    pub freshness: Cell<Freshness>,
+    /// The age up to which it uses the looks of others.
+    pub age_max: Cell<Duration>,
+    /// Stands in for git and compose in a [`Freshness::Shared`] pass.
+    pub no_programs: NoPrograms,
+    needed: Cell<Option<Freshness>>,
+    latest: RefCell<Option<Arc<LatestEngineLook>>>,
+    current: RefCell<Option<Arc<EngineLook>>>,
+    is_in_pass: Cell<bool>,
+}
+
+impl Sharing {
+    /// Shares looks at the engine with the other passes of a daemon.
+    pub fn join(&self, latest: &Arc<LatestEngineLook>, age_max: Duration) {
+        self.latest.replace(Some(Arc::clone(latest)));
+        self.age_max.set(age_max);
+    }
+
+    /// Shares looks at the engine among the services of this pass.
+    pub fn within_pass(&self) {
+        self.join(&Arc::default(), IN_PASS_AGE_MAX);
+        self.is_in_pass.set(true);
+    }
+
+    /// Chooses the look at the engine for a run whose state was last `written` at this time. A look
+    /// that is older would take back what a later run has found.
+    pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
+        let latest = self.latest.borrow();
+        let mut look = latest.as_ref().map(|latest| latest.get(self.age_max.get(), clock));
+        look.take_if(|look| written.is_none_or(|at| at >= look.began_at - FILE_TIME_LAG));
+        self.current.replace(look);
+    }
+
+    /// The shared look at the engine, while the present run uses one.
+    pub fn engine_look(&self) -> Option<Arc<EngineLook>> {
+        self.current.borrow().clone()
+    }
+
+    /// Has the present run ask the engine itself from now on.
+    pub fn end_engine_look(&self) {
+        self.current.take();
+    }
+
+    /// Keeps the later runs of this pass from using a look that was taken before now.
+    pub fn expect_change(&self) {
+        self.latest.replace(self.is_in_pass.get().then(Arc::default));
+    }
+
+    /// Asks for the pass to be repeated with fresher facts.
+    pub fn need(&self, freshness: Freshness) {
+        self.needed.set(Some(freshness));
+    }
+
+    /// Returns true if the pass has no result and will be repeated.
+    pub fn must_repeat(&self) -> bool {
+        self.needed.get().is_some() || self.no_programs.0.load(Ordering::SeqCst)
+    }
+
+    /// Switches to the fresher facts that the pass needed. Returns false if it needed none.
+    pub fn begin_repeat(&self) -> bool {
+        let needed_program = self.no_programs.0.swap(false, Ordering::SeqCst);
+        let needed = self.needed.take().or(needed_program.then_some(Freshness::Local));
+        needed.inspect(|needed| self.freshness.set(*needed)).is_some()
+    }
+}
+
+/// Starts no program, and notes that one was needed. Git and compose may only be started by a pass
+/// that has itself checked who can change their configuration.
+#[derive(Default)]
+pub struct NoPrograms(AtomicBool);
+
+impl NoPrograms {
+    /// The instance for handles that are only stored.
+    pub fn unobserved() -> &'static NoPrograms {
+        static UNOBSERVED: NoPrograms = NoPrograms(AtomicBool::new(false));
+        &UNOBSERVED
+    }
+}
+
+impl Exec for NoPrograms {
+    fn run(&self, _: &Job) -> Result<Done, ExecError> {
+        self.0.store(true, Ordering::SeqCst);
+        Err(ExecError::Cancelled)
+    }
+}

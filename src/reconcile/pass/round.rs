@@ -1,0 +1,193 @@
+//! The looks that the passes of a daemon share. The first pass of a round looks at the repository;
+//! the others reuse what it saw, at a cost that does not depend on the number of services. A pass
+//! that reuses a look starts neither git nor compose.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
+
+use chrono::{DateTime, Local, Utc};
+
+use crate::config::{Config, Service};
+use crate::decide::schedule::Schedule;
+use crate::decide::scheduler::Trigger;
+use crate::docker::compose::Compose;
+use crate::git::Git;
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::engine_look::LatestEngineLook;
+use crate::reconcile::clients::sharing::{Freshness, NoPrograms};
+use crate::reconcile::context::Context;
+use crate::reconcile::report::Report;
+use crate::reconcile::run;
+use crate::reconcile::source::path_owners::Ownership;
+use crate::reconcile::source::target::TargetChoice;
+use crate::reconcile::source::worktree::Worktree;
+use crate::state::StateDir;
+use crate::sys::mutex::locked;
+
+/// A service uses a look up to this fraction of its period.
+const PERIOD_PARTS: u32 = 5;
+/// No service uses an older look.
+const AGE_MAX: Duration = Duration::from_secs(30);
+/// The longest wait for the look of another pass. After it a pass waits for the repository lock,
+/// which has its own timeout and can be cancelled.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The round of the configuration in use.
+#[derive(Default)]
+pub struct CurrentRound(Mutex<Option<(Arc<Config>, Arc<Round>)>>);
+
+impl CurrentRound {
+    /// Returns the round of a configuration; `None` if it has only one service. Looks do not
+    /// outlast a reload, which may name another repository or engine, or other rules.
+    pub fn of(&self, config: &Arc<Config>) -> Option<Arc<Round>> {
+        let mut current = locked(&self.0);
+        current.take_if(|(known, _)| !Arc::ptr_eq(known, config));
+        config.here().nth(1)?;
+        let (_, round) = current.get_or_insert_with(|| (Arc::clone(config), Arc::default()));
+        Some(Arc::clone(round))
+    }
+}
+
+/// The latest looks of the passes with one configuration.
+#[derive(Default)]
+pub struct Round {
+    repository: Mutex<Latest>,
+    published: Condvar,
+    engine: Arc<LatestEngineLook>,
+}
+
+#[derive(Default)]
+struct Latest {
+    look: Option<Arc<RepositoryLook>>,
+    /// The monotonic time until which passes wait for a look that is being taken.
+    expected_until: Duration,
+}
+
+/// The repository as a pass left it before its runs.
+struct RepositoryLook {
+    /// The monotonic time at which the remote answered, or failed to.
+    answered: Duration,
+    fetch_error: Option<Problem>,
+    git: Git<'static>,
+    compose: Compose<'static>,
+    choice: TargetChoice,
+    ownership: Ownership,
+    directories: Arc<BTreeSet<String>>,
+}
+
+impl Round {
+    /// Runs a service with the looks of the round. Returns `None` if the pass has to look at the
+    /// repository itself; `clients` then know how closely.
+    pub(super) fn try_run(
+        &self,
+        clients: &Clients<'_>,
+        config: &Config,
+        service: &Service,
+    ) -> Option<Report> {
+        let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
+        let is_routine =
+            [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
+        if !is_routine || state.check().is_err() || !state.has_record(name) {
+            return None;
+        }
+        let sharing = &clients.round;
+        sharing.join(&self.engine, age_max(&service.schedule, clients.clock.now()));
+        sharing.freshness.set(Freshness::Local);
+        let look = self.recent_look(clients)?;
+        sharing.freshness.set(Freshness::Shared);
+
+        let git = look.git.with_exec(&sharing.no_programs);
+        let compose = look.compose.with_exec(&sharing.no_programs);
+        let ownership = look.ownership.narrowed_to(name);
+        let worktree = Worktree::read_only(clients, config, &state, &git, &look.choice, ownership);
+        let cx = Context::new(worktree, &compose);
+        cx.directories.get_or_init(|| Arc::clone(&look.directories));
+        let mut report = cx.report(look.fetch_error.clone());
+        report.services.push(run::run(&cx, service));
+        (!sharing.begin_repeat()).then_some(report)
+    }
+
+    /// Returns a look that is recent enough, and waits for one that is being taken. After `None`,
+    /// other passes wait for the look of the caller.
+    fn recent_look(&self, clients: &Clients<'_>) -> Option<Arc<RepositoryLook>> {
+        let now = clients.clock.monotonic();
+        let oldest = now.saturating_sub(clients.round.age_max.get());
+        let recent = |latest: &Latest| latest.look.clone().filter(|look| look.answered >= oldest);
+        let latest = locked(&self.repository);
+        let patience = latest.expected_until.saturating_sub(now);
+        let waited = self.published.wait_timeout_while(latest, patience, |latest| {
+            recent(latest).is_none() && !latest.expected_until.is_zero()
+        });
+        let (mut latest, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let look = recent(&latest);
+        if look.is_none() && patience.is_zero() {
+            latest.expected_until = now + WAIT_MAX;
+        }
+        look
+    }
+
+    /// Shares the look of a pass. The caller holds the repository lock, which keeps looks in order.
+    pub(super) fn publish(&self, cx: &Context<'_>, compose: &Compose<'_>) {
+        let (Some(fetch), Ok(choice)) = (cx.clients.last_fetch(cx.config), cx.worktree.remaining())
+        else {
+            return self.withdraw();
+        };
+        self.replace(Some(RepositoryLook {
+            answered: fetch.ended,
+            fetch_error: fetch.outcome.err(),
+            git: cx.git.with_exec(NoPrograms::unobserved()),
+            compose: compose.with_exec(NoPrograms::unobserved()),
+            choice,
+            ownership: cx.worktree.ownership().clone(),
+            directories: cx.directories(),
+        }));
+    }
+
+    /// Has every pass look for itself, because one has met a problem or a new configuration.
+    pub(super) fn withdraw(&self) {
+        self.replace(None);
+    }
+
+    fn replace(&self, look: Option<RepositoryLook>) {
+        *locked(&self.repository) = Latest { look: look.map(Arc::new), ..Latest::default() };
+        self.published.notify_all();
+    }
+}
+
+/// The age up to which a service with this schedule uses the look of another.
+fn age_max(schedule: &Schedule, now: DateTime<Utc>) -> Duration {
+    // Ticks need not be evenly spaced, so the shortest gap around now counts as the period.
+    let mut period = AGE_MAX * PERIOD_PARTS;
+    let mut last = schedule.next_after(now - period, &Local, now);
+    for _ in 0..2 {
+        let Some(tick) = last else { break };
+        last = schedule.next_after(tick, &Local, now);
+        period = period.min(last.and_then(|next| (next - tick).to_std().ok()).unwrap_or(period));
+    }
+    period / PERIOD_PARTS
+}
+
+#[cfg(test)]
+mod tests {
+    use chrono::{DateTime, TimeDelta};
+
+    use super::{Schedule, age_max};
+
+    #[test]
+    fn a_look_lasts_a_fifth_of_the_period_and_at_most_30_s() {
+        let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000) + TimeDelta::seconds(61);
+        for (schedule, expected_ms) in [
+            ("@every 1s", 200),
+            ("@every 10s", 2_000),
+            ("* * * * *", 12_000),
+            ("0,1,15,16,30,31,45,46 * * * *", 12_000),
+            ("*/3 * * * *", 30_000),
+            ("@yearly", 30_000),
+        ] {
+            let age = age_max(&Schedule::parse(schedule).unwrap(), now);
+            assert_eq!(age.as_millis(), expected_ms, "{schedule}");
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The observe step of a run. Facts that other runs have collected are good enough to find that
+//! there is nothing to do, and for nothing else. Changes nothing.
+
+use super::scope::RunScope;
+use super::target::Target;
+use crate::decide::plan::{Step, plan};
+use crate::problem::Problem;
+use crate::reconcile::clients::sharing::Freshness;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::policy;
+use crate::state::Record;
+
+/// Observes a service. If the result gives it work, the engine was asked by this run and the remote
+/// by this pass.
+///
+/// # Errors
+/// Fails if the engine does not answer, and as interrupted if the pass has to be repeated with
+/// fresher facts about the repository.
+pub(super) fn observe(
+    scope: RunScope<'_>,
+    target: &mut Target,
+    record: &Record,
+) -> Result<Observation, Problem> {
+    let sharing = &scope.cx.clients.round;
+    let is_shared = sharing.engine_look().is_some();
+    let observation = target.observe(scope, record);
+    sharing.end_engine_look();
+    let observation = observation?;
+    if sharing.must_repeat() {
+        return Err(Problem::interrupted());
+    }
+    let freshness = sharing.freshness.get();
+    if (is_shared || freshness != Freshness::Own) && !has_work(scope, target, &observation)? {
+        if freshness == Freshness::Shared && needs_git(target) {
+            sharing.need(Freshness::Local);
+            return Err(Problem::interrupted());
+        }
+        return Ok(observation);
+    }
+    sharing.expect_change();
+    if freshness != Freshness::Own {
+        sharing.need(Freshness::Own);
+        return Err(Problem::interrupted());
+    }
+    if is_shared { target.observe(scope, record) } else { Ok(observation) }
+}
+
+/// Returns true if the run may pull, move files, change containers or judge an earlier change.
+fn has_work(
+    scope: RunScope<'_>,
+    target: &Target,
+    observation: &Observation,
+) -> Result<bool, Problem> {
+    let memory = target.stacks.memory(&observation.record);
+    let mut actions = plan(&target.desired, &memory, &observation.observed);
+    if let Some(fallback) = &target.fallback {
+        actions = fallback.put_off(actions, &target.desired, &memory, observation);
+    }
+    let may_move = policy::moving(&target.desired, target.waits()) != Moving::Nothing;
+    Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
+        || !observation.unproven.is_empty()
+        || may_move && !target.unmoved(scope)?.0.is_empty())
+}
+
+/// Returns true if even a run without work checks files with git: those that a rollback has
+/// restored, and those in large file storage.
+fn needs_git(target: &Target) -> bool {
+    target.waits().by_service.keys().any(|key| target.restores(key))
+        || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
+}
