@@ -9,6 +9,7 @@
 //! - [`control`]: the socket on which a running daemon answers and is asked.
 //! - [`status`]: how everything stands, as one document.
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
+//! - [`notices`]: tells chats, pagers, forges and commands of events.
 //! - [`events`]: the one stream of events, and its readers.
 //! - [`docker`]: the engine's socket, the compose plugin, registries and their credentials.
 //! - [`git`]: the working tree and its remote, driven through the git command.
@@ -43,6 +44,7 @@ pub mod health;
 pub mod init;
 mod key_text;
 mod nearest;
+pub mod notices;
 pub mod problem;
 pub mod reconcile;
 mod secrets;

@@ -313,6 +313,22 @@ fn notify_entries() {
             top("\"notify\": [{\"url\": \"https://h/\", \"on\": [\"fail\"]}]"),
             &["2:41 notify[0].on[0]: \"fail\" is not a choice here"],
         ),
+        (
+            top(r#""notify": [{"url": "https://h/", "kind": "ntfy"}]"#),
+            &["2:20 notify[0].url: names no topic"],
+        ),
+        (
+            top(r#""notify": [{"url": "https://h/", "kind": "telegram"}]"#),
+            &["2:20 notify[0].url: names no chat"],
+        ),
+        (
+            top(r#""notify": [{"url": "https://h/", "kind": "pagerduty"}]"#),
+            &["2:20 notify[0].url: names no routing key"],
+        ),
+        (
+            top(r#""notify": [{"url": "https://h/", "headers": {"a b": "c"}}]"#),
+            &["2:53 notify[0].headers.a b: is not the name of a header"],
+        ),
         (top("\"notify\": {}"), &["2:11 notify: expected a list of objects, found an object"]),
         (top("\"notify\": [\"x\"]"), &["2:12 notify[0]: expected an object, found text"]),
     ]);
@@ -526,14 +542,11 @@ fn fields_without_an_effect_are_warned_about() {
             ],
         ),
         (top("\"retention\": {\"bytes\": \"65536KiB\"}"), vec![]),
-        (
-            top("\"retention\": {\"bytes\": 5}"),
-            vec!["2:24 retention.bytes: \"retention.bytes\" is not acted on in this version"],
-        ),
+        (top("\"retention\": {\"bytes\": 5}"), vec![]),
         (top("\"notify\": []"), vec![]),
         (
-            top("\"notify\": [{\"url\": \"https://h/\"}]"),
-            vec!["2:11 notify: \"notify\" is not acted on in this version"],
+            top(r#""notify": [{"template": "{hots}", "url": "https://h/"}]"#),
+            vec!["2:25 notify[0].template: {hots} is sent as it is written"],
         ),
         (
             top("\"defaults\": {\"lease\": {\"id\": \"h\"}}"),

@@ -19,6 +19,7 @@ mod leave;
 mod load;
 mod logging;
 mod man;
+mod notices;
 mod output;
 mod pause;
 mod plan;
@@ -84,6 +85,9 @@ pub fn main() -> ExitCode {
         let written = writeln!(io::stderr(), "renew: {cause}");
         return ExitCode::from(exit_after(written, EXIT_CANNOT_RUN));
     }
+    if notices::serve_if_asked(std::env::args_os().skip(1)) {
+        return ExitCode::SUCCESS;
+    }
     let parsed = args::parse(COMMANDS, std::env::args_os().skip(1));
     let code = parsed.and_then(execute).unwrap_or_else(|message| {
         exit_after(writeln!(io::stderr(), "renew: {message}\nTry `renew --help`."), EXIT_USAGE)
@@ -108,7 +112,12 @@ fn execute(line: CommandLine) -> Usage<u8> {
                 Some(path) => Some(ConfigFile::named(path)),
                 None => ConfigFile::find(&sys::env::current_dir()),
             };
-            return (command.run)(config.as_ref(), &args);
+            let run = || (command.run)(config.as_ref(), &args);
+            return if is_daemon {
+                notices::around_daemon(run)
+            } else {
+                notices::around_command(run)
+            };
         }
     };
     Ok(output::print_text(&text, Vec::new()))

@@ -55,6 +55,8 @@ pub enum FieldType {
     FilesAction,
     /// A privilege that a stack asks of its host.
     Ask,
+    /// The value of an HTTP header: text, or `{"file": PATH}`.
+    Header,
     /// One of these words.
     Choice(&'static [&'static str]),
     /// A list of values of one kind.
@@ -110,6 +112,7 @@ impl FieldType {
             Self::Size => "size",
             Self::HostPath | Self::RepoPath => "path",
             Self::GitUrl | Self::Url | Self::Address | Self::EngineHost => "address",
+            Self::Header => "text or file",
             Self::Versions => "version range",
             Self::Schedule => "schedule",
             Self::Choice(_) | Self::FilesAction => "choice",
@@ -143,6 +146,11 @@ impl FieldType {
                 let (whole, things) = (Whole::WORDS.join("|"), Thing::WORDS.join("|"));
                 text(&format!("^({whole}|({things}):.+)$"))
             }
+            Self::Header => json!({
+                "type": ["string", "object"],
+                "properties": {"file": Self::HostPath.schema()},
+                "required": ["file"],
+            }),
             Self::Choice(words) => json!({"enum": words}),
             Self::List(item) => json!({"type": "array", "items": item.schema()}),
             Self::ComposeFiles => {

@@ -1,12 +1,11 @@
 //! The parts of the configuration that belong to the host as a whole: repository, engine, control,
-//! notifications, retention.
+//! retention.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::read::{Found, Reader};
-use crate::config::value::choice::NotifyOn;
+use crate::config::read::Reader;
 use crate::config::value::url::HttpUrl;
 use crate::config::value::{ValueError, git, path, plain};
 
@@ -53,26 +52,6 @@ pub struct Listen {
     pub address: SocketAddr,
     /// The shared secret.
     pub secret_file: PathBuf,
-}
-
-/// One receiver of notifications.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Notify {
-    /// The destination.
-    pub target: NotifyTarget,
-    /// The events that it receives.
-    pub on: Vec<NotifyOn>,
-    /// Text to send instead of the event.
-    pub template: Option<String>,
-}
-
-/// The destination of notifications.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NotifyTarget {
-    /// JSON POST.
-    Url(HttpUrl),
-    /// A program with its arguments.
-    Command(Vec<String>),
 }
 
 /// The dead man's switch.
@@ -201,41 +180,4 @@ pub fn read_retention(reader: &mut Reader) -> Retention {
         count: usize::try_from(reader.count_or_preset("retention.count")).unwrap_or(usize::MAX),
         bytes: reader.size("retention.bytes"),
     }
-}
-
-/// Reads `notify`.
-pub fn read_notify(reader: &mut Reader) -> Vec<Notify> {
-    let entries = reader.objects("notify");
-    entries.into_iter().filter_map(|entry| read_receiver(entry, reader)).collect()
-}
-
-fn read_receiver(entry: Found, outer: &mut Reader) -> Option<Notify> {
-    let mut reader = Reader::of_entry(entry, None, "notify[].", outer.sink);
-    let url = reader.optional("url", HttpUrl::parse_confidential);
-    let command = reader.list("command", |text| plain(text).map(str::to_owned));
-    let on = reader.set("on", NotifyOn::parse).unwrap_or_else(|| {
-        NotifyOn::WORDS.iter().filter_map(|word| NotifyOn::parse(word).ok()).collect()
-    });
-    let template = reader.optional("template", |text| Ok(text.to_owned()));
-    let (offset, path) = (reader.offset(), reader.path().to_owned());
-    let target = match (reader.find("url"), reader.find("command"), url, command) {
-        (Some(_), Some(_), _, _) => {
-            let problem =
-                ValueError::new("has both \"url\" and \"command\"", "make it two entries");
-            reader.sink.error(offset, path, problem);
-            return None;
-        }
-        (None, None, _, _) => {
-            reader.sink.error(offset, path, "needs \"url\" or \"command\"");
-            return None;
-        }
-        (None, Some(found), _, Some(words))
-            if words.is_empty() && found.node.items().is_empty() =>
-        {
-            reader.sink.error(found.node.offset, found.path, "is empty");
-            return None;
-        }
-        (_, _, url, command) => url.map(NotifyTarget::Url).or(command.map(NotifyTarget::Command)),
-    };
-    Some(Notify { target: target?, on, template })
 }

@@ -15,13 +15,15 @@ use stack::Mark;
 use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
-pub use host::{Docker, Heartbeat, Listen, Notify, NotifyTarget, Repo, Retention};
+pub use host::{Docker, Heartbeat, Listen, Repo, Retention};
 pub use load::{ConfigFile, LoadError, LoadResult, load, load_or_last_good};
 pub use lookup::tree_top;
+pub use notify::{Notify, NotifyTarget};
 pub use peers::unreachable_peers;
 pub use place::{Place, PlaceKind};
 pub use policy::EffectivePolicy;
 pub use service::{Health, Lease, Service, Timeouts, Verify};
+pub use value::choice::NotifyKind;
 pub use value::choice::{FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure};
 pub use value::glob::HostGlob;
 pub use value::name::ServiceName;
@@ -45,6 +47,7 @@ mod cross_checks;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod host;
+pub mod notify;
 mod peers;
 mod place;
 mod policy;
@@ -203,7 +206,7 @@ fn read_document(
         docker: host::read_docker(&mut reader, &dir),
         control_socket: host::read_socket(&mut reader, &dir, &state_dir),
         listen: host::read_listen(&mut reader, &dir),
-        notify: host::read_notify(&mut reader),
+        notify: notify::read(&mut reader, &dir),
         heartbeat: host::read_heartbeat(&mut reader),
         retention: host::read_retention(&mut reader),
         disk_floor_bytes: reader.size("disk_floor"),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use super::diagnostic::Sink;
-use super::field_type::Preset;
+use super::field_type::{FieldType, Preset};
 use super::fields::{ConfigField, FIELDS, Status, find};
 use super::json::{Member, Node, Value};
 use super::value::ValueError;
@@ -118,7 +118,10 @@ fn walk_members<'a>(shape: &Shape, members: &mut Vec<Member<'a>>, path: &str, si
             sink.error(member.offset, below, problem);
             return false;
         }
-        if is_foreign(&member.key) {
+        // A header such as `x-api-key` is no key of the user's own.
+        let any = shape.any_key.as_ref().and_then(|any| any.field);
+        let is_header = any.is_some_and(|field| matches!(field.kind, FieldType::Header));
+        if is_foreign(&member.key) && !is_header {
             return false;
         }
         let known = shape.below(&member.key);

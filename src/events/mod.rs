@@ -6,6 +6,8 @@
 
 mod condition;
 mod event;
+#[cfg(test)]
+pub(crate) mod fuzz;
 mod line;
 mod news;
 mod stream;

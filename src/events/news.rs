@@ -229,7 +229,15 @@ fn blocks_repository(open: &OpenProblem) -> bool {
 fn rejection(errors: &[Problem]) -> Option<Lasting> {
     let name = EventName::ConfigRejected;
     let advice = "the last good configuration stays in use; `renew validate` lists all errors";
-    Some(Lasting::new(name, name.name(), &errors.first()?.message, advice))
+    Some(Lasting::new(name, name.name(), &without_values(&errors.first()?.message), advice))
+}
+
+/// Removes the values that an error of the configuration quotes: one may be a misplaced token.
+fn without_values(error: &str) -> String {
+    match (error.split_once('"'), error.rsplit_once('"')) {
+        (Some((before, _)), Some((_, after))) => format!("{before}\"…\"{after}"),
+        _ => error.to_owned(),
+    }
 }
 
 /// The changes that a run left pending on purpose. A hold is left out: its operator knows of it.

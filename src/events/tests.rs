@@ -1,1 +1,181 @@
-//! The stream on real files.
+//! The stream on real files: what gets a line, and what rotation, retention and damage leave.
+
+use std::fs;
+use std::path::PathBuf;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use serde_json::{Value, json};
+
+use super::{Event, EventLine, RunEvent, publish, read_after, totals};
+use crate::config::{self, Config};
+use crate::decide::outcome::Outcome;
+use crate::problem::{Cause, Problem};
+use crate::state::StateDir;
+use crate::state::event_summary::EventSummary;
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::fs::Stamp;
+
+const NOTE: Event<'_> = Event::Note { reason: "test", service: None, message: "a note" };
+
+struct Host {
+    _dir: tempfile::TempDir,
+    config: Config,
+    state: StateDir,
+    now: DateTime<Utc>,
+}
+
+impl Host {
+    fn new(retention: Value) -> Host {
+        let dir = tempfile::tempdir().unwrap();
+        let services = json!([{ "name": "shop", "compose_files": ["c.yaml"] }]);
+        let text =
+            json!({ "state_dir": "s", "retention": retention, "services": services }).to_string();
+        let config = config::parse(text.as_bytes(), &dir.path().join("renew.json")).unwrap().config;
+        let state = StateDir::at(&config.state_dir);
+        state.prepare().unwrap();
+        Host { _dir: dir, config, state, now: SystemClock::default().now() }
+    }
+
+    /// Publishes an event, and returns the types of the lines that it adds.
+    fn publish(&self, event: Event<'_>) -> String {
+        let last = self.numbers(None, 1).pop();
+        publish(&self.config, self.now, None, event);
+        let added = read_after(&self.state, last, 9).unwrap();
+        added.iter().map(|line| line.event.to_string()).collect::<Vec<_>>().join(" ")
+    }
+
+    fn numbers(&self, after: Option<u64>, limit: usize) -> Vec<u64> {
+        read_after(&self.state, after, limit).unwrap().iter().map(|line| line.seq).collect()
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.state.root().join(name)
+    }
+
+    fn log_sizes(&self) -> Vec<u64> {
+        let files = fs::read_dir(self.state.root()).unwrap().flatten();
+        let logs = files.filter(|file| file.path().extension() == Some("jsonl".as_ref()));
+        logs.map(|file| file.metadata().unwrap().len()).collect()
+    }
+}
+
+#[test]
+fn a_problem_gets_a_line_when_it_begins_changes_or_ends() {
+    let host = Host::new(json!({}));
+    let stamps = || ["events.jsonl", "events-summary.json"].map(|name| Stamp::of(&host.path(name)));
+    for (result, error, expected) in [
+        (Outcome::Ok, None, ""),
+        (Outcome::RolledBack, Some((Cause::Exited, "web exited at 12:05")), "rolled_back"),
+        (Outcome::Quarantined, Some((Cause::Quarantined, "known: web exited at 12:08")), ""),
+        (Outcome::Skipped, Some((Cause::Busy, "locked")), ""),
+        (Outcome::Failed, Some((Cause::Interrupted, "stopped")), ""),
+        (Outcome::Paused, None, ""),
+        (Outcome::Failed, Some((Cause::Exited, "db exited")), "failed"),
+        (Outcome::Failed, Some((Cause::DiskLow, "no space")), "disk_low"),
+        (Outcome::Unverified, None, ""),
+        (Outcome::Deferred, None, "recovered deferred"),
+        (Outcome::Deferred, None, ""),
+    ] {
+        let problem = error
+            .map(|(cause, text)| super::Lasting::of(&Problem::engine(cause, text, ""), result));
+        let run =
+            RunEvent { service: "shop", result, commit: "", problem, pending: &[], change: None };
+        let before = stamps();
+        assert_eq!(host.publish(Event::Run(&run)), expected, "{run:?}");
+        assert_eq!(stamps() == before, expected.is_empty(), "no news, no write: {run:?}");
+    }
+    assert_eq!(totals(&host.state).services["shop"].failures, 3);
+}
+
+#[test]
+fn an_hour_without_the_repository_is_stale() {
+    let mut host = Host::new(json!({}));
+    let down = [Problem::setup(Cause::GitFetch, "no route", "")];
+    let no_compose = Problem::setup(Cause::ComposeMissing, "no compose", "");
+    for (minutes, event, expected) in [
+        (0, Event::Pass(&down), "failed"),
+        (59, Event::Pass(&down), ""),
+        (1, Event::Pass(&down), "stale"),
+        (600, Event::Pass(&down), ""),
+        (1, Event::PassFailed(&no_compose), "failed"),
+        (1, Event::Pass(&[]), "recovered recovered recovered"),
+    ] {
+        host.now += TimeDelta::minutes(minutes);
+        assert_eq!(host.publish(event), expected);
+    }
+}
+
+#[test]
+fn the_problem_of_a_removed_service_ends() {
+    let host = Host::new(json!({}));
+    for service in ["shop", "gone"] {
+        let problem = Problem::engine(Cause::Exited, "web exited", "");
+        host.publish(Event::Run(&RunEvent::stopped(service, Outcome::Failed, &problem)));
+    }
+    assert_eq!(host.publish(Event::Pass(&[])), "recovered");
+}
+
+#[test]
+fn a_torn_line_is_cut_off_and_a_damaged_one_is_skipped() {
+    let host = Host::new(json!({}));
+    host.publish(NOTE);
+    let whole = fs::read_to_string(host.path("events.jsonl")).unwrap() + "damage\n";
+    for torn in ["{", "{\"seq\":9}", &"\0".repeat(4096)] {
+        fs::write(host.path("events.jsonl"), whole.clone() + torn).unwrap();
+        fs::write(host.path("events-summary.json"), "{").unwrap();
+        host.publish(NOTE);
+        assert_eq!(host.numbers(None, 9), [1, 2]);
+        let text = fs::read_to_string(host.path("events.jsonl")).unwrap();
+        serde_json::from_str::<EventLine>(text.strip_prefix(&whole).unwrap()).unwrap();
+    }
+}
+
+#[test]
+fn readers_page_through_rotated_files_within_the_size_limit() {
+    let host = Host::new(json!({ "bytes": 4000 }));
+    for _ in 0..40 {
+        host.publish(NOTE);
+        assert!(host.log_sizes().iter().sum::<u64>() <= 4000);
+    }
+    let all = host.numbers(Some(0), 99);
+    assert!(all[0] > 1 && all.len() > 12 && all.iter().copied().eq(all[0]..=40), "{all:?}");
+    for start in 1..all.len() {
+        assert_eq!(host.numbers(Some(all[start - 1]), 7), all[start..all.len().min(start + 7)]);
+        assert_eq!(host.numbers(None, all.len() - start), all[start..]);
+    }
+    assert_eq!(totals(&host.state).events, 40);
+}
+
+#[test]
+fn retention_keeps_the_count_and_the_age() {
+    let mut host = Host::new(json!({ "bytes": 2000, "count": 2, "age": "1d" }));
+    (0..12).for_each(|_| drop(host.publish(NOTE)));
+    assert_eq!(host.log_sizes().len(), 3);
+    host.now += TimeDelta::days(2);
+    assert_eq!((host.publish(NOTE).as_str(), host.log_sizes().len()), ("note", 1));
+}
+
+#[test]
+fn retention_spares_the_live_file_and_files_of_others() {
+    let host = Host::new(json!({ "bytes": 0 }));
+    let copies =
+        ["events.jsonl.1", "events-20260301.jsonl", "events-00000000000000000009.jsonl.gz"]
+            .map(|name| host.path(name));
+    copies.iter().for_each(|path| fs::write(path, "{\"seq\":9}\n").unwrap());
+    let [notes, link, folder] = [1, 2, 3].map(|seq| host.path(&format!("events-{seq:020}.jsonl")));
+    fs::write(&notes, "somebody's notes").unwrap();
+    std::os::unix::fs::symlink(&copies[0], &link).unwrap();
+    fs::create_dir(&folder).unwrap();
+    (0..6).for_each(|_| assert_eq!(host.publish(NOTE), "note"));
+    assert_eq!(host.numbers(None, 9), [6]);
+    assert!(copies.iter().all(|path| path.exists()) && link.is_symlink() && folder.is_dir());
+    assert_eq!(fs::read(notes).unwrap(), b"somebody's notes");
+}
+
+#[test]
+fn the_formats_are_pinned() {
+    let line: Value = include_str!("../../tests/golden/event-v1.json").parse().unwrap();
+    assert_eq!(json!(serde_json::from_value::<EventLine>(line.clone()).unwrap()), line);
+    let summary: Value = include_str!("../../tests/golden/events-summary-v1.json").parse().unwrap();
+    assert_eq!(json!(serde_json::from_value::<EventSummary>(summary.clone()).unwrap()), summary);
+}

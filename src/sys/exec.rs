@@ -15,6 +15,7 @@ use crate::sys::child_record::{ChildRecord, MARK};
 use crate::sys::pipes::{Pipes, STDOUT_BYTES_MAX};
 
 pub mod attached;
+pub mod detached;
 pub mod helper;
 mod job;
 

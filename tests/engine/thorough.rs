@@ -30,6 +30,7 @@ mod dependents;
 mod disk;
 mod engine_events;
 mod errors;
+mod events;
 mod fair;
 mod faults;
 mod fetch;

@@ -22,6 +22,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
         control::fuzz::PARSERS,
         config::fuzz::PARSERS,
         state::fuzz::PARSERS,
+        crate::events::fuzz::PARSERS,
         reconcile::fuzz::PARSERS,
         health::fuzz::PARSERS,
         SHOWN,
@@ -90,6 +91,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     (
         "reads what renew itself says",
         &[
+            "cli/notices.rs",
             "config/field_type.rs",
             "control/client.rs",
             "decide/supervisor.rs",
@@ -104,6 +106,8 @@ const OTHERS: &[(&str, &[&str])] = &[
             "git/handle.rs",
             "git/discovery.rs",
             "git/partial_checkout.rs",
+            "notices/deliver.rs",
+            "notices/preset.rs",
             "sys/dns.rs",
             "sys/zone.rs",
         ],

@@ -96,6 +96,52 @@ choices! {
 }
 
 choices! {
+    /// The service that receives notices.
+    NotifyKind {
+        /// The event itself, or the template.
+        #[default]
+        Json = "json",
+        /// A topic of ntfy.
+        Ntfy = "ntfy",
+        /// A Gotify server.
+        Gotify = "gotify",
+        /// An incoming webhook of Slack, Mattermost, Rocket.Chat or Google Chat.
+        Slack = "slack",
+        /// A webhook of Discord.
+        Discord = "discord",
+        /// A Telegram bot.
+        Telegram = "telegram",
+        /// A Matrix room.
+        Matrix = "matrix",
+        /// A workflow of Microsoft Teams.
+        Teams = "teams",
+        /// An Apprise API server.
+        Apprise = "apprise",
+        /// Prometheus's Alertmanager.
+        Alertmanager = "alertmanager",
+        /// PagerDuty's Events API v2.
+        Pagerduty = "pagerduty",
+        /// A commit status on GitHub.
+        Github = "github",
+        /// A commit status on Gitea or Forgejo.
+        Gitea = "gitea",
+        /// A commit status on GitLab.
+        Gitlab = "gitlab",
+    }
+}
+
+choices! {
+    /// The HTTP method of a notice.
+    NotifyMethod {
+        /// The method of all presets but one.
+        #[default]
+        Post = "POST",
+        /// The method of Matrix.
+        Put = "PUT",
+    }
+}
+
+choices! {
     /// An event that can be notified.
     NotifyOn {
         /// A change was applied.

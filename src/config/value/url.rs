@@ -73,6 +73,25 @@ impl HttpUrl {
         &self.text
     }
 
+    /// The scheme with the authority, the path without a final slash, and the query with its `?`.
+    #[must_use]
+    pub fn parts(&self) -> (&str, &str, &str) {
+        let text = self.text.split('#').next().unwrap_or_default();
+        let (base, query) = text.split_at(text.find('?').unwrap_or(text.len()));
+        let (origin, path) =
+            base.split_at(base.match_indices('/').nth(2).map_or(base.len(), |(at, _)| at));
+        (origin, path.trim_end_matches('/'), query)
+    }
+
+    /// The value of a query parameter as it is written, unless it is empty.
+    #[must_use]
+    pub fn parameter(&self, name: &str) -> Option<&str> {
+        let mut pairs = self.parts().2.split(['?', '&']);
+        pairs
+            .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+            .filter(|value| !value.is_empty())
+    }
+
     /// The host, lower case, without brackets.
     #[must_use]
     pub fn host(&self) -> &str {

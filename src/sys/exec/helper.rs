@@ -51,7 +51,7 @@ fn become_program(mut args: impl Iterator<Item = OsString>) -> io::Result<Infall
 
 /// Closes what renew's caller left open beside the three standard streams: a lock, a log, or the
 /// terminal.
-fn close_inherited() -> io::Result<()> {
+pub(super) fn close_inherited() -> io::Result<()> {
     for path in Files::OWN.list(Path::new("/proc/self/fd"))? {
         let number = path.file_name().and_then(|name| name.to_str()?.parse::<i32>().ok());
         if let Some(descriptor @ 3..) = number {

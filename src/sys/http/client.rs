@@ -115,6 +115,7 @@ impl Client {
             Method::Get => http::Method::GET,
             Method::Head => http::Method::HEAD,
             Method::Post => http::Method::POST,
+            Method::Put => http::Method::PUT,
             Method::Delete => http::Method::DELETE,
         };
         let mut builder = http::Request::builder().method(method).uri(&request.url);
@@ -123,7 +124,7 @@ impl Client {
         }
         let malformed = |cause: http::Error| HttpError::Protocol(format!("bad request: {cause}"));
         let answer = match request.method {
-            Method::Post => {
+            Method::Post | Method::Put => {
                 let asked = builder.body(request.body.clone()).map_err(malformed)?;
                 self.agent.run(self.bound(asked, request, span)?)
             }

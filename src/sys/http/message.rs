@@ -15,6 +15,8 @@ pub enum Method {
     Head,
     /// Submit; always sent with a length, even if the body is empty.
     Post,
+    /// Store; sent like [`Method::Post`].
+    Put,
     /// Remove.
     Delete,
 }
@@ -28,7 +30,7 @@ pub struct Request {
     pub url: String,
     /// Names may repeat.
     pub headers: Vec<(String, String)>,
-    /// The body. Only [`Method::Post`] sends it.
+    /// The body. Only [`Method::Post`] and [`Method::Put`] send it.
     pub body: Vec<u8>,
     /// The time limit for look-up, connection and response together. For a stream, the longest time
     /// without data.

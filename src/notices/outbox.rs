@@ -1,0 +1,165 @@
+//! The queues of notices. Each receiver has its own, with a thread for as long as it is not empty:
+//! a slow receiver delays no other, and an idle daemon has no thread for notices.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use super::deliver::deliver;
+use super::preset::Notice;
+use super::select::is_wanted;
+use crate::config::Config;
+use crate::events::{self, Event, EventLine};
+use crate::state::StateDir;
+use crate::sys::clock::Clock;
+use crate::sys::exec::SystemExec;
+use crate::sys::files::Files;
+use crate::sys::lock::Lock;
+use crate::sys::mutex::locked;
+
+/// The most notices that wait for one receiver. Beyond it, the oldest are dropped.
+const QUEUE_MAX: usize = 100;
+/// Time to wait for another process that sends to the same receiver: its pauses between tries.
+const TURN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time that commands get to end after they were cancelled.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The notices of this process that have not been sent yet.
+pub struct Outbox {
+    /// The queues that have a thread, by the position of their receiver in `notify`.
+    queues: Mutex<BTreeMap<usize, Queue>>,
+    emptied: Condvar,
+    clock: Arc<dyn Clock>,
+    exec: SystemExec,
+}
+
+struct Queue {
+    config: Arc<Config>,
+    waiting: VecDeque<Notice>,
+    dropped: usize,
+}
+
+impl Outbox {
+    /// Creates an empty outbox. `clock` times the pauses between tries.
+    #[must_use]
+    pub fn new(clock: Arc<dyn Clock>) -> Arc<Outbox> {
+        Arc::new(Outbox {
+            queues: Mutex::default(),
+            emptied: Condvar::new(),
+            clock,
+            exec: SystemExec::default(),
+        })
+    }
+
+    /// Queues a line for the receivers that want it, and returns at once.
+    pub fn post(self: &Arc<Self>, config: &Config, line: &EventLine) {
+        let mut shared = None;
+        for (index, receiver) in config.notify.iter().enumerate() {
+            if is_wanted(receiver, line) {
+                let context = status_context(config, line);
+                let notice = Notice { receiver: receiver.clone(), line: line.clone(), context };
+                self.enqueue(index, notice, shared.get_or_insert_with(|| Arc::new(config.clone())));
+            }
+        }
+    }
+
+    /// Waits at most `timeout` for the queues, then gives up the rest. For the end of the process.
+    pub fn close(&self, timeout: Duration) {
+        self.wait(timeout);
+        self.exec.cancel.set();
+        let mut unsent = Vec::new();
+        for (index, queue) in locked(&self.queues).iter_mut() {
+            let count = queue.waiting.drain(..).count() + std::mem::take(&mut queue.dropped) + 1;
+            unsent.push((*index, Arc::clone(&queue.config), count));
+        }
+        for (index, config, count) in unsent {
+            self.give_up(&config, index, &format!("renew ended with notices unconfirmed: {count}"));
+        }
+        self.wait(CANCEL_TIMEOUT);
+    }
+
+    fn wait(&self, timeout: Duration) {
+        let waited =
+            self.emptied.wait_timeout_while(locked(&self.queues), timeout, |all| !all.is_empty());
+        drop(waited.unwrap_or_else(PoisonError::into_inner));
+    }
+
+    fn enqueue(self: &Arc<Self>, index: usize, notice: Notice, config: &Arc<Config>) {
+        let (mut queues, config) = (locked(&self.queues), Arc::clone(config));
+        if let Some(queue) = queues.get_mut(&index) {
+            if queue.waiting.len() >= QUEUE_MAX {
+                queue.waiting.pop_front();
+                queue.dropped += 1;
+            }
+            queue.config = config;
+            return queue.waiting.push_back(notice);
+        }
+        let (outbox, state) = (Arc::clone(self), StateDir::at(&config.state_dir));
+        match thread::Builder::new()
+            .name(format!("notify {index}"))
+            .spawn(move || outbox.serve(index, &state))
+        {
+            Ok(_) => {
+                drop(queues.insert(index, Queue { config, waiting: [notice].into(), dropped: 0 }))
+            }
+            Err(cause) => log::warn!("notify[{index}]: no thread to send a notice: {cause}"),
+        }
+    }
+
+    fn serve(&self, index: usize, state: &StateDir) {
+        let _turn = self.take_turn(index, state);
+        while let Some((config, notice, dropped)) = self.next(index) {
+            if dropped > 0 {
+                self.give_up(
+                    &config,
+                    index,
+                    &format!("the queue was full; notices dropped: {dropped}"),
+                );
+            }
+            let dir = config.path.parent().unwrap_or(Path::new("/"));
+            let sent = deliver(&notice, dir, &self.exec, self.clock.as_ref());
+            if let Some(why) = sent.err().filter(|_| !self.exec.cancel.is_set()) {
+                let EventLine { seq, event, .. } = &notice.line;
+                self.give_up(
+                    &config,
+                    index,
+                    &format!("event {seq} ({event}) was not delivered: {why}"),
+                );
+            }
+        }
+    }
+
+    /// Lets an earlier process finish, so that `recovered` does not overtake a retried `failed`.
+    fn take_turn(&self, index: usize, state: &StateDir) -> Option<Lock> {
+        state.check().ok()?;
+        let path = state.root().join("locks").join(format!("notify@{index}"));
+        Lock::take(&path, Files::OWN, TURN_TIMEOUT, (self.clock.as_ref(), &self.exec.cancel)).ok()
+    }
+
+    /// Takes the next notice and the number of those dropped before it, or removes the empty queue.
+    fn next(&self, index: usize) -> Option<(Arc<Config>, Notice, usize)> {
+        let mut queues = locked(&self.queues);
+        let queue = queues.get_mut(&index)?;
+        if let Some(notice) = queue.waiting.pop_front() {
+            return Some((Arc::clone(&queue.config), notice, std::mem::take(&mut queue.dropped)));
+        }
+        queues.remove(&index);
+        self.emptied.notify_all();
+        None
+    }
+
+    fn give_up(&self, config: &Config, index: usize, why: &str) {
+        let message = format!("notify[{index}]: {why}");
+        events::publish(config, self.clock.now(), None, Event::NoticeFailed(&message));
+    }
+}
+
+/// Several services get a status each, or one's success would hide another's failure.
+fn status_context(config: &Config, line: &EventLine) -> String {
+    match line.service.as_ref().filter(|_| config.here().count() > 1) {
+        Some(service) => format!("renew/{}/{service}", line.host),
+        None => format!("renew/{}", line.host),
+    }
+}

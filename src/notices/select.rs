@@ -1,0 +1,35 @@
+//! Decides which receivers hear of an event.
+
+use crate::config::{Notify, NotifyKind, NotifyOn};
+use crate::events::{EventLevel, EventLine, EventName};
+
+/// Returns true if the receiver gets a notice of this line.
+#[must_use]
+pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
+    if matches!(receiver.kind, NotifyKind::Alertmanager | NotifyKind::Pagerduty) {
+        return raises(receiver, line) || resolved(receiver, line).is_some();
+    }
+    let good_news = [NotifyOn::Changed, NotifyOn::Deferred, NotifyOn::Recovered];
+    let hears_problems = receiver.on.iter().any(|on| !good_news.contains(on));
+    let ends_unheard =
+        line.is(EventName::Recovered) && hears_problems && !heard_opening(receiver, line);
+    subscribes(receiver, line) && !ends_unheard
+}
+
+/// Returns true if the line raises an alert. Good news raises none, since nothing would end it.
+pub(super) fn raises(receiver: &Notify, line: &EventLine) -> bool {
+    line.level != EventLevel::Info && subscribes(receiver, line)
+}
+
+/// The reason of the alert that the line ends, whether or not `on` has `recovered`.
+pub(super) fn resolved<'a>(receiver: &Notify, line: &'a EventLine) -> Option<&'a str> {
+    line.closes.as_deref().filter(|closed| *closed != line.reason && heard_opening(receiver, line))
+}
+
+fn subscribes(receiver: &Notify, line: &EventLine) -> bool {
+    line.topics().iter().any(|topic| receiver.on.contains(topic))
+}
+
+fn heard_opening(receiver: &Notify, line: &EventLine) -> bool {
+    receiver.on.iter().any(|on| line.opened_as.iter().any(|topic| topic == on.word()))
+}

@@ -1,0 +1,301 @@
+//! Every preset against a receiver on loopback, and the limits of delivery.
+
+use std::fs;
+use std::sync::mpsc::channel;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use serde_json::{Value, json};
+
+use super::Outbox;
+use crate::config::{self, Config, NotifyKind};
+use crate::events::{self, EventLine};
+use crate::state::StateDir;
+use crate::sys::clock::Clock;
+use crate::sys::http::fake::{self, Asked, Log};
+
+const COMMIT: &str = "4f1c2ab90d7e0000000000000000000000000000";
+const TITLE: &str = "alpha: shop rolled back";
+const BODY: &str = "web exited\nReason: exited\nWhat to do: push a fix\nDetails: renew why shop\n\
+    Commit: 4f1c2ab90d7e by Ada: Update web\nLast output of web: no such table\n\
+    Image of web: web:1 → web:2";
+
+/// A clock that records pauses in place of waiting.
+#[derive(Default)]
+struct Pauses(Mutex<Vec<Duration>>);
+
+impl Clock for Pauses {
+    fn now(&self) -> DateTime<Utc> {
+        DateTime::UNIX_EPOCH
+    }
+    fn monotonic(&self) -> Duration {
+        self.0.lock().unwrap().iter().sum()
+    }
+    fn sleep(&self, pause: Duration) {
+        self.0.lock().unwrap().push(pause);
+    }
+}
+
+struct Host {
+    dir: tempfile::TempDir,
+    config: Config,
+    pauses: Arc<Pauses>,
+    outbox: Arc<Outbox>,
+}
+
+impl Host {
+    fn new(notify: Value) -> Host {
+        let dir = tempfile::tempdir().unwrap();
+        let services = json!([{ "name": "shop", "compose_files": ["c.yaml"] }]);
+        let text = json!({ "state_dir": "s", "notify": notify, "services": services }).to_string();
+        let config = config::parse(text.as_bytes(), &dir.path().join("renew.json")).unwrap().config;
+        StateDir::at(&config.state_dir).prepare().unwrap();
+        fs::write(dir.path().join("token"), "tk_9f8e7d\n").unwrap();
+        let pauses = Arc::new(Pauses::default());
+        Host { dir, config, outbox: Outbox::new(pauses.clone()), pauses }
+    }
+
+    /// Sends the lines, and returns the messages about notices that were given up.
+    fn send(&self, lines: &[EventLine]) -> Vec<String> {
+        lines.iter().for_each(|line| self.outbox.post(&self.config, line));
+        self.outbox.close(Duration::from_secs(300));
+        let stored = events::read_after(&StateDir::at(&self.config.state_dir), None, 99).unwrap();
+        stored.into_iter().map(|line| line.msg).collect()
+    }
+}
+
+/// The example of a rollback, with other values for some keys.
+fn line(changes: Value) -> EventLine {
+    let mut line: Value =
+        serde_json::from_str(include_str!("../../tests/golden/event-v1.json")).unwrap();
+    line.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    serde_json::from_value(line).unwrap()
+}
+
+fn failed() -> EventLine {
+    line(json!({}))
+}
+
+fn changed() -> EventLine {
+    line(json!({ "event": "changed", "level": "info", "result": "changed" }))
+}
+
+fn recovered(from: &str) -> EventLine {
+    line(json!({ "event": "recovered", "reason": "recovered", "level": "info", "result": "ok",
+        "closes": from, "opened_as": ["failed"] }))
+}
+
+fn server(status: u16, headers: &'static [(&str, &str)]) -> (String, Log) {
+    let (port, log) = fake::tcp(move |asked, out| fake::answer(out, status, headers, &asked.line));
+    (format!("http://127.0.0.1:{port}"), log)
+}
+
+/// The requests that a receiver at `path` gets.
+fn received(mut receiver: Value, path: &str, lines: &[EventLine]) -> Vec<Asked> {
+    let (url, log) = server(200, &[]);
+    receiver["url"] = json!(url + path);
+    assert_eq!(Host::new(json!([receiver])).send(lines), [""; 0]);
+    log.all()
+}
+
+fn body(asked: &Asked) -> Value {
+    serde_json::from_slice(&asked.body).unwrap()
+}
+
+fn values(all: &[Asked], pointer: &str) -> Value {
+    all.iter().map(|asked| body(asked).pointer(pointer).cloned()).collect()
+}
+
+#[test]
+fn every_preset_sends_the_request_that_its_service_documents() {
+    let (whole, at) = (format!("{TITLE}\n{BODY}"), "2026-03-01T03:00:00Z");
+    let status =
+        |state| json!({ "state": state, "context": "renew/alpha", "description": "web exited" });
+    #[rustfmt::skip]
+    let cases = [
+        ("json", "/in?a=b", "POST /in?a=b", json!(failed())),
+        ("ntfy", "/sub/ops", "POST /sub/", json!({ "topic": "ops", "title": TITLE, "message": BODY,
+            "priority": 4, "tags": ["rotating_light"] })),
+        ("gotify", "/", "POST /message", json!({ "title": TITLE, "message": BODY, "priority": 8 })),
+        ("slack", "/services/T/B/x", "POST /services/T/B/x", json!({ "text": whole })),
+        ("discord", "/api/webhooks/1/x", "POST /api/webhooks/1/x",
+            json!({ "content": whole, "allowed_mentions": { "parse": [] } })),
+        ("telegram", "/bot1:x?chat_id=-42", "POST /bot1:x/sendMessage?chat_id=-42",
+            json!({ "chat_id": "-42", "text": whole, "disable_web_page_preview": true })),
+        ("matrix", "/_matrix/client/v3/rooms/!r:h",
+            "PUT /_matrix/client/v3/rooms/!r:h/send/m.room.message/renew-alpha-1772334000000-7",
+            json!({ "msgtype": "m.text", "body": whole, "m.mentions": {} })),
+        ("teams", "/invoke?sig=x", "POST /invoke?sig=x", json!({ "type": "message", "attachments": [{
+            "contentType": "application/vnd.microsoft.card.adaptive",
+            "content": { "type": "AdaptiveCard", "version": "1.2",
+                "$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "body": [
+                { "type": "TextBlock", "text": TITLE, "weight": "Bolder", "wrap": true },
+                { "type": "TextBlock", "text": BODY.replace('\n', "\n\n"), "wrap": true }] } }] })),
+        ("apprise", "/notify/ops", "POST /notify/ops",
+            json!({ "title": TITLE, "body": BODY, "type": "failure" })),
+        ("alertmanager", "", "POST /api/v2/alerts", json!([{
+            "labels": { "alertname": "exited", "job": "renew", "host": "alpha", "service": "shop" },
+            "annotations": { "summary": TITLE, "description": BODY },
+            "startsAt": at, "endsAt": "2027-03-01T03:00:00Z" }])),
+        ("pagerduty", "/v2/enqueue?routing_key=k", "POST /v2/enqueue", json!({
+            "routing_key": "k", "event_action": "trigger", "dedup_key": "alpha/shop/exited",
+            "payload": { "summary": "alpha: shop rolled back: web exited", "source": "alpha",
+                "component": "shop", "severity": "error", "timestamp": at,
+                "custom_details": { "details": BODY } } })),
+        ("github", "/repos/o/r/statuses/{sha}", "POST /repos/o/r/statuses/ID", status("failure")),
+        ("gitea", "/api/v1/repos/o/r", "POST /api/v1/repos/o/r/statuses/ID", status("failure")),
+        ("gitlab", "/api/v4/projects/7/", "POST /api/v4/projects/7/statuses/ID", status("failed")),
+    ];
+    assert_eq!(cases.each_ref().map(|case| case.0), NotifyKind::WORDS);
+    for (kind, path, request, expected) in cases {
+        let all = received(json!({ "kind": kind }), path, &[failed()]);
+        let [asked] = &all[..] else { panic!("{kind}: {all:?}") };
+        assert_eq!((asked.line.replace(COMMIT, "ID").as_str(), body(asked)), (request, expected));
+        assert_eq!(asked.header("content-type"), Some("application/json"));
+    }
+}
+
+#[test]
+fn long_texts_are_cut_to_the_limit_of_the_service() {
+    let long = [line(json!({ "msg": "é<".repeat(20_000) }))];
+    for (kind, pointer, limit) in [
+        ("ntfy", "/message", 4096),
+        ("slack", "/text", 35_000),
+        ("discord", "/content", 2000),
+        ("telegram", "/text", 4096),
+        ("pagerduty", "/payload/summary", 1024),
+        ("github", "/description", 140),
+    ] {
+        let receiver = json!({ "kind": kind, "template": "{detail}" });
+        let texts = values(&received(receiver, "/t?chat_id=1&routing_key=k", &long), pointer);
+        let text = texts[0].as_str().unwrap();
+        assert!(text.len() <= limit && text.ends_with('…'), "{kind}: {}", text.len());
+    }
+}
+
+#[test]
+fn every_alert_that_is_raised_is_resolved() {
+    let other = line(json!({ "reason": "unhealthy", "closes": "exited", "opened_as": ["failed"] }));
+    let receiver = json!({ "kind": "pagerduty", "on": ["failed", "changed"],
+        "headers": { "x-routing-key": { "file": "token" } } });
+    let all = received(receiver, "", &[failed(), other, changed(), recovered("unhealthy")]);
+    assert_eq!(values(&all, "/event_action"), json!(["trigger", "trigger", "resolve", "resolve"]));
+    assert_eq!(
+        values(&all, "/dedup_key"),
+        json!(["alpha/shop/exited", "alpha/shop/unhealthy"].repeat(2))
+    );
+    assert_eq!(body(&all[3])["routing_key"], "tk_9f8e7d");
+}
+
+#[test]
+fn a_forge_hears_only_of_commits() {
+    let lines =
+        [json!({ "commit": null }), json!({ "result": "held" }), json!({ "result": "deferred" })]
+            .map(line);
+    let all = received(json!({ "kind": "github" }), "/r", &[&lines[..], &[changed()]].concat());
+    assert_eq!(values(&all, "/state"), json!(["pending", "success"]));
+}
+
+#[test]
+fn on_selects_the_events() {
+    let mut lines = vec![recovered("exited"), line(json!({ "event": "operator" }))];
+    for word in config::NotifyOn::WORDS.iter().filter(|word| **word != "recovered") {
+        lines.push(line(json!({ "event": word })));
+    }
+    let heard = |on: &[&str]| values(&received(json!({ "on": on }), "/", &lines), "/event");
+    for word in config::NotifyOn::WORDS {
+        let expected = match *word {
+            "failed" => json!(["failed", "rolled_back", "quarantined", "disk_low"]),
+            "quarantined" => json!(["rolled_back", "quarantined"]),
+            word => json!([word]),
+        };
+        assert_eq!(heard(&[word]), expected);
+    }
+    assert_eq!(heard(&["stale", "recovered"]), json!(["stale"]), "no end without a beginning");
+}
+
+#[test]
+fn foreign_text_cannot_break_out_of_a_template() {
+    let hostile = [line(json!({ "msg": "\"}\nBcc: x {host} <!here>" }))];
+    let sent = |kind, template| {
+        received(json!({ "kind": kind, "template": template }), "/", &hostile).remove(0)
+    };
+    let as_json = sent("json", r#"{"a":{"b":"{detail}"}}"#);
+    assert_eq!(body(&as_json), json!({ "a": { "b": "\"}\\nBcc: x {host} <!here>" } }));
+    let slack = body(&sent("slack", "<!channel> {detail}"));
+    assert_eq!(slack["text"], "<!channel> \"}\\nBcc: x {host} &lt;!here&gt;");
+    let plain =
+        sent("json", "{host} {service} {event} {result} {reason} {commit} {author} {remedy} {x} {");
+    let expected =
+        format!("alpha shop rolled_back rolled_back exited {COMMIT} Ada push a fix {{x}} {{");
+    assert_eq!(plain.body, expected.as_bytes());
+    assert_eq!(plain.header("content-type"), Some("text/plain; charset=utf-8"));
+}
+
+#[test]
+fn the_address_and_headers_may_come_from_files() {
+    let (url, log) = server(200, &[]);
+    let headers = json!({ "x-key": { "file": "token" }, "content-type": "a/b" });
+    let host = Host::new(
+        json!([{ "url_file": "near", "method": "PUT", "headers": headers }, { "url_file": "far" }]),
+    );
+    fs::write(host.dir.path().join("near"), url + "/hook\n").unwrap();
+    fs::write(host.dir.path().join("far"), "http://192.0.2.1/hook").unwrap();
+    assert!(host.send(&[failed()]).concat().ends_with("plain http is allowed only to this host"));
+    let asked = &log.all()[0];
+    assert_eq!(asked.line, "PUT /hook");
+    assert_eq!(
+        [asked.header("x-key"), asked.header("content-type")],
+        [Some("tk_9f8e7d"), Some("a/b")]
+    );
+}
+
+#[test]
+fn tries_are_bounded_and_the_error_shows_no_token() {
+    let cases: [(u16, &[_], &[u64]); 4] = [
+        (503, &[], &[2, 15]),
+        (429, &[("Retry-After", "86400")], &[15, 15]),
+        (401, &[], &[]),
+        (307, &[("Location", "/other")], &[]),
+    ];
+    for (status, headers, pauses) in cases {
+        let (url, log) = server(status, headers);
+        let host = Host::new(json!([{ "url": url + "/tk_9f8e7d", "kind": "matrix" }]));
+        let errors = host.send(&[failed()]);
+        let [error] = &errors[..] else { panic!("{errors:?}") };
+        assert!(error.contains(&format!("answered {status}")) && !error.contains("tk_"), "{error}");
+        assert_eq!(log.lines(), vec![log.lines()[0].clone(); pauses.len() + 1], "the same id");
+        let waited: Vec<_> = host.pauses.0.lock().unwrap().iter().map(Duration::as_secs).collect();
+        assert_eq!(waited, pauses);
+    }
+}
+
+#[test]
+fn a_command_gets_the_notice_on_its_input() {
+    let host = Host::new(json!([
+        { "command": ["tee", "got"], "template": "Subject: {service}\n\n{detail}\n" },
+        { "command": ["sh", "-c", "echo $0 >&2; exit 3", "tk_9f8e7d"] },
+    ]));
+    let error = host.send(&[failed()]).concat();
+    assert!(error.contains("exit code 3") && !error.contains("tk_"), "{error}");
+    assert_eq!(fs::read(host.dir.path().join("got")).unwrap(), b"Subject: shop\n\nweb exited\n");
+}
+
+#[test]
+fn a_full_queue_drops_its_oldest_notices() {
+    let (gate, (arrived, arrival)) = (Arc::new(Mutex::new(())), channel());
+    let (closed, shared) = (gate.lock().unwrap(), Arc::clone(&gate));
+    let (port, log) = fake::tcp(move |_, out| {
+        arrived.send(()).unwrap();
+        drop(shared.lock());
+        fake::answer(out, 200, &[], "");
+    });
+    let host = Host::new(json!([{ "url": format!("http://127.0.0.1:{port}/") }]));
+    host.outbox.post(&host.config, &failed());
+    arrival.recv_timeout(Duration::from_secs(60)).unwrap();
+    (1..=130).for_each(|seq| host.outbox.post(&host.config, &line(json!({ "seq": seq }))));
+    drop(closed);
+    assert_eq!(host.send(&[]), ["notify[0]: the queue was full; notices dropped: 30"]);
+    assert_eq!(values(&log.all()[1..], "/seq"), (31..=130).collect::<Value>());
+}

@@ -1,0 +1,107 @@
+//! The words of a notice. Text from commits and containers never begins a line of its own, so it
+//! cannot forge a mail header or a command to type.
+
+use crate::config::notify::PLACEHOLDERS;
+use crate::events::EventLine;
+use crate::harmless::one_line;
+use crate::state::history::{HistoryEntry, ImageChange};
+
+/// Length at which the message is cut, so that the advice fits Discord's limit too.
+const MESSAGE_BYTES_MAX: usize = 1200;
+/// Digits of a commit or an image id, as git and docker show them.
+const ID_CHARS: usize = 12;
+
+/// Host, service and what happened.
+pub(super) fn title(line: &EventLine) -> String {
+    let service = line.service.as_deref().unwrap_or("renew");
+    format!("{}: {service} {}", line.host, line.event.to_string().replace('_', " "))
+}
+
+/// The standard text. The most important lines come first, since presets cut the end.
+pub(super) fn body(line: &EventLine) -> String {
+    let mut lines = vec![cut(&line.msg.replace('\n', " "), MESSAGE_BYTES_MAX)];
+    if line.reason != line.event.to_string() {
+        lines.push(format!("Reason: {}", line.reason));
+    }
+    if !line.resolution.is_empty() {
+        lines.push(format!("What to do: {}", line.resolution));
+    }
+    match (&line.change, &line.service) {
+        (Some(change), Some(service)) => {
+            lines.push(format!("Details: renew why {service}"));
+            describe_change(change, &mut lines);
+        }
+        _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short(id)))),
+    }
+    lines.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
+}
+
+fn describe_change(change: &HistoryEntry, lines: &mut Vec<String>) {
+    if !change.beside_git {
+        let about = change.author.as_ref().zip(change.subject.as_ref());
+        let about = about.map(|(author, subject)| format!(" by {author}: {subject}"));
+        lines.push(format!("Commit: {}{}", short(&change.commit), about.unwrap_or_default()));
+    }
+    lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
+    for evidence in &change.evidence {
+        let last = evidence.health.last().or(evidence.output.last());
+        lines.extend(
+            last.map(|last| format!("Last output of {}: {last}", evidence.compose_service)),
+        );
+    }
+    for action in &change.actions {
+        let images = image_change(&action.image);
+        lines.extend(images.map(|images| format!("Image of {}: {images}", action.compose_service)));
+    }
+}
+
+fn image_change(image: &ImageChange) -> Option<String> {
+    let (before, declared) = (image.before.as_ref()?, image.declared.as_ref()?);
+    if before != declared {
+        return Some(format!("{before} → {declared}"));
+    }
+    let (old, new) = (image.running.as_ref()?, image.tried.as_ref().or(image.now.as_ref())?);
+    (old != new).then(|| format!("{declared} {} → {}", short(old), short(new)))
+}
+
+fn short(id: &str) -> &str {
+    let hex = id.trim_start_matches("sha256:");
+    hex.get(..ID_CHARS).unwrap_or(hex)
+}
+
+/// Fills a template in one pass, so that a value cannot bring placeholders of its own.
+pub(super) fn fill(template: &str, line: &EventLine, escape: fn(&str) -> String) -> String {
+    let event = line.event.to_string();
+    let result = line.result.as_ref().map_or_else(|| event.clone(), ToString::to_string);
+    let values: [&str; PLACEHOLDERS.len()] = [
+        &line.host,
+        line.service.as_deref().unwrap_or_default(),
+        &event,
+        &result,
+        &line.reason,
+        line.commit.as_deref().unwrap_or_default(),
+        line.change.as_ref().and_then(|change| change.author.as_deref()).unwrap_or_default(),
+        &line.msg,
+        &line.resolution,
+    ];
+    let mut pieces = template.split('{');
+    let mut filled = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (name, rest) = piece.split_once('}').unwrap_or_default();
+        match PLACEHOLDERS.iter().position(|known| *known == name) {
+            Some(index) => filled.extend([&escape(&one_line(values[index])), rest]),
+            None => filled.extend(["{", piece]),
+        }
+    }
+    filled
+}
+
+/// Cuts a text to `bytes_max`, which meets a limit in characters or UTF-16 units as well.
+pub(super) fn cut(text: &str, bytes_max: usize) -> String {
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    let room = bytes_max.saturating_sub('…'.len_utf8());
+    let end = (0..=room).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
+    format!("{}…", &text[..end])
+}

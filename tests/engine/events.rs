@@ -1,0 +1,194 @@
+//! The event stream and its notices, from real runs of the oneshot and the daemon.
+
+use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::support::{Running, Sandbox, free_address, wait_for};
+
+const WEB: &str =
+    "services:\n  web:\n    image: IMAGES/web:1\n    init: true\n    network_mode: none\n";
+const DIES: &str = "    restart: always\n    command: [sh, -c, 'echo no table; exit 3']\n";
+
+/// A receiver that appends its notices to the file `heard`.
+fn recorder() -> Value {
+    json!({ "command": ["tee", "-a", "heard"] })
+}
+
+fn pushed(notify: Value) -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", WEB)], "Add web");
+    configure(&sandbox, |config| config["notify"] = notify);
+    Some(sandbox)
+}
+
+fn configure(sandbox: &Sandbox, change: impl FnOnce(&mut Value)) {
+    let text = fs::read_to_string(sandbox.root().join("renew.json")).expect("a configuration");
+    let mut config: Value = text.parse().expect("JSON");
+    change(&mut config);
+    sandbox.write("renew.json", &config.to_string());
+}
+
+fn lines(sandbox: &Sandbox, file: &str) -> Vec<Value> {
+    let text = fs::read_to_string(sandbox.root().join(file)).unwrap_or_default();
+    let whole = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
+    whole.map(|line| line.parse().expect("a JSON line")).collect()
+}
+
+/// Checks the notices since the last call, and returns the first.
+#[track_caller]
+fn hears(sandbox: &Sandbox, expected: &[&str]) -> Value {
+    let all = wait_for(&format!("{expected:?}"), 120, || {
+        Some(lines(sandbox, "heard")).filter(|all| all.len() >= expected.len())
+    });
+    assert_eq!(
+        all.iter().map(|line| line["event"].clone()).collect::<Vec<_>>(),
+        expected,
+        "{all:#?}"
+    );
+    sandbox.write("heard", "");
+    all[0].clone()
+}
+
+fn stored(sandbox: &Sandbox, event: &str) -> Value {
+    wait_for(event, 120, || {
+        lines(sandbox, "state/events.jsonl").into_iter().rfind(|line| line["event"] == event)
+    })
+}
+
+/// Syncs twice. The second sync has no news, so it writes and prints nothing.
+#[track_caller]
+fn syncs(sandbox: &Sandbox, code: i32, expected: &[&str]) -> Value {
+    sandbox.renew(["sync"]).expect(code);
+    let (first, before) = (hears(sandbox, expected), lines(sandbox, "state/events.jsonl"));
+    let again = sandbox.renew(["sync"]).expect(code);
+    assert!(again.stdout.is_empty() && again.stderr.is_empty(), "{again}");
+    assert_eq!(lines(sandbox, "state/events.jsonl"), before);
+    first
+}
+
+fn curl(args: &[&str]) -> Option<Value> {
+    let output =
+        Command::new("curl").args(["-s", "--noproxy", "*"]).args(args).output().expect("curl");
+    serde_json::from_slice(&output.stdout).ok()
+}
+
+#[test]
+fn each_turn_of_a_bad_night_is_told_once() {
+    let Some(sandbox) = pushed(json!([recorder()])) else { return };
+    syncs(&sandbox, 0, &["changed"]);
+    configure(&sandbox, |config| config["defaults"]["verify"]["soak"] = json!("3s"));
+    let commit = sandbox.commit(&[("compose.yaml", &format!("{WEB}{DIES}"))], "Break web");
+    let notice = syncs(&sandbox, 2, &["rolled_back"]);
+    assert_eq!(notice, stored(&sandbox, "rolled_back"));
+    assert!(notice["commit"] == commit && notice["change"]["subject"] == "Break web", "{notice}");
+    sandbox.commit(&[("compose.yaml", WEB)], "Revert");
+    assert_eq!(syncs(&sandbox, 0, &["recovered"])["closes"], notice["reason"]);
+
+    sandbox.publish("web:2");
+    sandbox.commit(&[("compose.yaml", &WEB.replace("web:1", "web:2"))], "Update web");
+    configure(&sandbox, |config| config["defaults"]["mode"] = json!("observe"));
+    syncs(&sandbox, 0, &["deferred"]);
+    configure(&sandbox, |config| config["defaults"]["mode"] = json!("hunter2"));
+    let rejected = syncs(&sandbox, 1, &["config_rejected"]).to_string();
+    assert!(rejected.contains("defaults.mode") && !rejected.contains("hunter2"), "{rejected}");
+    configure(&sandbox, |config| config["defaults"]["mode"] = json!("apply"));
+    configure(&sandbox, |config| config["disk_floor"] = json!("900TiB"));
+    syncs(&sandbox, 2, &["disk_low", "recovered"]);
+    sandbox.commit(&[("compose.yaml", &format!("{WEB}    volumes: ['.:/app']\n"))], "Mount git");
+    syncs(&sandbox, 3, &["refused"]);
+}
+
+#[test]
+fn the_daemon_and_commands_write_one_stream() {
+    let Some(sandbox) = pushed(json!([recorder()])) else { return };
+    configure(&sandbox, |config| config["defaults"]["schedule"] = json!("@every 1s"));
+    let daemon = sandbox.start_renew(["run"]);
+    hears(&sandbox, &["changed"]);
+    let socket = sandbox.state().join("renew.sock").display().to_string();
+    let asked = curl(&["-XPOST", "--unix-socket", &socket, "http://renew/services/app/sync"]);
+    assert_eq!(stored(&sandbox, "run_ended")["run"], asked.expect("an answer")["run"]);
+    sandbox.remote_down();
+    sandbox.renew(["sync"]).expect(1);
+    sandbox.wait_for_runs(2);
+    assert_eq!(hears(&sandbox, &["failed"])["service"], Value::Null);
+    for command in [(); 8].map(|()| sandbox.start_renew(["pause", "app"])) {
+        command.finish().expect(0);
+    }
+    daemon.terminate();
+    daemon.finish().expect(0);
+    let all = lines(&sandbox, "state/events.jsonl");
+    assert!(all.iter().zip(1..).all(|(line, seq): (_, u64)| line["seq"] == seq), "{all:#?}");
+    let uid = rustix::process::geteuid().as_raw();
+    assert_eq!(all.iter().filter(|line| line["uid"] == uid).count(), 9, "a sync and the pauses");
+}
+
+#[test]
+fn a_sync_exits_while_a_receiver_hangs() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}/tk_9f8e7d", silent.local_addr().expect("an address"));
+    let Some(sandbox) = pushed(json!([{ "url": url }, recorder()])) else { return };
+    let output = sandbox.renew_with(["sync"], &[("RUST_LOG", "trace")]).expect(0);
+    hears(&sandbox, &["changed"]);
+    assert_eq!(lines(&sandbox, "state/events.jsonl").len(), 1, "the notice is still being tried");
+    drop(silent);
+    let said = format!("{output}{}", stored(&sandbox, "notice_failed"));
+    assert!(said.contains("(3 tries)") && !said.contains("tk_9f8e7d"), "{said}");
+}
+
+#[test]
+fn under_systemd_a_sync_waits_for_its_notices() {
+    let slow = json!([{ "command": ["sh", "-c", "sleep 3; cat >heard"] }]);
+    let Some(sandbox) = pushed(slow) else { return };
+    sandbox.renew_with(["sync"], &[("INVOCATION_ID", "1")]).expect(0);
+    assert_eq!(lines(&sandbox, "heard").len(), 1);
+}
+
+#[test]
+fn a_full_disk_neither_silences_nor_repeats_a_notice() {
+    let Some(sandbox) = pushed(json!([recorder()])) else { return };
+    // The long reason does not fit into the last block of the file.
+    let script = r#"set -e
+        renew() { INVOCATION_ID=1 "$RENEW" --config renew.json "$@"; }
+        RENEW=$1; mkdir -p state; mount -t tmpfs -o size=1m,mode=700 tmpfs state
+        renew sync; renew sync; cat /dev/zero >state/filler || :
+        sed -i "s/^{/{\"log_format\":0,/" renew.json
+        renew sync || :; renew sync || :
+        truncate -s -4096 state/filler; renew pause app --reason "$(seq -s ' ' 950)"
+        cp state/events.jsonl while-full; rm state/filler; renew resume app
+        cp state/events.jsonl after; cp state/events-summary.json summary"#;
+    sandbox.write("story", script);
+    sandbox.renew_by_shell("unshare -m sh story \"$@\"", []).expect(0);
+    hears(&sandbox, &["changed", "config_rejected"]);
+    let read = |name| fs::read_to_string(sandbox.root().join(name)).expect("a copy");
+    assert!(read("while-full").ends_with("}\n") && read("summary").contains("\"events_lost\": 1,"));
+    let numbers: Vec<_> = lines(&sandbox, "after").iter().map(|line| line["seq"].clone()).collect();
+    assert_eq!(numbers, [1, 2, 4], "the lost event leaves a gap");
+}
+
+#[test]
+fn a_real_alertmanager_fires_and_resolves() {
+    let address = free_address();
+    let url = format!("http://{address}/api/v2/alerts");
+    let Some(sandbox) = pushed(json!([{ "kind": "alertmanager", "url": url }])) else { return };
+    sandbox.write("am.yml", "route: {receiver: none}\nreceivers: [{name: none}]\n");
+    let mut command = Command::new("prometheus-alertmanager");
+    command.current_dir(sandbox.root()).arg(format!("--web.listen-address={address}"));
+    command.args(["--config.file=am.yml", "--storage.path=am", "--cluster.listen-address="]);
+    let _server = Running::start(command);
+    let alerts = |count| {
+        wait_for("the alerts", 120, || {
+            curl(&[&url]).filter(|all| all.as_array().map(Vec::len) == Some(count))
+        })
+    };
+    alerts(0);
+    sandbox.commit(&[("compose.yaml", &WEB.replace("web:1", "web:9"))], "No such image");
+    sandbox.renew(["sync"]).expect(2);
+    assert_eq!(alerts(1)[0]["labels"]["alertname"], "image_not_found");
+    sandbox.commit(&[("compose.yaml", WEB)], "Revert");
+    sandbox.renew(["sync"]).expect(0);
+    alerts(0);
+}
