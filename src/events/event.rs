@@ -10,7 +10,7 @@ use crate::state::history::{HistoryEntry, PendingService};
 pub enum Event<'a> {
     /// A run of a service has ended.
     Run(&'a RunEvent<'a>),
-    /// A pass has ended with these problems, which belong to no single service.
+    /// A pass has fetched and found these problems, which belong to no single service.
     Pass(&'a [Problem]),
     /// A pass could not begin its runs, so it says nothing about other problems.
     PassFailed(&'a Problem),

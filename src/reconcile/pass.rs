@@ -72,7 +72,7 @@ pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
     let synced = sync_in_round(clients, request);
     let problems: &[Problem] = match &synced {
         Ok(Synced::Done(report)) => {
-            publish::pass(clients, request.config, report);
+            publish::early_failures(clients, request.config, report);
             &report.problems
         }
         Ok(Synced::ConfigMoved(_)) => &[],
@@ -158,6 +158,7 @@ fn try_sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, 
         return Ok(Synced::ConfigMoved(cx.commits()));
     }
     let mut report = cx.report(fetch_error);
+    publish::pass(clients, config, &report);
     let silent = silent_registries::load(&cx.state);
     clients.remember_silence(silent.clone());
     let others: Vec<&Service> =

@@ -31,13 +31,18 @@ pub fn run(
     event(clients, config, Event::Run(&run));
 }
 
-/// Publishes a pass, and the runs that failed so early that they may not have published themselves.
-pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
+/// Publishes the runs that failed so early that they may not have published themselves.
+pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
     for service in &report.services {
         if service.error.is_some() && service.baseline.commit.is_empty() {
             run(clients, config, service, &[], None);
         }
     }
+}
+
+/// Publishes the problems of a pass. Call it before the runs: after a long run they would be
+/// outdated, and undo the findings of a later pass.
+pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
     if !clients.cancel.is_set() {
         event(clients, config, Event::Pass(&report.problems));
     }
