@@ -16,7 +16,7 @@ use log::{Level, LevelFilter};
 use super::render::LoggedDetail;
 use super::untrusted_text::one_line;
 use crate::config::value::choice::LogFormat;
-use crate::reconcile::STEP_LOG;
+use crate::reconcile::{PROGRESS_LOG, STEP_LOG};
 use crate::{secrets, sys};
 
 /// Libraries that log only warnings and errors, regardless of `RUST_LOG`. At lower levels they
@@ -108,6 +108,9 @@ pub fn start(table: FinalTable) {
             }
         }
     });
+    if destination != Destination::Terminal {
+        builder.filter_module(PROGRESS_LOG, LevelFilter::Off);
+    }
     for library in LIBRARIES {
         builder.filter_module(library, LevelFilter::Warn);
     }

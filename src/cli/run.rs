@@ -1,7 +1,8 @@
 //! `renew run`: starts the daemon and connects it to signals, the configuration file and the
 //! engine.
 
-use std::sync::Arc;
+use std::fmt;
+use std::sync::{Arc, LazyLock};
 
 use super::clients::clients;
 use super::command::{Command, Operands};
@@ -9,10 +10,12 @@ use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 use super::{load, logging, output, starter};
 use crate::config::{self, ConfigFile, Loaded};
-use crate::daemon::{self, JobResult, RunJob, Setup};
+use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, CurrentRound, PassRequest, ProcessCache, Synced};
+use crate::reconcile::{
+    self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Round, Synced,
+};
 use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
@@ -56,6 +59,9 @@ Exit codes: 0 after a stop; 1 when there is no usable configuration, or another
 daemon is running.
 ";
 
+/// The clock of the scheduler and of all runs, whose wake-up times count from its start.
+static CLOCK: LazyLock<SystemClock> = LazyLock::new(SystemClock::default);
+
 /// Runs until a signal stops the daemon, and returns the exit code.
 fn run(file: Option<&ConfigFile>) -> u8 {
     match load::require(file).and_then(start_daemon) {
@@ -82,7 +88,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     sweep_shared();
     // A panic in a run is logged like any other error.
     std::panic::set_hook(Box::new(|fault| log::error!("a bug in renew: {fault}")));
-    let (clock, cache) = (SystemClock::default(), Arc::new(ProcessCache::default()));
+    let cache = Arc::new(ProcessCache::default());
     let round = CurrentRound::default();
     let inbox = Setup::inbox();
     Signals::forward(inbox.0.clone());
@@ -92,12 +98,12 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
         rejected: !usable.file_errors.is_empty(),
         load: &|| reload(file),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
-        work: Arc::new(move |job: &RunJob| work(job, &clock, &cache, &round)),
+        work: Arc::new(move |job: &RunJob| work(job, &cache, &round)),
         listen_to_engine: |config, listener| {
             let clock = SystemClock::default();
             reconcile::listen_to_engine(&clients(&clock, config, Stop::default()), listener)
         },
-        clock: Arc::new(clock),
+        clock: Arc::new(*CLOCK),
         inbox,
     };
     daemon::run(setup).map_err(|problem| vec![problem])
@@ -113,22 +119,40 @@ fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
     Ok(loaded)
 }
 
-/// One run of one service.
-fn work(
-    job: &RunJob,
-    clock: &SystemClock,
-    cache: &Arc<ProcessCache>,
-    round: &CurrentRound,
-) -> JobResult {
+/// Begins a run of one service.
+fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobResult {
     starter::note_run(&job.config.state_dir, &job.service, Runner::Daemon);
-    let mut clients = clients(clock, &job.config, job.stop.clone());
+    let mut clients = clients(&CLOCK, &job.config, job.stop.clone());
     clients.run.clone_from(&job.run);
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
-    let services = job.config.service(&job.service).into_iter().collect();
-    let (moved, round) = (Arc::clone(&job.moved), round.of(&job.config));
-    let request = PassRequest { config: &job.config, services, restart: job.restart, moved, round };
-    match reconcile::sync(&clients, &request) {
-        Synced::Done(report) => JobResult::Done(report),
-        Synced::ConfigMoved(_) => JobResult::ConfigMoved,
+    let round = round.of(&job.config);
+    Box::new(ServicePass { job: job.clone(), clients, round, pass: Pass::on_worker() }).resume()
+}
+
+/// The pass of one service, with all that it needs to continue on any worker.
+struct ServicePass {
+    job: RunJob,
+    clients: Clients<'static>,
+    round: Option<Arc<Round>>,
+    pass: Pass,
+}
+
+impl ParkedRun for ServicePass {
+    fn resume(mut self: Box<Self>) -> JobResult {
+        let RunJob { config, service, restart, moved, .. } = &self.job;
+        let services = config.service(service).into_iter().collect();
+        let (moved, round) = (Arc::clone(moved), self.round.clone());
+        let request = PassRequest { config, services, restart: *restart, moved, round };
+        match self.pass.advance(&self.clients, &request) {
+            Ok(Synced::Done(report)) => JobResult::Done(report),
+            Ok(Synced::ConfigMoved(_)) => JobResult::ConfigMoved,
+            Err(wakeup) => JobResult::Parked(wakeup, self),
+        }
+    }
+}
+
+impl fmt::Debug for ServicePass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "run {} of {}", self.job.run, self.job.service)
     }
 }

@@ -43,7 +43,7 @@ use systemd::{Systemd, count_services};
 
 pub use healing::ListenToEngine;
 pub use log_lines::log_events;
-pub use pool::{Ended, JobResult, JobRunner, RunJob};
+pub use pool::{Ended, JobResult, JobRunner, ParkedRun, RunJob};
 pub use reload::LoadConfig;
 pub use requests::Message;
 pub use shutdown::{CANCELLED, DRAIN};
@@ -108,6 +108,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         sender,
         scheduler: Scheduler::new(Local),
         jobs: BTreeMap::new(),
+        parked: BTreeMap::new(),
         runs: RunTracker::begin(since),
         shared,
         systemd: Systemd::find(),
@@ -165,6 +166,8 @@ struct Daemon<'a> {
     scheduler: Scheduler<Local>,
     /// The runs in progress, by service.
     jobs: BTreeMap<String, ActiveRun>,
+    /// The state of those that wait.
+    parked: BTreeMap<String, Box<dyn ParkedRun>>,
     runs: RunTracker,
     shared: Arc<SharedStatus>,
     systemd: Systemd,
@@ -204,7 +207,8 @@ impl Daemon<'_> {
         let Now { wall, monotonic } = self.now();
         let tick = self.scheduler.wake_at().map(|at| (at - wall).to_std().unwrap_or_default());
         let deadline = self.stopping.map(|shutdown| shutdown.deadline.saturating_sub(monotonic));
-        let times = [tick, deadline, self.systemd.ping_due_in(monotonic)];
+        let resume = self.scheduler.resume_at().map(|at| at.saturating_sub(monotonic));
+        let times = [tick, resume, deadline, self.systemd.ping_due_in(monotonic)];
         times.into_iter().flatten().fold(self.reloader.poll_interval(), Duration::min)
     }
 
@@ -223,6 +227,7 @@ impl Daemon<'_> {
         for action in self.scheduler.on(self.now(), event) {
             match action {
                 SchedulerAction::Run { service, trigger } => self.start(service, trigger),
+                SchedulerAction::Resume(service) => self.resume(service),
                 SchedulerAction::Skipped { service, count } => {
                     self.runs.skipped(&service);
                     if count.is_power_of_two() {
@@ -252,10 +257,21 @@ impl Daemon<'_> {
         self.pool.run(RunJob { service, run: id, config, trigger, restart, moved, stop });
     }
 
+    fn resume(&mut self, service: String) {
+        if let Some(run) = self.parked.remove(&service) {
+            self.pool.resume(service, run);
+        }
+    }
+
     fn ended(&mut self, Ended { service, outcome }: Ended) {
         let active = self.jobs.remove(&service);
         let run = self.runs.current(&service);
         let (result, error) = match outcome {
+            JobResult::Parked(wakeup, state) => {
+                self.jobs.extend(active.map(|active| (service.clone(), active)));
+                self.parked.insert(service.clone(), state);
+                return self.on(Event::Parked(service, wakeup));
+            }
             JobResult::Done(report) => {
                 let own = report.services.iter().find(|entry| entry.name == service);
                 let result = own.and_then(|entry| entry.result);
@@ -301,6 +317,10 @@ impl Daemon<'_> {
     /// Publishes the daemon's state to the other threads and to systemd.
     fn publish(&mut self) {
         self.shared.beat();
+        for parked in self.parked.keys().filter_map(|service| self.jobs.get(service)) {
+            // A sign of life: a run without a worker cannot be stuck.
+            let _ = parked.stop.cancel().is_set();
+        }
         let mut services = Vec::new();
         for service in self.config.here() {
             let name = service.name.to_string();
@@ -314,7 +334,7 @@ impl Daemon<'_> {
             },
             workers: LiveWorkers {
                 size: self.pool.size().min(self.config.workers).min(self.config.here().count()),
-                busy: self.jobs.len(),
+                busy: self.jobs.len() - self.parked.len(),
                 waiting: self.scheduler.waiting(),
             },
             services,

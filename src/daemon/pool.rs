@@ -1,5 +1,7 @@
-//! The worker threads. Each runs one service at a time; a panic ends only that run.
+//! The worker threads. Each works on one run until it ends or has to wait; a panic ends only that
+//! run.
 
+use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -7,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use crate::config::Config;
-use crate::decide::scheduler::Trigger;
+use crate::decide::scheduler::{Trigger, Wakeup};
 use crate::reconcile::{Report, Restart};
 use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
@@ -31,9 +33,23 @@ pub struct RunJob {
     pub stop: Stop,
 }
 
-/// The result of a job.
+/// A run that waits without a thread. It keeps its lock until it ends or is dropped.
+pub trait ParkedRun: Debug + Send {
+    /// Continues the run until it ends or has to wait again.
+    fn resume(self: Box<Self>) -> JobResult;
+}
+
+/// One turn of a run on a worker.
+enum Turn {
+    First(RunJob),
+    Later(Box<dyn ParkedRun>),
+}
+
+/// The result of one turn of a job.
 #[derive(Debug)]
 pub enum JobResult {
+    /// The run has to wait.
+    Parked(Wakeup, Box<dyn ParkedRun>),
     /// The run finished with this report.
     Done(Report),
     /// The run fetched a new configuration file, which is in place now.
@@ -42,7 +58,7 @@ pub enum JobResult {
     Panicked(String),
 }
 
-/// A finished job.
+/// A finished turn of a job.
 #[derive(Debug)]
 pub struct Ended {
     /// The name of the service.
@@ -56,8 +72,8 @@ pub type JobRunner = dyn Fn(&RunJob) -> JobResult + Send + Sync;
 
 /// Worker threads that take jobs from one queue.
 pub struct WorkerPool {
-    jobs: SyncSender<RunJob>,
-    queue: Arc<Mutex<Receiver<RunJob>>>,
+    jobs: SyncSender<(String, Turn)>,
+    queue: Arc<Mutex<Receiver<(String, Turn)>>>,
     work: Arc<JobRunner>,
     size: usize,
 }
@@ -100,24 +116,37 @@ impl WorkerPool {
 
     /// Hands a job to the next worker that is free.
     pub fn run(&self, job: RunJob) {
+        self.send(job.service.clone(), Turn::First(job));
+    }
+
+    /// Hands the parked run of a service to the next worker that is free.
+    pub fn resume(&self, service: String, run: Box<dyn ParkedRun>) {
+        self.send(service, Turn::Later(run));
+    }
+
+    fn send(&self, service: String, turn: Turn) {
         // This should never fail: the queue has room for all jobs, and the pool owns its receiver.
-        if self.jobs.try_send(job).is_err() {
+        if self.jobs.try_send((service, turn)).is_err() {
             log::error!("a run was lost: more were begun than there are workers");
         }
     }
 }
 
 fn serve<T: From<Ended>>(
-    queue: &Mutex<Receiver<RunJob>>,
+    queue: &Mutex<Receiver<(String, Turn)>>,
     work: &JobRunner,
     results: &SyncSender<T>,
 ) {
     loop {
         let next = locked(queue).recv();
-        let Ok(job) = next else { return };
-        let outcome = catch_unwind(AssertUnwindSafe(|| work(&job)))
+        let Ok((service, turn)) = next else { return };
+        let take_turn = || match turn {
+            Turn::First(job) => work(&job),
+            Turn::Later(run) => run.resume(),
+        };
+        let outcome = catch_unwind(AssertUnwindSafe(take_turn))
             .unwrap_or_else(|panic| JobResult::Panicked(panic_message(panic.as_ref())));
-        if results.send(Ended { service: job.service, outcome }.into()).is_err() {
+        if results.send(Ended { service, outcome }.into()).is_err() {
             return;
         }
     }

@@ -1,7 +1,7 @@
 //! Decides which service runs when: a state machine from events to actions. Starts no thread and
 //! reads no clock; the caller passes the time with each event.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, TimeZone, Utc};
@@ -13,6 +13,30 @@ use super::schedule::{Moment, Schedule};
 /// A wall clock that falls behind the monotonic one by more than this was set back. Less is normal
 /// slewing, at most half a millisecond a second (adjtimex(2)).
 pub const STEP: TimeDelta = TimeDelta::seconds(2);
+
+/// No run begins while this many are parked. Each keeps up to five descriptors open, and a process
+/// commonly gets 1024 (systemd.exec(5), `LimitNOFILE=`).
+pub const PARKED_MAX: usize = 128;
+
+/// The time at which a parked run continues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Wakeup {
+    /// The time on the monotonic clock.
+    pub at: Duration,
+    /// The thing that the run waits for.
+    pub reason: WaitReason,
+}
+
+/// The things that a run waits for without a worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WaitReason {
+    /// A lock that another run holds.
+    Lock,
+    /// An image.
+    Pull,
+    /// The verdict on a change.
+    Watch,
+}
 
 /// The time of an event on both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,13 +74,15 @@ pub enum SchedulerEvent {
     Configured {
         /// The services.
         tasks: Vec<Task>,
-        /// The limit of concurrent runs.
+        /// The limit of runs that work at the same time.
         workers: usize,
         /// The time of the first run of new services.
         first: First,
     },
     /// Nothing but time has passed.
     Woken,
+    /// The run of this service has to wait, and has left its worker.
+    Parked(String, Wakeup),
     /// A run of this service is over, however it ended.
     Ended(String),
     /// A run of this service was requested.
@@ -103,6 +129,8 @@ pub enum SchedulerAction {
         /// The reason for the run.
         trigger: Trigger,
     },
+    /// A worker is to continue the parked run of this service.
+    Resume(String),
     /// A tick was skipped, because the previous run has not ended.
     Skipped {
         /// The name of the service.
@@ -121,6 +149,8 @@ struct Running {
     again: Option<Trigger>,
     /// Ticks that came meanwhile.
     skipped: u64,
+    /// True once it has begun to watch a change.
+    is_watching: bool,
 }
 
 /// The state of all services. Each has at most one active run and one place in the queue, so the
@@ -132,6 +162,8 @@ pub struct Scheduler<Z> {
     agenda: Agenda<String>,
     queue: VecDeque<(String, Trigger)>,
     running: BTreeMap<String, Running>,
+    /// The running services that have no worker, by their monotonic wake-up time.
+    parked: BTreeSet<(Duration, String)>,
     workers: usize,
     last: Option<Now>,
     stopping: bool,
@@ -147,6 +179,7 @@ impl<Z: TimeZone> Scheduler<Z> {
             agenda: Agenda::default(),
             queue: VecDeque::new(),
             running: BTreeMap::new(),
+            parked: BTreeSet::new(),
             workers: 1,
             last: None,
             stopping: false,
@@ -165,6 +198,12 @@ impl<Z: TimeZone> Scheduler<Z> {
                 self.configure(now, tasks, first);
                 self.workers = workers.max(1);
             }
+            Event::Parked(service, wakeup) => {
+                if let Some(running) = self.running.get_mut(&service) {
+                    running.is_watching |= wakeup.reason == WaitReason::Watch;
+                    self.parked.insert((wakeup.at, service));
+                }
+            }
             Event::Ended(service) => {
                 if let Some(trigger) = self.running.remove(&service).and_then(|run| run.again) {
                     self.want(&service, trigger);
@@ -177,7 +216,7 @@ impl<Z: TimeZone> Scheduler<Z> {
                 self.queue.clear();
             }
         }
-        self.begin(&mut actions);
+        self.begin(now, &mut actions);
         if self.stopping && self.running.is_empty() && !self.stopped {
             self.stopped = true;
             actions.push(SchedulerAction::Stopped);
@@ -188,6 +227,11 @@ impl<Z: TimeZone> Scheduler<Z> {
     /// The wall time at which something becomes due; `None` if nothing will.
     pub fn wake_at(&self) -> Option<DateTime<Utc>> {
         if self.stopping { None } else { self.agenda.next().map(|(at, _)| at) }
+    }
+
+    /// The monotonic time at which a parked run continues; `None` if no worker is free for one.
+    pub fn resume_at(&self) -> Option<Duration> {
+        self.parked.first().map(|(at, _)| *at).filter(|_| self.has_free_worker())
     }
 
     /// The next tick of a service.
@@ -228,11 +272,11 @@ impl<Z: TimeZone> Scheduler<Z> {
         for service in self.agenda.pop_due(now.wall) {
             self.set_next(now, &service);
             match self.running.get_mut(&service) {
-                Some(running) => {
+                Some(running) if !running.is_watching => {
                     running.skipped += 1;
                     actions.push(SchedulerAction::Skipped { service, count: running.skipped });
                 }
-                None => self.want(&service, Trigger::Schedule),
+                Some(_) | None => self.want(&service, Trigger::Schedule),
             }
         }
     }
@@ -281,8 +325,19 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
-    fn begin(&mut self, actions: &mut Vec<SchedulerAction>) {
-        while self.running.len() < self.workers
+    fn has_free_worker(&self) -> bool {
+        self.running.len() < self.workers + self.parked.len()
+    }
+
+    /// Hands out the free workers. Parked runs that are due go first: one may have to roll back.
+    fn begin(&mut self, now: Now, actions: &mut Vec<SchedulerAction>) {
+        while self.resume_at().is_some_and(|at| at <= now.monotonic)
+            && let Some((_, service)) = self.parked.pop_first()
+        {
+            actions.push(SchedulerAction::Resume(service));
+        }
+        while self.has_free_worker()
+            && self.parked.len() < PARKED_MAX
             && let Some((service, trigger)) = self.queue.pop_front()
         {
             self.running.insert(service.clone(), Running::default());

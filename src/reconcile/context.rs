@@ -7,7 +7,6 @@ pub mod shared_projects;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::config::Config;
@@ -17,8 +16,8 @@ use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::report::{Commits, Report};
-use crate::reconcile::resolve::{Resolver, Revision};
-use crate::reconcile::source::worktree::Worktree;
+use crate::reconcile::resolve::{Resolver, ResolverMemory, Revision};
+use crate::reconcile::source::worktree::{TreeMemory, Worktree};
 use crate::reconcile::stack::Stack;
 use crate::state::StateDir;
 use crate::sys;
@@ -26,7 +25,7 @@ use run_queue::RunQueue;
 use shared_projects::SharedProjects;
 
 /// The resolved stacks of a service, or the text of its compose files if they do not resolve.
-pub type DeclaredStacks = Rc<Result<Vec<Stack>, String>>;
+pub type DeclaredStacks = Arc<Result<Vec<Stack>, String>>;
 
 /// The state that all runs of a pass share.
 pub struct Context<'a> {
@@ -60,6 +59,17 @@ pub struct Context<'a> {
     replaced: RefCell<BTreeSet<String>>,
 }
 
+/// The part of a [`Context`] that is kept while its pass waits.
+pub struct ContextMemory {
+    tree: TreeMemory,
+    resolver: ResolverMemory,
+    shared_projects: SharedProjects,
+    provided: RefCell<BTreeMap<String, BTreeSet<String>>>,
+    queue: RunQueue,
+    declared: RefCell<BTreeMap<String, DeclaredStacks>>,
+    directories: OnceCell<Arc<BTreeSet<String>>>,
+}
+
 impl<'a> Context<'a> {
     /// Creates the context of a pass towards the target of `worktree`.
     pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>) -> Context<'a> {
@@ -88,6 +98,26 @@ impl<'a> Context<'a> {
             worktree,
             replaced: RefCell::default(),
         }
+    }
+
+    /// Ends the borrows, and keeps what has been learned. The export of the target takes disk space
+    /// and memory, so it is kept only for runs that have yet to begin.
+    pub fn into_memory(self) -> ContextMemory {
+        let Context { shared_projects, provided, queue, declared, directories, .. } = self;
+        let (tree, mut resolver) = (self.worktree.into_memory(), self.resolver.memory);
+        if queue.is_empty() {
+            resolver.remove_export();
+        }
+        ContextMemory { tree, resolver, shared_projects, provided, queue, declared, directories }
+    }
+
+    /// Continues where an earlier context of the same pass ended.
+    #[must_use]
+    pub fn recall(mut self, memory: ContextMemory) -> Context<'a> {
+        let ContextMemory { shared_projects, provided, queue, declared, directories, .. } = memory;
+        self.worktree.recall(memory.tree);
+        self.resolver.memory = memory.resolver;
+        Context { shared_projects, provided, queue, declared, directories, ..self }
     }
 
     /// Returns the commit at the start of the pass and the target commit.

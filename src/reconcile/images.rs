@@ -3,6 +3,7 @@
 pub mod disk_space;
 pub mod prune;
 pub mod pull;
+mod pull_slots;
 pub mod retain;
 
 use std::collections::{BTreeMap, BTreeSet};

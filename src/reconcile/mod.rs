@@ -16,8 +16,8 @@
 //! - `resolve`: has compose turn the files of a commit into a model.
 //! - `source`: the repository, the target commit and the working tree.
 //! - `model`: reads compose's resolved model.
-//! - `verify`, `report`: waits until containers work; the result of a pass.
-//! - `clients`: engine, compose, registries and clock.
+//! - `verify`, `report`: watches changed containers; the result of a pass.
+//! - `clients`, `wait`: engine, compose, registries and clock; waiting as a value.
 
 mod apply;
 mod clients;
@@ -40,6 +40,7 @@ mod source;
 mod stack;
 mod takeover;
 mod verify;
+mod wait;
 
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
@@ -51,9 +52,10 @@ pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
 pub use operator::{follow, retry, rollback};
-pub use pass::round::CurrentRound;
-pub use pass::{PassRequest, Restart, Synced, plan, sync};
-pub use report::{Commits, Gate, Outcome, Report, STEP_LOG, ServiceReport};
+pub use pass::round::{CurrentRound, Round};
+pub use pass::syncing::{Pass, sync};
+pub use pass::{PassRequest, Restart, Synced, plan};
+pub use report::{Commits, Gate, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use resolve::env_file::Env;
 pub use run::pause::describe as pause_in_words;
 pub use source::open::open_for_plan;

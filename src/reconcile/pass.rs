@@ -3,27 +3,27 @@
 
 pub mod removed_services;
 pub mod round;
+mod runs;
+pub mod syncing;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crate::config::{Config, Service};
-use crate::events::Event;
 use crate::git::{self, Git};
-use crate::problem::{Problem, Trouble};
+use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::record::{history, publish};
 use crate::reconcile::report::{Commits, Report, ServiceReport};
 use crate::reconcile::run;
-use crate::reconcile::source::open::{open_for_plan, open_or_clone};
+use crate::reconcile::source::open::open_for_plan;
 use crate::reconcile::source::repository::{Repository, with_repair_hint};
 use crate::reconcile::source::target;
 use crate::reconcile::source::worktree::Worktree;
-use crate::state::{StateDir, silent_registries};
+use crate::state::silent_registries;
 use round::Round;
 
 /// The input of a pass.
@@ -67,25 +67,7 @@ pub enum Synced {
     ConfigMoved(Commits),
 }
 
-/// Brings the services in step with the repository.
-pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let synced = sync_in_round(clients, request);
-    let problems: &[Problem] = match &synced {
-        Ok(Synced::Done(report)) => {
-            publish::early_failures(clients, request.config, report);
-            &report.problems
-        }
-        Ok(Synced::ConfigMoved(_)) => &[],
-        Err(problem) => {
-            publish::event(clients, request.config, Event::PassFailed(problem));
-            std::slice::from_ref(problem)
-        }
-    };
-    history::write_pass_problems(clients, request.config, problems);
-    synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem)))
-}
-
-/// Reports what [`sync`] would do. Changes neither repository, working tree, engine nor state.
+/// Reports what a sync would do. Changes neither repository, working tree, engine nor state.
 pub fn plan(clients: &Clients<'_>, request: &PassRequest<'_>) -> Report {
     try_plan(clients, request).unwrap_or_else(|problem| stopped(request, with_repair_hint(problem)))
 }
@@ -97,98 +79,6 @@ fn stopped(request: &PassRequest<'_>, problem: Problem) -> Report {
     // Without a service to report it, the problem would be lost and the exit code be 0.
     let problems = if services.is_empty() { vec![problem] } else { Vec::new() };
     Report { services, problems, ..Report::default() }
-}
-
-/// Syncs with the looks of other runs, and again with fresher ones if those show work.
-fn sync_in_round(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, Problem> {
-    if let (Some(round), [service]) = (&request.round, &request.services[..])
-        && let Some(report) = round.try_run(clients, request.config, service)
-    {
-        return Ok(Synced::Done(report));
-    }
-    if request.services.len() > 1 {
-        clients.round.within_pass();
-    }
-    let mut synced = try_sync(clients, request);
-    if clients.round.begin_repeat() {
-        synced = try_sync(clients, request);
-    }
-    if let (Some(round), Err(_)) = (&request.round, &synced) {
-        round.withdraw();
-    }
-    synced
-}
-
-fn try_sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Synced, Problem> {
-    let config = request.config;
-    let state = StateDir::at(&config.state_dir);
-    let git = open_or_clone(clients, config, git_deadline(request))?;
-    state.prepare()?;
-    let rename_errors = removed_services::carry_over(config, &state);
-    let child_record = state.running_git();
-    let git = git.recorded_at(child_record.clone());
-    let repository = repository(clients, request, &git, &child_record);
-    let lock = repository.lock()?;
-    let (choice, fetch_error) =
-        target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
-    let compose = clients.compose()?;
-    let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
-    let fallback;
-    let (worktree, config_moved) =
-        match repository.with_repair(&lock, |_| worktree.follow_branch(&lock)) {
-            Ok(config_moved) => {
-                target::save_accepted(config, &state, &lock, &choice);
-                (worktree, config_moved)
-            }
-            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-            Err(problem) => {
-                fallback = choice.fall_back(problem)?;
-                (Worktree::new(clients, config, &state, &git, Some(repository), &fallback), false)
-            }
-        };
-    let cx = Context::new(worktree, &compose);
-    let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
-    match &request.round {
-        Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),
-        Some(round) => round.publish(&cx, &compose),
-        None => {}
-    }
-    drop(lock);
-    if config_moved && request.restart == Restart::Allowed {
-        return Ok(Synced::ConfigMoved(cx.commits()));
-    }
-    let mut report = cx.report(fetch_error);
-    publish::pass(clients, config, &report);
-    let silent = silent_registries::load(&cx.state);
-    clients.remember_silence(silent.clone());
-    let others: Vec<&Service> =
-        config.here().filter(|other| !is_requested(request, other)).collect();
-    report.services = cx.queue.run_all(&request.services, &others, |service| {
-        let name = service.name.as_str();
-        if clients.cancel.is_set() {
-            return None;
-        }
-        Some(match rename_errors.get(name) {
-            Some(problem) => ServiceReport::stopped(name, problem.clone()),
-            None => run::run(&cx, service),
-        })
-    });
-    if clients.cancel.is_set() && report.services.len() < request.services.len() {
-        report.problems.push(Problem::interrupted());
-    } else {
-        removed_services::clean_up(&cx);
-        cx.worktree.remember_if_clean();
-    }
-    if let Some(updated) = clients.silence().filter(|now| *now != silent)
-        && let Err(problem) = silent_registries::save(&cx.state, &updated)
-    {
-        log::debug!("{problem}");
-    }
-    Ok(Synced::Done(report))
-}
-
-fn is_requested(request: &PassRequest<'_>, service: &Service) -> bool {
-    request.services.iter().any(|other| other.name == service.name)
 }
 
 fn try_plan(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Report, Problem> {

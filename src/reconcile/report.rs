@@ -15,6 +15,9 @@ use crate::state::history::ContainerEvidence;
 /// terminal leaves the reason out, because the final table shows it.
 pub const STEP_LOG: &str = "renew::reconcile::apply::step";
 
+/// Log target of the lines that show how far a pass has come. Only a terminal gets them.
+pub const PROGRESS_LOG: &str = "renew::reconcile::pass::progress";
+
 /// The outcome of one pass over services.
 #[derive(Debug, Default)]
 pub struct Report {

@@ -17,7 +17,7 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
@@ -32,6 +32,7 @@ use crate::reconcile::model::{Model, parse, variables};
 use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir};
+use crate::sys::mutex::locked;
 use crate::sys::sha256::sha256;
 use env_file::Env;
 use export::selection::Selection;
@@ -64,10 +65,24 @@ pub struct Resolver<'a> {
     compose: &'a Compose<'a>,
     temp: PathBuf,
     state_dir: PathBuf,
+    /// The results so far, which may be moved to another resolver of the same commit.
+    pub memory: ResolverMemory,
+}
+
+/// The costly results of a [`Resolver`].
+#[derive(Default)]
+pub struct ResolverMemory {
     export: OnceCell<Export>,
     version: OnceCell<String>,
     /// The results of `env_command`, by service.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
+}
+
+impl ResolverMemory {
+    /// Removes the export. It is made again if it is needed.
+    pub fn remove_export(&mut self) {
+        self.export.take();
+    }
 }
 
 impl<'a> Resolver<'a> {
@@ -82,18 +97,8 @@ impl<'a> Resolver<'a> {
         temp: PathBuf,
         state_dir: PathBuf,
     ) -> Resolver<'a> {
-        let (export, version) = (OnceCell::new(), OnceCell::new());
-        Resolver {
-            git,
-            repository,
-            revision,
-            compose,
-            temp,
-            state_dir,
-            export,
-            version,
-            env_outputs: RefCell::default(),
-        }
+        let memory = ResolverMemory::default();
+        Resolver { git, repository, revision, compose, temp, state_dir, memory }
     }
 
     /// The repository.
@@ -111,7 +116,7 @@ impl<'a> Resolver<'a> {
     /// Takes the version of compose from an earlier result of the same executable.
     pub fn reuse_version(&self, earlier: &Resolved) {
         if earlier.compose == self.compose.executable() {
-            self.version.get_or_init(|| earlier.compose_version.clone());
+            self.memory.version.get_or_init(|| earlier.compose_version.clone());
         }
     }
 
@@ -231,7 +236,7 @@ impl<'a> Resolver<'a> {
     /// # Errors
     /// As [`Export::make`].
     pub fn export(&self) -> Result<&Export, Problem> {
-        if let Some(export) = self.export.get() {
+        if let Some(export) = self.memory.export.get() {
             return Ok(export);
         }
         let Revision { commit, listing, services } = &self.revision;
@@ -243,14 +248,17 @@ impl<'a> Resolver<'a> {
             Some(repository) => repository.read_with_repair(make)?,
             None => make(self.git)?,
         };
-        Ok(self.export.get_or_init(|| export))
+        Ok(self.memory.export.get_or_init(|| export))
     }
 
     /// Runs `docker compose config`, and `docker compose version` unless the version is known. They
     /// run in parallel because each process takes longer than all the rest of resolving.
     fn version_and_config(&self, scope: &Scope) -> (Result<String, Problem>, ConfigOutput) {
+        // The versions by executable. In the daemon each service has a resolver of its own.
+        static ASKED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
         let compose = self.compose;
-        if let Some(version) = self.version.get() {
+        let asked = locked(&ASKED).get(&compose.executable()).cloned();
+        if let Some(version) = self.memory.version.get().or(asked.as_ref()) {
             return (Ok(version.clone()), compose.config(scope, DEADLINE));
         }
         let (version, output) = std::thread::scope(|threads| {
@@ -259,7 +267,8 @@ impl<'a> Resolver<'a> {
             // If the thread panicked, ask again on this one.
             (version.join().unwrap_or_else(|_| compose.version()), output)
         });
-        let version = version.map(|version| self.version.get_or_init(|| version).clone());
+        let version = version.map(|version| self.memory.version.get_or_init(|| version).clone());
+        locked(&ASKED).extend(version.clone().map(|version| (compose.executable(), version)));
         (version, output)
     }
 

@@ -10,6 +10,7 @@ mod evidence;
 mod failure;
 mod fallback;
 mod files;
+mod footprint;
 mod handover;
 mod neighbours;
 mod outcome;
@@ -17,6 +18,7 @@ pub mod pause;
 mod plan;
 mod preview;
 mod probation;
+mod progress;
 mod pull;
 mod release;
 mod rollback;
@@ -31,20 +33,23 @@ mod waits;
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use crate::config::Service;
-use crate::problem::{Problem, Trouble};
+use crate::problem::Trouble;
 use crate::reconcile::context::Context;
 use crate::reconcile::record::history;
-use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::secrets::of_service;
-use crate::secrets;
+use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
+use crate::secrets::{self, RunSecrets};
 use crate::state::{Record, ServiceLock, skipped};
 use crate::sys::child_record::ChildRecord;
-use applied::Applied;
 use checks::Checks;
 use plan::Plan;
+use progress::{Locks, Progress, Stage};
 use scope::{LockedRecord, RunScope};
-use scripts::Scripts;
+use soak::Soak;
 use target::Target;
 use todo::Todo;
 
@@ -53,121 +58,180 @@ pub use preview::{preview, resolve_only};
 /// Time that the compose process of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Runs one service of a sync. The report is free of secrets.
-pub fn run(cx: &Context<'_>, service: &Service) -> ServiceReport {
-    let _secrets = secrets::SecretScope::open();
-    secrets::know(of_service(service));
-    let report = lock_and_run(cx, service);
-    report
-        .unwrap_or_else(|problem| ServiceReport::stopped(service.name.as_str(), problem))
-        .without_secrets()
-}
+/// The progress of a run; none before it has a plan.
+type State = Option<Progress>;
 
-/// Brings a service in step with its target. The numbered steps are those of docs/reconcile.md.
-fn reconcile(
-    scope: RunScope<'_>,
-    lock: &ServiceLock,
-    record: Record,
-) -> Result<ServiceReport, Problem> {
-    // 1. Review probation
-    let record = &mut LockedRecord::new(scope, lock, probation::review(scope, record)?);
-    // 2. Resolve
-    let mut target = Target::resolve(scope, record)?;
-    let mut report = summary::begin(scope, &target, record);
-    // 3. Observe
-    let observation = settled::observe(scope, &mut target, record)?;
-    let mut applied = Applied::new(&observation);
-    // 4. Plan
-    let mut plan = Plan::new(scope, target, observation, record)?;
-    handover::yield_to_provider(scope, &plan)?;
-    // 5. Pull
-    pull::pull_and_replan(scope, &mut plan, record, &mut applied, &mut report)?;
-    checks::fall_back_where_down(scope, &mut plan, record, &applied.tried, &mut report)?;
-
-    let scripts = Scripts::new(scope.cx, scope.service, &record.commit);
-    // A closure, so that the last step follows however these steps end.
-    let mut deploy = || {
+/// Takes a run to its next stage. The numbered steps are those of docs/reconcile.md. A step that
+/// has to wait leaves through `?` like an error; its stage stays, and the next call continues it.
+fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
+    let Some(Progress { stage, plan, checks, applied, report }) = run else {
+        // 1. Review probation
+        **record = probation::review(scope, std::mem::take(record))?;
+        // 2. Resolve
+        let mut target = Target::resolve(scope, record)?;
+        let report = summary::begin(scope, &target, record);
+        // 3. Observe
+        let observation = settled::observe(scope, &mut target, record)?;
+        // 4. Plan
+        let plan = Plan::new(scope, target, observation, record)?;
+        handover::yield_to_provider(scope, &plan)?;
+        *run = Some(Progress::new(plan, record, report));
+        return Ok(());
+    };
+    *stage = match stage {
+        // 5. Pull
+        Stage::Pull(pulling) => {
+            pulling.advance(scope, plan, record, applied, report)?;
+            Stage::Check(Locks::default())
+        }
         // 6. Preflight
-        let impossible = handover::negotiate(scope, &plan, &applied.tried, preview::outlook)?;
-        let checks = Checks::new(scope, &plan, record, &applied.tried, impossible, &mut report);
-        // 7. Ask pre_script
-        applied.objection = todo::ask_pre_script(scope, &scripts, &plan, &checks, &applied)?;
-        // 8. Move the files
-        let moved = files::move_for(scope, &plan.target, record, &checks, &applied)?;
-        let todo = Todo::select(&plan, &checks, &moved, &mut applied, &mut report);
-        let mut failure = failure::cut_off_too_often(scope, record, &todo.actions);
-        if failure.is_none() {
-            // 9. Apply
-            let witness = change::prepare(scope, &plan, &todo)?;
-            let changed = change::apply(scope, &mut plan, record, todo, &mut applied, &mut report);
-            // 10. Verify
-            let soaked = changed.and_then(|()| soak::watch(scope, &plan, &mut applied));
-            if let Err(problem) = soak::rule_out_outage(scope, record, witness, &applied, soaked) {
-                report.error = Some(problem);
-                return Ok(Outcome::Failed);
-            }
-            evidence::collect_from_failed(scope, &plan.observation, &mut applied);
-            failure = failure::find(scope, &plan, record, &applied, &checks.turns);
+        Stage::Check(locks) => {
+            let impossible = locks.negotiate(scope, plan, &applied.tried)?;
+            *checks = Checks::new(scope, plan, record, &applied.tried, impossible, report);
+            // 7. Ask pre_script
+            todo::ask_pre_script(scope, plan, checks, applied)?;
+            // 8. Move the files
+            let moved = files::move_for(scope, &plan.target, record, checks, applied)?;
+            let todo = Todo::select(plan, checks, &moved, applied, report);
+            Stage::apply_or_give_up(scope, plan, record, todo, applied)?
+        }
+        // 9. Apply
+        Stage::Apply(applying) => {
+            applying.advance(scope, plan, record, applied, report)?;
+            Stage::Verify(Soak::new(scope, plan, applied))
+        }
+        // 10. Verify
+        Stage::Verify(soak) => {
+            soak.advance(scope, plan, applied)?;
+            Stage::record_or_roll_back(scope, plan, record, checks, applied)?
         }
         // 11. Roll back
-        if let Some(failure) = failure {
-            let quarantined = rollback::quarantine(scope, &plan, record, &applied, &failure);
-            let restored = reconcile(scope.for_rollback(), lock, quarantined)?;
-            return Ok(rollback::conclude(&failure, restored, &mut report));
+        Stage::RollBack(failure, inner) => {
+            let restored = advance(scope.for_rollback(), record, inner)?;
+            Stage::CleanUp(Ok(rollback::conclude(failure, restored, report)))
         }
         // 12. Record
-        outcome::find_error(scope, &plan, record, &checks, &mut applied, &mut report)?;
-        release::store(scope, &plan, record, &moved.unmoved, &applied, &mut report);
-        Ok(outcome::result(&plan, record, &checks, &applied, &report))
+        Stage::Record => {
+            outcome::find_error(scope, plan, record, checks, applied, report)?;
+            release::store(scope, plan, record, applied, report);
+            Stage::CleanUp(Ok(outcome::result(plan, record, checks, applied, report)))
+        }
+        // 13. Clean up
+        Stage::CleanUp(end) => Stage::Done(summary::finish(scope, plan, applied, end, report)),
+        Stage::Done(_) => return Ok(()),
     };
-    let result = deploy();
-    // 13. Clean up
-    summary::finish(scope, plan, &scripts, applied, result, report)
+    Ok(())
 }
 
-/// Reconciles a service under its lock, unless it is paused, and adds the run to its history.
-fn lock_and_run(cx: &Context<'_>, service: &Service) -> Result<ServiceReport, Problem> {
-    let name = service.name.as_str();
-    if let Some(report) = pause::paused(cx, service)? {
-        return Ok(report);
+/// Takes steps until the run ends or has to wait.
+fn advance(
+    scope: RunScope<'_>,
+    record: &mut LockedRecord<'_>,
+    run: &mut State,
+) -> Resumable<ServiceReport> {
+    loop {
+        match (reconcile(scope, record, run), run.as_mut()) {
+            (Err(Halt::Failed(problem)), Some(progress)) => progress.fail(scope, record, problem),
+            (stepped, _) => stepped?,
+        }
+        let done = run.take_if(|progress| matches!(progress.stage, Stage::Done(_)));
+        if let Some(Progress { stage: Stage::Done(result), report, .. }) = done {
+            return Ok(result.map(|()| report)?);
+        }
     }
-    pause::remove_expired(cx, service);
-    let lock = take_lock(cx, service)?;
-    if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, cx.clients.clock) {
-        log::warn!("{name}: stopped a process that a killed run had left behind");
+}
+
+/// A run of one service. Between its turns it needs no thread, and keeps its lock and its secrets.
+#[derive(Default)]
+pub struct Run {
+    secrets: RunSecrets,
+    lock_wait: LockWait,
+    locked: Option<Box<Locked>>,
+}
+
+/// A run that has the lock of its service.
+struct Locked {
+    lock: ServiceLock,
+    began: DateTime<Utc>,
+    record: Record,
+    state: State,
+}
+
+impl Run {
+    /// Works until the run ends or has to wait. The report is free of secrets.
+    ///
+    /// # Errors
+    /// Returns the time of its next turn.
+    pub fn take_turn(
+        &mut self,
+        cx: &Context<'_>,
+        service: &Service,
+    ) -> Result<ServiceReport, Wakeup> {
+        let (name, _secrets) = (service.name.as_str(), self.secrets.enter());
+        let done = self.lock_and_advance(cx, service);
+        cx.clients.round.end_engine_look();
+        let report = match done {
+            Ok(report) => report.without_secrets(),
+            Err(Halt::Failed(problem)) => ServiceReport::stopped(name, problem).without_secrets(),
+            Err(Halt::Wait(wakeup)) => return Err(wakeup),
+        };
+        let is_repeated = cx.queue.is_postponed(name) || cx.clients.round.must_repeat();
+        if let Some(locked) = self.locked.take().filter(|_| !is_repeated) {
+            history::write(cx, &locked.lock, &report, locked.began);
+        }
+        Ok(report)
     }
-    let scope = RunScope::sync(cx, service, &lock);
-    let began = scope.now();
-    cx.clients.round.begin_run(cx.state.last_written(name), cx.clients.clock);
-    let done = scope.load_record().and_then(|record| reconcile(scope, &lock, record));
-    cx.clients.round.end_engine_look();
-    let report = done.unwrap_or_else(|problem| ServiceReport::stopped(name, problem));
-    let report = report.without_secrets();
-    if cx.queue.is_postponed(name) || cx.clients.round.must_repeat() {
-        return Ok(report);
+
+    /// Reconciles a service under its lock, unless it is paused.
+    fn lock_and_advance(
+        &mut self,
+        cx: &Context<'_>,
+        service: &Service,
+    ) -> Resumable<ServiceReport> {
+        let (name, clock) = (service.name.as_str(), cx.clients.clock);
+        if let Some(locked) = &mut self.locked {
+            cx.clients.round.expect_change();
+            return locked.advance(cx, service);
+        }
+        secrets::know(of_service(service));
+        if let Some(report) = pause::paused(cx, service)? {
+            return Ok(report);
+        }
+        pause::remove_expired(cx, service);
+        let lock = take_lock(cx, service, &mut self.lock_wait)?;
+        if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {
+            log::warn!("{name}: stopped a process that a killed run had left behind");
+        }
+        let locked = Locked { lock, began: clock.now(), record: Record::default(), state: None };
+        let locked = self.locked.insert(Box::new(locked));
+        cx.clients.round.begin_run(cx.state.last_written(name), clock);
+        locked.record = RunScope::sync(cx, service, &locked.lock).load_record()?;
+        locked.advance(cx, service)
     }
-    history::write(cx, &lock, &report, began);
-    // A stop waits until the other service of a handover has had its run.
-    if !cx.queue.has_queued_partner() {
-        cx.clients.stop.changed();
+}
+
+impl Locked {
+    fn advance(&mut self, cx: &Context<'_>, service: &Service) -> Resumable<ServiceReport> {
+        let scope = RunScope::sync(cx, service, &self.lock);
+        advance(scope, &mut LockedRecord::new(scope, &self.lock, &mut self.record), &mut self.state)
     }
-    Ok(report)
 }
 
 /// Takes the lock of a service. Only a partner in a handover waits for it.
-fn take_lock(cx: &Context<'_>, service: &Service) -> Result<ServiceLock, Problem> {
+fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resumable<ServiceLock> {
     let name = service.name.as_str();
-    let timeout =
-        if cx.queue.has_partner(name) { handover::PARTNER_TIMEOUT } else { Duration::ZERO };
-    match cx.state.lock_within(name, timeout, (cx.clients.clock, &cx.clients.cancel)) {
+    match cx.state.lock(name) {
         Ok(lock) => {
             skipped::clear(&cx.state, &lock);
             Ok(lock)
         }
         Err(busy) if busy.trouble == Trouble::Busy => {
+            if cx.queue.has_partner(name) {
+                wait.retry(handover::PARTNER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
+            }
             let now = cx.clients.clock.now();
-            Err(skipped::record(&cx.state, name, busy, service.longest_wait(), now))
+            Err(skipped::record(&cx.state, name, busy, service.longest_wait(), now).into())
         }
-        Err(problem) => Err(problem),
+        Err(problem) => Err(problem.into()),
     }
 }

@@ -8,11 +8,12 @@ use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 
 /// The verdict on each compose service that was changed or watched.
 pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
 
-/// The time between two inspections.
+/// The time between two inspections of a container that is starting.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time that a container without a health check must stay up. A command that fails at once is
 /// still `running` for an instant.
@@ -45,82 +46,88 @@ pub struct Subject {
     pub ran_before: BTreeSet<ContainerId>,
 }
 
+/// A watch of compose services over several inspections.
+pub struct Watch {
+    subjects: Vec<(Subject, Verdict)>,
+    /// The monotonic time at which the watch began.
+    began: Duration,
+    inspector: Inspector,
+}
+
 /// The state kept between inspections.
-struct Watch<'a> {
-    clients: &'a Clients<'a>,
+struct Inspector {
     elapsed: Duration,
     timeout: Duration,
     restarts: BTreeMap<ContainerId, u64>,
 }
 
-/// Watches the subjects until each is good or bad, or the time is over: `timeout`, or what a health
-/// check needs to fail, if that is longer.
-///
-/// # Errors
-/// Fails if the engine does not answer, or renew is asked to stop.
-pub fn verify(
-    clients: &Clients<'_>,
-    subjects: &[Subject],
-    timeout: Duration,
-) -> Result<BTreeMap<String, Verdict>, Problem> {
-    let start = clients.clock.monotonic();
-    let mut verdicts = BTreeMap::new();
-    let (elapsed, restarts) = (Duration::ZERO, BTreeMap::new());
-    let mut watch = Watch { clients, elapsed, timeout, restarts };
-    loop {
-        watch.elapsed = clients.clock.monotonic() - start;
-        for subject in subjects {
-            let settled =
-                matches!(verdicts.get(&subject.name), Some(Verdict::Good | Verdict::Bad(_)));
-            if !settled {
-                let verdict = watch.check_service(subject)?;
-                verdicts.insert(subject.name.clone(), verdict);
+impl Watch {
+    /// Begins a watch, without an inspection yet.
+    pub fn new(clients: &Clients<'_>, subjects: Vec<Subject>) -> Watch {
+        let (elapsed, timeout, restarts) = Default::default();
+        Watch {
+            subjects: subjects.into_iter().map(|subject| (subject, Verdict::Starting)).collect(),
+            began: clients.clock.monotonic(),
+            inspector: Inspector { elapsed, timeout, restarts },
+        }
+    }
+
+    /// Waits until each subject is good or bad, or the time is over: `timeout`, or what a health
+    /// check needs to fail, if that is longer.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer, or renew is asked to stop.
+    pub fn verify(&mut self, clients: &Clients<'_>, timeout: Duration) -> Resumable<()> {
+        self.inspector.elapsed = clients.clock.monotonic() - self.began;
+        for (subject, verdict) in &mut self.subjects {
+            if *verdict == Verdict::Starting {
+                *verdict = self.inspector.check_service(clients, subject)?;
             }
         }
-        let starting = verdicts.values().any(|verdict| *verdict == Verdict::Starting);
-        if !starting || watch.elapsed >= watch.timeout {
-            return Ok(verdicts);
+        let starting = self.verdicts().any(|(_, verdict)| verdict == Verdict::Starting);
+        if !starting || self.inspector.elapsed >= timeout.max(self.inspector.timeout) {
+            return Ok(());
         }
-        if clients.cancel.is_set() {
-            return Err(Problem::interrupted());
+        Err(look_again(clients, POLL_INTERVAL))
+    }
+
+    /// Watches verified containers for `time`, or until one restarts, exits or turns unhealthy.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer, or renew is asked to stop.
+    pub fn soak(&mut self, clients: &Clients<'_>, time: Duration) -> Resumable<()> {
+        let left = time.saturating_sub(clients.clock.monotonic() - self.began);
+        self.inspector.elapsed = STEADY;
+        for (subject, verdict) in &mut self.subjects {
+            *verdict = self.inspector.check_service(clients, subject)?;
         }
-        clients.clock.sleep(POLL_INTERVAL);
+        if left.is_zero() || self.verdicts().any(|(_, verdict)| matches!(verdict, Verdict::Bad(_)))
+        {
+            return Ok(());
+        }
+        // The engine counts restarts, so none is missed between two inspections.
+        Err(look_again(clients, left.min(PAUSE_MAX)))
+    }
+
+    /// The name and the latest verdict of each subject, in their order.
+    pub fn verdicts(&self) -> impl Iterator<Item = (String, Verdict)> {
+        self.subjects.iter().map(|(subject, verdict)| (subject.name.clone(), verdict.clone()))
     }
 }
 
-/// Watches verified containers for `time`, or until one restarts, exits or turns unhealthy.
-/// The verdicts are in the order of the subjects.
-///
-/// # Errors
-/// Fails if the engine does not answer, or renew is asked to stop.
-pub fn soak(
-    clients: &Clients<'_>,
-    subjects: &[Subject],
-    time: Duration,
-) -> Result<Vec<Verdict>, Problem> {
-    let start = clients.clock.monotonic();
-    let restarts = BTreeMap::new();
-    let mut watch = Watch { clients, elapsed: STEADY, timeout: time, restarts };
-    let mut verdicts = vec![Verdict::Good; subjects.len()];
-    loop {
-        for (subject, verdict) in subjects.iter().zip(&mut verdicts) {
-            if !matches!(verdict, Verdict::Bad(_)) {
-                *verdict = watch.check_service(subject)?;
-            }
-        }
-        let bad = verdicts.iter().any(|verdict| matches!(verdict, Verdict::Bad(_)));
-        if bad || clients.clock.monotonic() - start >= time {
-            return Ok(verdicts);
-        }
-        if clients.cancel.is_set() {
-            return Err(Problem::interrupted());
-        }
-        clients.clock.sleep(POLL_INTERVAL);
+fn look_again(clients: &Clients<'_>, pause: Duration) -> Halt {
+    if clients.cancel.is_set() {
+        return Problem::interrupted().into();
     }
+    Halt::wait(clients.clock, pause, WaitReason::Watch)
 }
 
-impl Watch<'_> {
-    fn check_service(&mut self, subject: &Subject) -> Result<Verdict, Problem> {
+impl Inspector {
+    fn check_service(
+        &mut self,
+        clients: &Clients<'_>,
+        subject: &Subject,
+    ) -> Result<Verdict, Problem> {
         if subject.containers.is_empty() && subject.is_none {
             return Ok(Verdict::Good);
         }
@@ -130,7 +137,7 @@ impl Watch<'_> {
         }
         let mut all = Verdict::Good;
         for id in &subject.containers {
-            let Some(inspected) = self.clients.engine()?.inspect(id)? else {
+            let Some(inspected) = clients.engine()?.inspect(id)? else {
                 let message = format!("a container of {} is gone again", subject.name);
                 return Ok(bad(Cause::Vanished, message, "somebody else works on this stack"));
             };

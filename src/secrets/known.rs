@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 
@@ -41,28 +41,57 @@ fn known() -> MutexGuard<'static, Known> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A guard for a run on this thread. Secrets registered meanwhile are forgotten when it is dropped.
+/// The secrets of one run, which may move between threads. They are forgotten when this value and
+/// its scopes are dropped.
+#[derive(Default)]
+pub struct RunSecrets(Arc<Registration>);
+
+impl RunSecrets {
+    /// Makes this the run of the present thread until the scope ends.
+    #[must_use]
+    pub fn enter(&self) -> SecretScope {
+        SecretScope { _run: Arc::clone(&self.0), around: RUN.replace(Some(self.0.number)) }
+    }
+}
+
+/// An entry among the active runs.
+struct Registration {
+    number: u64,
+}
+
+impl Default for Registration {
+    fn default() -> Registration {
+        let mut known = known();
+        known.last_run += 1;
+        let number = known.last_run;
+        known.runs.push((number, Secrets::default()));
+        Registration { number }
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        known().runs.retain(|(run, _)| *run != self.number);
+    }
+}
+
+/// A guard for a run on this thread. An enclosing scope resumes when it is dropped.
 pub struct SecretScope {
-    run: u64,
+    _run: Arc<Registration>,
     around: Option<u64>,
 }
 
 impl SecretScope {
-    /// Opens a scope. An enclosing scope resumes when this one ends.
+    /// Opens the scope of a run that ends with it.
     #[must_use]
     pub fn open() -> SecretScope {
-        let mut known = known();
-        known.last_run += 1;
-        let run = known.last_run;
-        known.runs.push((run, Secrets::default()));
-        SecretScope { run, around: RUN.replace(Some(run)) }
+        RunSecrets::default().enter()
     }
 }
 
 impl Drop for SecretScope {
     fn drop(&mut self) {
         RUN.set(self.around);
-        known().runs.retain(|(run, _)| *run != self.run);
     }
 }
 
@@ -123,13 +152,27 @@ fn collect<'v>(document: &'v Value, texts: &mut Vec<&'v str>) {
 mod tests {
     use serde_json::json;
 
-    use super::{SecretScope, hide, hide_in_log, know, known_in};
+    use super::{RunSecrets, SecretScope, hide, hide_in_log, know, known_in};
     use crate::secrets::Secrets;
 
     fn of(value: &str) -> Secrets {
         let mut secrets = Secrets::default();
         secrets.add(value);
         secrets
+    }
+
+    #[test]
+    fn a_waiting_run_keeps_its_secrets_and_takes_them_to_another_thread() {
+        let (run, secret) = (RunSecrets::default(), "fourth-canary-4");
+        let scope = run.enter();
+        know(of(secret));
+        drop(scope);
+        assert_eq!([hide(secret), hide_in_log(secret)], [secret, "***"]);
+        let resumed = std::thread::spawn(move || {
+            let _scope = run.enter();
+            hide(secret)
+        });
+        assert_eq!([resumed.join().unwrap(), hide_in_log(secret)], ["***", secret]);
     }
 
     #[test]

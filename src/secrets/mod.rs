@@ -9,7 +9,7 @@ mod set;
 mod setting;
 
 pub use address::hide_credentials;
-pub use known::{SecretScope, hide, hide_in_log, know, known_in};
+pub use known::{RunSecrets, SecretScope, hide, hide_in_log, know, known_in};
 pub use set::Secrets;
 
 #[cfg(test)]

@@ -15,6 +15,8 @@ pub struct Cancel(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     set: AtomicBool,
+    /// Like `set`, but it can be taken back.
+    interrupted: AtomicBool,
     made: Instant,
     /// The time of the last check, in milliseconds since `made`.
     checked_ms: AtomicU64,
@@ -27,6 +29,7 @@ impl Default for Cancel {
     fn default() -> Cancel {
         Cancel(Arc::new(Inner {
             set: AtomicBool::new(false),
+            interrupted: AtomicBool::new(false),
             made: Instant::now(),
             checked_ms: AtomicU64::new(0),
             parked: Mutex::default(),
@@ -51,11 +54,17 @@ impl Cancel {
         locked(&self.0.parked).retain(|parked| parked.id() != caller.id());
     }
 
+    /// Cancels only the present work, or ends that state so that other work can go on.
+    pub(super) fn interrupt(&self, is_interrupted: bool) {
+        self.0.interrupted.store(is_interrupted, Ordering::SeqCst);
+        locked(&self.0.parked).iter().for_each(Thread::unpark);
+    }
+
     /// Returns true if cancellation was requested, and notes the time of this check.
     #[must_use]
     pub fn is_set(&self) -> bool {
         self.0.checked_ms.store(self.age_ms(), Ordering::Relaxed);
-        self.0.set.load(Ordering::SeqCst)
+        self.0.set.load(Ordering::SeqCst) || self.0.interrupted.load(Ordering::SeqCst)
     }
 
     /// Returns the time since the last check.

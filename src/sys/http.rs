@@ -13,6 +13,7 @@ mod line;
 mod lines;
 mod message;
 mod names;
+mod polled;
 mod proxy;
 mod unix_transport;
 
@@ -22,6 +23,7 @@ pub use error::HttpError;
 pub use line::OpenConnection;
 pub use lines::LineStream;
 pub use message::{Head, Method, Request, Response, escape, escape_path};
+pub use polled::PolledResponse;
 
 #[cfg(test)]
 mod tests;

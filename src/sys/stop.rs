@@ -1,59 +1,67 @@
 //! A graceful stop: a change that has begun may finish, and all other work is cancelled at once.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use super::exec::Cancel;
+use super::mutex::locked;
 
-/// One piece of work that can be asked to stop.
+/// Work that can be asked to stop. It may consist of several pieces that take turns.
 #[derive(Debug, Clone, Default)]
 pub struct Stop {
-    asked: Arc<AtomicBool>,
-    changing: Arc<AtomicBool>,
+    state: Arc<Mutex<State>>,
     cancel: Cancel,
 }
 
+#[derive(Debug, Default)]
+struct State {
+    asked: bool,
+    /// True if the piece whose turn it is has begun a change.
+    changing: bool,
+    /// The number of other pieces that have begun one.
+    n_others: usize,
+}
+
 impl Stop {
-    /// The flag that is set once the work must end.
+    /// The flag that is set while the present piece of work must end.
     #[must_use]
     pub fn cancel(&self) -> &Cancel {
         &self.cancel
     }
 
-    /// Requests a stop. Cancels the work and returns true, unless a change is in progress.
+    /// Requests a stop, which cancels all but changes. Returns true if no change is in progress.
     pub fn ask(&self) -> bool {
-        self.asked.store(true, Ordering::SeqCst);
-        let idle = !self.changing.load(Ordering::SeqCst);
-        if idle {
-            self.cancel.set();
-        }
-        idle
+        let mut state = locked(&self.state);
+        state.asked = true;
+        self.cancel.interrupt(!state.changing);
+        !state.changing && state.n_others == 0
     }
 
     /// Returns true if a stop was requested.
     #[must_use]
     pub fn is_asked(&self) -> bool {
-        self.asked.load(Ordering::SeqCst)
+        locked(&self.state).asked
     }
 
     /// Returns true if a change may begin. From then on a stop request does not cancel it.
     #[must_use]
     pub fn may_change(&self) -> bool {
-        // Each side writes its own flag before it reads the other's: one of the two sees both.
-        let changing = self.changing.swap(true, Ordering::SeqCst);
-        if !changing && self.asked.load(Ordering::SeqCst) {
-            self.changing.store(false, Ordering::SeqCst);
-            self.cancel.set();
-        }
+        let mut state = locked(&self.state);
+        state.changing |= !state.asked;
         !self.cancel.is_set()
     }
 
-    /// Marks the change as finished and recorded. A pending stop request takes effect now.
-    pub fn changed(&self) {
-        self.changing.store(false, Ordering::SeqCst);
-        if self.asked.load(Ordering::SeqCst) {
-            self.cancel.set();
-        }
+    /// Returns true if the present piece of work has begun a change.
+    #[must_use]
+    pub fn is_changing(&self) -> bool {
+        locked(&self.state).changing
+    }
+
+    /// Gives the turn to another piece of work, while `n_others` have a change in progress. A stop
+    /// request cancels that piece unless it is `changing`.
+    pub fn switch(&self, changing: bool, n_others: usize) {
+        let mut state = locked(&self.state);
+        (state.changing, state.n_others) = (changing, n_others);
+        self.cancel.interrupt(state.asked && !changing);
     }
 }
 
@@ -68,7 +76,20 @@ mod tests {
         assert!(!stop.ask() && stop.is_asked());
         assert!(!stop.cancel().is_set());
         assert!(stop.may_change(), "it may go on with it");
-        stop.changed();
+        stop.switch(false, 0);
+        assert!(stop.cancel().is_set());
+    }
+
+    #[test]
+    fn a_waiting_change_protects_no_other_work_and_yields_to_a_cancellation() {
+        let stop = Stop::default();
+        stop.switch(false, 1);
+        assert!(!stop.ask(), "a change is in progress");
+        assert!(stop.cancel().is_set() && !stop.may_change());
+        stop.switch(true, 0);
+        assert!(!stop.cancel().is_set() && stop.may_change());
+        stop.cancel().set();
+        stop.switch(true, 0);
         assert!(stop.cancel().is_set());
     }
 

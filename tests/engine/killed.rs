@@ -100,6 +100,7 @@ const COMMON: &[Source] = &[
     Source::Git,
     Source::Compose,
     Source::Engine,
+    Source::Watch,
     Source::Call(Call::Write),
     Source::Call(Call::Rename),
     Source::Call(Call::Unlink),
@@ -163,4 +164,12 @@ fn a_bad_change_whose_run_was_killed_is_undone_all_the_same() {
             world.play(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
         assert!(matches!(ended, Ended::Well(_)), "{point}: {ended:?}");
     }
+}
+
+#[test]
+fn a_kill_in_a_watch_leaves_the_verdict_to_the_next_run() {
+    let Some(mut world) = World::begin(Victim::Renew) else { return };
+    let point: Point = "change:watch:2:before:renew".parse().expect("a point");
+    let ended = world.play(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
+    assert_eq!(ended, Ended::Well(1));
 }

@@ -52,6 +52,7 @@ mod memory;
 mod networks;
 mod nights;
 mod overdue;
+mod overlap;
 mod partners;
 mod patience;
 mod pause;

@@ -9,7 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use chrono_tz::Europe::Berlin;
 use renew::decide::schedule::Schedule;
 use renew::decide::scheduler::{
-    Event, First, Now, STEP, Scheduler, SchedulerAction, Task, Trigger,
+    Event, First, Now, STEP, Scheduler, SchedulerAction, Task, Trigger, WaitReason, Wakeup,
 };
 
 use crate::random::Random;
@@ -31,6 +31,10 @@ struct Life {
     running: BTreeSet<String>,
     /// The services that run once more after their active run.
     again: BTreeSet<String>,
+    /// The wake-up times of the runs without a worker.
+    parked: BTreeMap<String, Duration>,
+    /// The runs that have begun a watch.
+    watching: BTreeSet<String>,
     stopping: bool,
     stopped: bool,
     step: usize,
@@ -53,6 +57,8 @@ impl Life {
             waiting: BTreeMap::new(),
             running: BTreeSet::new(),
             again: BTreeSet::new(),
+            parked: BTreeMap::new(),
+            watching: BTreeSet::new(),
             stopping: false,
             stopped: false,
             step: 0,
@@ -91,11 +97,17 @@ impl Life {
         match self.random.below(12) {
             0 => self.some_configuration(),
             1 | 2 => Event::Wanted((*self.random.pick(&NAMES)).to_owned()),
-            3..=7 if !self.running.is_empty() => {
-                let all: Vec<String> = self.running.iter().cloned().collect();
+            3..=7 if self.working() > 0 => {
+                let mut all: Vec<String> = self.running.iter().cloned().collect();
+                all.retain(|service| !self.parked.contains_key(service));
                 let nth =
                     usize::try_from(self.random.below(all.len() as u64)).expect("a valid value");
-                Event::Ended(all[nth].clone())
+                let at = self.now.monotonic + Duration::from_secs(self.random.below(300));
+                let reason = *self.random.pick(&[WaitReason::Pull, WaitReason::Watch]);
+                match self.random.below(3) {
+                    0 => Event::Parked(all[nth].clone(), Wakeup { at, reason }),
+                    _ => Event::Ended(all[nth].clone()),
+                }
             }
             8 if self.random.below(40) == 0 => Event::Stop,
             _ => Event::Woken,
@@ -141,7 +153,7 @@ impl Life {
             let wall = self.now.wall;
             let due = self.next.clone().into_iter().filter(|(_, at)| *at <= wall);
             for (service, _) in due {
-                match self.running.contains(&service) {
+                match self.running.contains(&service) && !self.watching.contains(&service) {
                     true => drop(skipped.insert(service.clone())),
                     false => self.wait(&service),
                 }
@@ -162,12 +174,22 @@ impl Life {
                         "{service} skipped a tick it had not"
                     );
                 }
+                SchedulerAction::Resume(service) => {
+                    let at = self.parked.remove(&service).expect("a parked run");
+                    assert!(at <= self.now.monotonic && self.working() <= self.workers);
+                }
                 SchedulerAction::Stopped => self.stopped = true,
             }
         }
         assert_eq!(skipped, BTreeSet::new(), "ticks that nobody told of");
         assert_eq!(self.stopped, self.stopping && self.running.is_empty());
-        let room = self.running.len() < self.workers;
+        let room = self.working() < self.workers;
+        let resume = self.parked.values().min().copied().filter(|_| room);
+        assert_eq!(self.scheduler.resume_at(), resume);
+        assert!(
+            resume.is_none_or(|at| at > self.now.monotonic),
+            "a worker idles, and a run is due"
+        );
         assert!(!room || self.waiting.is_empty(), "a worker idles, and {:?} wait", self.waiting);
         assert_eq!(self.scheduler.waiting(), self.waiting.len());
         let wake = self.next.values().min().copied().filter(|_| !self.stopping);
@@ -179,7 +201,12 @@ impl Life {
         match event {
             Event::Woken => {}
             Event::Wanted(service) => self.wait(service),
+            Event::Parked(service, wakeup) => {
+                self.parked.insert(service.clone(), wakeup.at);
+                self.watching.extend((wakeup.reason == WaitReason::Watch).then(|| service.clone()));
+            }
             Event::Ended(service) => {
+                self.watching.remove(service);
                 self.running.remove(service);
                 if self.again.remove(service) {
                     self.wait(service);
@@ -215,7 +242,12 @@ impl Life {
         let earliest = self.waiting.values().min();
         assert!(earliest.is_none_or(|other| *other >= since), "{service} went before its turn");
         assert!(self.running.insert(service.to_owned()), "{service} runs twice");
-        assert!(self.running.len() <= self.workers, "more run than may");
+        assert!(self.working() <= self.workers, "more run than may");
+        assert!(self.parked.values().all(|at| *at > self.now.monotonic), "a due run goes first");
+    }
+
+    fn working(&self) -> usize {
+        self.running.len() - self.parked.len()
     }
 }
 

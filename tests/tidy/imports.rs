@@ -94,7 +94,7 @@ const ROOMS: &[&[&str]] = &[
     &["source"],
     &["model"],
     &["verify", "report"],
-    &["clients"],
+    &["clients", "wait"],
 ];
 
 #[test]

@@ -33,7 +33,7 @@ pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
 pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, RecreateOn};
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
-pub use ties::{Sequence, Ties, is_name_of, stack_order, ties};
+pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack, ImageFact,
     Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed, ServiceMemory,

@@ -86,7 +86,8 @@ pub fn stack_order(desired: &Desired, sequence: Sequence) -> Vec<usize> {
 }
 
 /// Returns true if `stack` uses a network, a volume or a container of `other`.
-fn needs(stack: &DesiredStack, other: &DesiredStack, ties: &Ties) -> bool {
+#[must_use]
+pub fn needs(stack: &DesiredStack, other: &DesiredStack, ties: &Ties) -> bool {
     !stack.takes.is_disjoint(&other.makes)
         || ties.iter().any(|(key, parents)| {
             stack.service(key).is_some()

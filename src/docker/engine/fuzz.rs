@@ -1,22 +1,17 @@
 //! The parsers of what an engine answers, for `tests/fuzz`: much of it was chosen by whoever made
 //! an image, a container or a label. Asks none.
 
-use std::io::Cursor;
-use std::time::Duration;
-
 use serde::de::DeserializeOwned;
 
 use super::client::parse_version;
 use super::events::{event, parse_events};
 use super::logs::unframed;
-use super::pull::{PullAbort, classify, follow};
+use super::pull::Layers;
 use super::types::{Container, Image, Info, Inspected, NetworkInspected};
 use super::wire;
 use crate::docker::reference::Reference;
 use crate::fuzz::{Parser, seen};
 use crate::problem::foreign::hints::diagnose;
-use crate::sys::exec::Cancel;
-use crate::sys::http::{Head, LineStream};
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
@@ -82,19 +77,12 @@ fn answer(input: &[u8]) -> Option<u64> {
 fn stream(input: &[u8]) -> Option<u64> {
     assert!(unframed(input).len() <= input.len(), "frames have what was in them");
     let events: Vec<_> = parse_events(input).filter_map(event).collect();
-    let body = Box::new(Cursor::new(input.to_vec()));
-    let lines = LineStream::new(Head::default(), body, Duration::ZERO);
-    let cancel = Cancel::default();
-    let mut steps = Vec::new();
-    let end = follow(lines, Duration::MAX, &cancel, &mut |progress| steps.push(progress.clone()));
     let image = Reference::parse("registry.example/web:1").unwrap();
-    let end = match end {
-        Ok(()) => "the end".to_owned(),
-        Err(PullAbort::Reported(message)) => {
-            format!("{:?}", classify(&message, image.named().unwrap()))
-        }
-        Err(PullAbort::Http(error)) => error.to_string(),
-        Err(PullAbort::Failure(failure)) => format!("{failure:?}"),
-    };
+    let (mut layers, mut steps) = (Layers::default(), Vec::new());
+    let end = input.split(|byte| *byte == b'\n').find_map(|line| {
+        let read = layers.read(line, image.named().unwrap());
+        steps.extend(matches!(read, Ok(true)).then(|| layers.sum()));
+        read.err().map(|failure| format!("{failure:?}"))
+    });
     if events.is_empty() && steps.is_empty() { None } else { seen(&(events, steps, end)) }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::client::Engine;
@@ -14,7 +15,12 @@ use crate::problem::Cause;
 use crate::problem::foreign::pull::{LayerStatus, pull_cause};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, HttpError, LineStream, Method, escape};
+use crate::sys::http::{HttpError, PolledResponse, escape};
+
+/// No line of a pull comes near this; a longer one is an error.
+const LINE_BYTES_MAX: usize = 1024 * 1024;
+/// The pause between two polls of [`pull_image`].
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The progress of a pull, summed over the layers reported so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,8 +95,7 @@ impl fmt::Display for PullError {
 
 impl std::error::Error for PullError {}
 
-/// Pulls an image and calls `progress` at every step. If the pull is abandoned, the engine
-/// continues for a moment and keeps the layers it has.
+/// Pulls an image on this thread, and calls `progress` after every poll.
 ///
 /// # Errors
 /// See [`PullFailure`].
@@ -102,96 +107,120 @@ pub fn pull_image(
     cancel: &Cancel,
     progress: &mut dyn FnMut(&PullProgress),
 ) -> Result<(), PullError> {
-    pull_stream(engine, reference, auth, stall, cancel, progress)
-        .map_err(|failure| PullError { reference: reference.to_string(), failure })
-}
-
-fn pull_stream(
-    engine: &Engine,
-    reference: &Named,
-    auth: Option<&RegistryAuth>,
-    stall: Duration,
-    cancel: &Cancel,
-    progress: &mut dyn FnMut(&PullProgress),
-) -> Result<(), PullFailure> {
-    // Without a tag the engine would pull all tags there are.
-    let path = format!(
-        "/images/create?fromImage={}&tag={}",
-        escape(&reference.familiar_name()),
-        escape(reference.target())
-    );
-    let mut request = engine.request(Method::Post, &path, stall);
-    if let Some(auth) = auth {
-        let value = auth.engine_header(reference.registry());
-        request = request.header("X-Registry-Auth", value);
-    }
-    // A separate client, so that cancelling ends only this request.
-    let fail = |cause| http_failure(engine, cause, stall);
-    let lines = Client::unix(&engine.socket, cancel).open(&request).map_err(fail)?;
-    if !lines.head.ok() {
-        let status = lines.head.status;
-        let detail = wire::message_in(&lines.rest().map_err(fail)?);
-        return Err(classify(&format!("{detail} (status {status})"), reference));
-    }
-    follow(lines, stall, cancel, progress).map_err(|end| match end {
-        PullAbort::Http(cause) => fail(cause),
-        PullAbort::Reported(message) => classify(&message, reference),
-        PullAbort::Failure(failure) => failure,
-    })
-}
-
-fn http_failure(engine: &Engine, cause: HttpError, stall: Duration) -> PullFailure {
-    match cause {
-        HttpError::Timeout(limit) if limit >= stall => PullFailure::Stalled(stall),
-        HttpError::Cancelled => PullFailure::Cancelled,
-        other => PullFailure::Engine(EngineError::from_http(&engine.socket, other)),
-    }
-}
-
-/// The reason why a pull's stream was not read to its end.
-pub(super) enum PullAbort {
-    Http(HttpError),
-    /// The engine reported this error.
-    Reported(String),
-    Failure(PullFailure),
-}
-
-pub(super) fn follow(
-    mut lines: LineStream,
-    stall: Duration,
-    cancel: &Cancel,
-    progress: &mut dyn FnMut(&PullProgress),
-) -> Result<(), PullAbort> {
     let clock = SystemClock::default();
-    let mut layers = Layers::default();
-    let mut moved_at = clock.monotonic();
-    while let Some(text) = lines.next_line().map_err(PullAbort::Http)? {
-        if cancel.is_set() {
-            return Err(PullAbort::Failure(PullFailure::Cancelled));
+    let mut pull = ImagePull::start(engine, reference, auth, clock.monotonic())?;
+    loop {
+        let is_complete = pull.poll(clock.monotonic(), stall, cancel)?;
+        progress(&pull.progress());
+        if is_complete {
+            return Ok(());
         }
-        let line: wire::PullLine = serde_json::from_slice(&text).map_err(|cause| {
-            let error = EngineError::unexpected("/images/create", &cause.to_string());
-            PullAbort::Failure(PullFailure::Engine(error))
+        clock.sleep(POLL_INTERVAL);
+    }
+}
+
+/// A pull in progress. If it is dropped, the engine continues for a moment and keeps the layers it
+/// has. All times are monotonic.
+pub struct ImagePull {
+    reference: Named,
+    socket: PathBuf,
+    response: PolledResponse,
+    /// The beginning of the next line.
+    unread: Vec<u8>,
+    layers: Layers,
+    /// The time of the last progress.
+    moved_at: Duration,
+}
+
+impl ImagePull {
+    /// Asks the engine to pull an image.
+    ///
+    /// # Errors
+    /// Fails if the engine does not accept the request.
+    pub fn start(
+        engine: &Engine,
+        reference: &Named,
+        auth: Option<&RegistryAuth>,
+        now: Duration,
+    ) -> Result<ImagePull, PullError> {
+        // Without a tag the engine would pull all tags there are.
+        let (name, tag) = (escape(&reference.familiar_name()), escape(reference.target()));
+        let path = format!("/v{}/images/create?fromImage={name}&tag={tag}", engine.version);
+        let auth = auth.map(|auth| ("X-Registry-Auth", auth.engine_header(reference.registry())));
+        let (reference, socket) = (reference.clone(), engine.socket.clone());
+        let response = PolledResponse::post(&socket, &path, auth.as_slice()).map_err(|cause| {
+            let error = EngineError::from_http(&socket, HttpError::Io(cause));
+            PullError { reference: reference.to_string(), failure: PullFailure::Engine(error) }
         })?;
-        let detail = line.error_detail.as_ref().map_or("", |detail| &detail.message);
-        let message = if detail.is_empty() { &line.error } else { detail };
-        if !message.is_empty() {
-            return Err(PullAbort::Reported(message.to_owned()));
-        }
-        // The engine's countdown to its next attempt is not progress.
-        if layers.note(&line) {
-            moved_at = clock.monotonic();
-            progress(&layers.sum());
-        } else if clock.monotonic().saturating_sub(moved_at) > stall {
-            return Err(PullAbort::Failure(PullFailure::Stalled(stall)));
+        let (unread, layers) = (Vec::new(), Layers::default());
+        Ok(ImagePull { reference, socket, response, unread, layers, moved_at: now })
+    }
+
+    /// Reads what the engine has reported so far, without waiting. Returns true once the image is
+    /// here. The pull is given up after `stall` without progress.
+    ///
+    /// # Errors
+    /// See [`PullFailure`].
+    pub fn poll(
+        &mut self,
+        now: Duration,
+        stall: Duration,
+        cancel: &Cancel,
+    ) -> Result<bool, PullError> {
+        let failure = match self.read(now) {
+            _ if cancel.is_set() => PullFailure::Cancelled,
+            Ok(false) if now.saturating_sub(self.moved_at) > stall => PullFailure::Stalled(stall),
+            Ok(is_complete) => return Ok(is_complete),
+            Err(failure) => failure,
+        };
+        Err(PullError { reference: self.reference.to_string(), failure })
+    }
+
+    /// The progress at the last poll.
+    #[must_use]
+    pub fn progress(&self) -> PullProgress {
+        self.layers.sum()
+    }
+
+    /// Counts the progress of another pull as its own while a layer has not begun to arrive: the
+    /// engine limits its downloads, so that layer may be queued behind the other's.
+    pub fn note_other_progress(&mut self, now: Duration) {
+        let is_queued = |layer: &Layer| {
+            layer.total == 0 && LayerStatus::from_text(&layer.status) == LayerStatus::Other
+        };
+        if self.layers.0.iter().any(|(id, layer)| is_layer(id) && is_queued(layer)) {
+            self.moved_at = now;
         }
     }
-    Ok(())
+
+    fn read(&mut self, now: Duration) -> Result<bool, PullFailure> {
+        let mut polled = self.response.poll(&mut self.unread);
+        let is_complete = matches!(polled, Ok(true));
+        match self.response.status() {
+            // Lines count even if the connection broke after them: they may say why.
+            Some(200..=299) => {
+                let last_break = self.unread.iter().rposition(|byte| *byte == b'\n');
+                let end = if is_complete { self.unread.len() } else { last_break.unwrap_or(0) };
+                if self.layers.read(self.unread.drain(..end).as_slice(), &self.reference)? {
+                    self.moved_at = now;
+                }
+            }
+            Some(status) if is_complete => {
+                let detail = wire::message_in(&self.unread);
+                return Err(classify(&format!("{detail} (status {status})"), &self.reference));
+            }
+            Some(_) | None => {}
+        }
+        if self.unread.len() > LINE_BYTES_MAX {
+            polled = Err(HttpError::TooLarge(LINE_BYTES_MAX as u64));
+        }
+        polled.map_err(|cause| PullFailure::Engine(EngineError::from_http(&self.socket, cause)))
+    }
 }
 
 /// The state of each layer, by id.
 #[derive(Default)]
-struct Layers(BTreeMap<String, Layer>);
+pub(super) struct Layers(BTreeMap<String, Layer>);
 
 #[derive(Default, Clone, PartialEq)]
 struct Layer {
@@ -202,9 +231,28 @@ struct Layer {
 }
 
 impl Layers {
+    /// Records whole lines of the stream about `image`. Returns true if they show progress.
+    pub fn read(&mut self, lines: &[u8], image: &Named) -> Result<bool, PullFailure> {
+        let mut has_moved = false;
+        for text in lines.split(|byte| *byte == b'\n').filter(|text| !text.trim_ascii().is_empty())
+        {
+            let line: wire::PullLine = serde_json::from_slice(text).map_err(|cause| {
+                PullFailure::Engine(EngineError::unexpected("/images/create", &cause.to_string()))
+            })?;
+            let detail = line.error_detail.as_ref().map_or("", |detail| &detail.message);
+            let message = if detail.is_empty() { &line.error } else { detail };
+            if !message.is_empty() {
+                return Err(classify(message, image));
+            }
+            has_moved |= self.note(&line);
+        }
+        Ok(has_moved)
+    }
+
     /// Records a line of the stream. Returns true if it shows progress.
     fn note(&mut self, line: &wire::PullLine) -> bool {
         let status = LayerStatus::from_text(&line.status);
+        // The engine's countdown to its next attempt is not progress.
         if status == LayerStatus::Retrying {
             return false;
         }
@@ -225,7 +273,8 @@ impl Layers {
         *layer != before
     }
 
-    fn sum(&self) -> PullProgress {
+    /// Sums up the layers.
+    pub fn sum(&self) -> PullProgress {
         let mut sum = PullProgress::default();
         for layer in self.0.iter().filter(|(id, _)| is_layer(id)).map(|(_, layer)| layer) {
             // The sizes come from the registry and may be absurd.

@@ -23,7 +23,7 @@ type Unit<'n> = Vec<&'n str>;
 type Wanted<'n, 'a> = BTreeMap<&'n str, (&'a Action, Existing)>;
 
 /// Compose's error messages, by compose service. An empty message means success.
-type Complaints<'n> = BTreeMap<&'n str, String>;
+pub(super) type Complaints = BTreeMap<String, String>;
 
 /// Lets compose create the `wanted` services. A complaint is not yet a failure: the state of the
 /// containers decides that.
@@ -33,7 +33,7 @@ type Complaints<'n> = BTreeMap<&'n str, String>;
 pub(super) fn create<'n>(
     work: &StackWork<'_>,
     wanted: &Wanted<'n, '_>,
-) -> Result<Complaints<'n>, Problem> {
+) -> Result<Complaints, Problem> {
     let mut complaints = Complaints::new();
     let planned = work.to_create();
     let units = units(work, wanted.keys().copied());
@@ -69,7 +69,7 @@ fn create_each<'n>(
     work: &StackWork<'_>,
     units: &[Unit<'n>],
     wanted: &Wanted<'n, '_>,
-    complaints: &mut Complaints<'n>,
+    complaints: &mut Complaints,
 ) -> Result<(), Problem> {
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     for unit in units {
@@ -110,16 +110,13 @@ fn units<'n>(work: &StackWork<'_>, names: impl Iterator<Item = &'n str>) -> Vec<
 }
 
 /// Attributes the result of one `up` to each service that it named.
-fn blame<'n>(
-    names: &[&'n str],
-    result: Result<String, Problem>,
-) -> Result<Complaints<'n>, Problem> {
+fn blame(names: &[&str], result: Result<String, Problem>) -> Result<Complaints, Problem> {
     let complaint = match result {
         Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
         Err(problem) => problem.into_parts().message,
         Ok(complaint) => complaint,
     };
-    Ok(names.iter().map(|name| (*name, complaint.clone())).collect())
+    Ok(names.iter().map(|name| ((*name).to_owned(), complaint.clone())).collect())
 }
 
 /// Selects the containers of a compose service, without unfinished replacements.
@@ -129,12 +126,9 @@ pub(super) fn containers_of<'c>(containers: &'c [Container], name: &str) -> Vec<
 
 /// Adds compose's complaints to the bad verdicts that do not quote them yet, with a resolution if
 /// one is known. Nothing else explains a container that was never created or started.
-pub(super) fn add_complaints(
-    verdicts: &mut BTreeMap<String, Verdict>,
-    complaints: &Complaints<'_>,
-) {
+pub(super) fn add_complaints(verdicts: &mut BTreeMap<String, Verdict>, complaints: &Complaints) {
     for (name, complaint) in complaints.iter().filter(|(_, complaint)| !complaint.is_empty()) {
-        let Some(Verdict::Bad(problem)) = verdicts.get_mut(*name) else { continue };
+        let Some(Verdict::Bad(problem)) = verdicts.get_mut(name) else { continue };
         if problem.message.contains(complaint) {
             continue;
         }

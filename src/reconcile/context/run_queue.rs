@@ -1,163 +1,230 @@
-//! Orders the runs of a pass: configuration order, except that a service runs after the services
-//! that it needs. Changes no container and no file.
+//! Orders the runs of a pass. They begin in configuration order, except that a service runs after
+//! the services that it needs. While one waits, unrelated ones go ahead. Runs nothing itself.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::Service;
 
-/// The progress of a pass through its services, by service name.
+/// The progress of a pass through its services.
 #[derive(Debug, Default)]
-pub struct RunQueue {
-    /// Services of this pass that have not run yet.
-    pending: RefCell<BTreeSet<String>>,
-    finished: RefCell<BTreeSet<String>>,
-    /// Services whose present run ended early and is repeated after the others.
-    postponed: RefCell<BTreeSet<String>>,
+pub struct RunQueue(RefCell<Order>);
+
+/// The state of the queue, by service name.
+#[derive(Debug, Default)]
+struct Order {
+    /// Services whose run has yet to begin.
+    queued: VecDeque<String>,
+    /// Services of this pass whose run has not finished.
+    pending: BTreeSet<String>,
+    /// Services whose run waits.
+    parked: BTreeSet<String>,
+    finished: BTreeSet<String>,
+    /// Services whose present run ended early and is repeated.
+    postponed: BTreeSet<String>,
+    /// The postponements since a run last finished.
+    n_postponed: usize,
     /// Services that may not be postponed again, because all remaining ones wait for each other.
-    deadlocked: RefCell<BTreeSet<String>>,
+    deadlocked: BTreeSet<String>,
     /// Services in a handover. Their runs wait for a busy service lock.
-    partners: RefCell<BTreeSet<String>>,
-    /// Handover partners that run next, even if the pass did not include them.
-    next: RefCell<Vec<String>>,
+    partners: BTreeSet<String>,
+    /// The handover partners that follow each run, even if the pass did not include them.
+    next: BTreeMap<String, Vec<String>>,
+    /// The footprints of unfinished runs, the oldest first.
+    footprints: Vec<(String, Footprint)>,
+    /// The runs that must end before a queued one begins. They are parked or have an older
+    /// footprint, so the waiting is never circular.
+    after: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// The result of one turn in the queue.
-enum Turn<T> {
-    /// The run finished.
-    Done(T),
-    /// Another service has to run first.
-    Postponed,
-    /// The pass stops without further turns.
-    End,
+/// The resources through which a run can disturb another, such as `network NAME`.
+#[derive(Debug, Default)]
+pub struct Footprint {
+    /// The resources that the run may change.
+    pub owns: BTreeSet<String>,
+    /// The resources that it relies on.
+    pub uses: BTreeSet<String>,
 }
 
-/// Calls `run` for the indices below `count`, and returns the results ordered by index.
-///
-/// A postponed index goes to the back of the queue. The second argument of `run` is true if all
-/// remaining indices wait for each other, so that this one must proceed. `run` also returns
-/// indices to put at the front of the queue.
-fn take_turns<T>(
-    count: usize,
-    mut run: impl FnMut(usize, bool) -> (Turn<T>, Vec<usize>),
-) -> Vec<T> {
-    let mut queue: VecDeque<usize> = (0..count).collect();
-    let mut done = BTreeMap::new();
-    let mut n_postponed = 0;
-    while let Some(index) = queue.pop_front() {
-        let (turn, next) = run(index, n_postponed > queue.len());
-        for partner in next.into_iter().rev() {
-            if partner != index && !done.contains_key(&partner) {
-                queue.retain(|waiting| *waiting != partner);
-                queue.push_front(partner);
-            }
-        }
-        match turn {
-            Turn::Done(result) => {
-                n_postponed = 0;
-                done.insert(index, result);
-            }
-            Turn::Postponed => {
-                n_postponed += 1;
-                queue.push_back(index);
-            }
-            Turn::End => break,
-        }
+impl Footprint {
+    fn disturbs(&self, other: &Footprint) -> bool {
+        !self.owns.is_disjoint(&other.owns) || !self.owns.is_disjoint(&other.uses)
     }
-    done.into_values().collect()
 }
 
 impl RunQueue {
-    /// Runs `services`, and any of `others` that a run queues as its partner. Stops when `run`
-    /// returns `None`. The results have the order of the arguments.
-    pub fn run_all<T>(
-        &self,
-        services: &[&Service],
-        others: &[&Service],
-        mut run: impl FnMut(&Service) -> Option<T>,
-    ) -> Vec<T> {
-        self.set_pending(services);
-        let all: Vec<&Service> = services.iter().chain(others).copied().collect();
-        take_turns(services.len(), |index, is_deadlocked| {
-            let service = all[index];
-            let name = service.name.as_str();
-            if is_deadlocked {
-                self.deadlocked.borrow_mut().insert(name.to_owned());
-            }
-            let result = run(service);
-            let mut next = Vec::new();
-            for partner in self.next.take() {
-                next.extend(all.iter().position(|service| service.name.as_str() == partner));
-            }
-            let turn = match result {
-                None => Turn::End,
-                Some(_) if self.postponed.borrow_mut().remove(name) => Turn::Postponed,
-                Some(result) => {
-                    self.pending.borrow_mut().remove(name);
-                    self.finished.borrow_mut().insert(name.to_owned());
-                    Turn::Done(result)
-                }
-            };
-            (turn, next)
-        })
-    }
-
     /// Registers the services that the pass is going to run.
     pub fn set_pending(&self, services: &[&Service]) {
-        self.pending.replace(services.iter().map(|service| service.name.to_string()).collect());
+        self.fill(services.iter().map(|service| service.name.to_string()).collect());
+    }
+
+    fn fill(&self, queued: VecDeque<String>) {
+        let pending = queued.iter().cloned().collect();
+        self.0.replace(Order { queued, pending, ..Order::default() });
+    }
+
+    /// Takes the first service whose run may begin now.
+    pub fn pop(&self) -> Option<String> {
+        let order = &mut *self.0.borrow_mut();
+        let at = order.queued.iter().position(|name| !order.after.contains_key(name))?;
+        let name = order.queued.remove(at)?;
+        if order.n_postponed > order.queued.len() {
+            order.deadlocked.insert(name.clone());
+        }
+        Some(name)
+    }
+
+    /// Returns true if every run has begun.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.borrow().queued.is_empty()
+    }
+
+    /// Notes that the run of a service waits. Its partners wait with it.
+    pub fn park(&self, name: &str) {
+        let order = &mut *self.0.borrow_mut();
+        order.parked.insert(name.to_owned());
+        for partner in order.queue_partners(name) {
+            order.after.insert(partner, BTreeSet::from([name.to_owned()]));
+        }
+    }
+
+    /// Notes that the run of a service has returned, and queues it again if it was postponed.
+    /// Returns the partners that come next.
+    pub fn end(&self, name: &str) -> Vec<String> {
+        let order = &mut *self.0.borrow_mut();
+        let is_postponed = order.postponed.remove(name);
+        if is_postponed && order.after.contains_key(name) {
+            // It keeps its footprint, so that the services that depend on it stay behind it.
+            order.queued.push_back(name.to_owned());
+            return Vec::new();
+        }
+        order.release(name);
+        let partners = order.queue_partners(name);
+        order.next.remove(name);
+        if !is_postponed {
+            order.n_postponed = 0;
+            order.pending.remove(name);
+            order.finished.insert(name.to_owned());
+            return partners;
+        }
+        order.queued.push_back(name.to_owned());
+        // A parked run may be the one that it needs, so this is no sign of a circle.
+        match order.parked.is_empty() {
+            true => order.n_postponed += 1,
+            false => drop(order.after.insert(name.to_owned(), order.parked.clone())),
+        }
+        partners
+    }
+
+    /// Registers the footprint of a run until it ends.
+    pub fn occupy(&self, name: &str, footprint: Footprint) {
+        let footprints = &mut self.0.borrow_mut().footprints;
+        match footprints.iter_mut().find(|(owner, _)| owner == name) {
+            Some((_, earlier)) => *earlier = footprint,
+            None => footprints.push((name.to_owned(), footprint)),
+        }
+    }
+
+    /// Returns true if an unfinished run has a footprint.
+    #[must_use]
+    pub fn has_footprints(&self) -> bool {
+        !self.0.borrow().footprints.is_empty()
+    }
+
+    /// Lines a service up behind the older and the parked runs whose footprints overlap with its
+    /// own. Returns true if there are any; the caller then postpones its run.
+    pub fn defer_if_related(&self, name: &str) -> bool {
+        let Order { footprints, parked, after, .. } = &mut *self.0.borrow_mut();
+        let Some(at) = footprints.iter().position(|(owner, _)| owner == name) else { return false };
+        let own = &footprints[at].1;
+        for (index, (other, theirs)) in footprints.iter().enumerate() {
+            let goes_first = index < at || index > at && parked.contains(other);
+            if goes_first && (own.disturbs(theirs) || theirs.disturbs(own)) {
+                log::debug!("{name} comes after {other}: one could disturb the other");
+                after.entry(name.to_owned()).or_default().insert(other.clone());
+            }
+        }
+        after.contains_key(name)
     }
 
     /// Moves a service to the back of the queue once its present run returns.
     pub fn postpone(&self, name: &str) {
-        self.postponed.borrow_mut().insert(name.to_owned());
+        self.0.borrow_mut().postponed.insert(name.to_owned());
     }
 
     /// Returns true if the present run of a service was postponed and has no result.
     #[must_use]
     pub fn is_postponed(&self, name: &str) -> bool {
-        self.postponed.borrow().contains(name)
+        self.0.borrow().postponed.contains(name)
     }
 
     /// Queues the handover partner of a service next, unless the partner has run already.
     pub fn run_partner_next(&self, name: &str, partner: &str) {
-        self.next.borrow_mut().push(partner.to_owned());
-        self.partners.borrow_mut().extend([name.to_owned(), partner.to_owned()]);
-    }
-
-    /// Returns true if the present run has queued a partner.
-    #[must_use]
-    pub fn has_queued_partner(&self) -> bool {
-        !self.next.borrow().is_empty()
+        let mut order = self.0.borrow_mut();
+        order.next.entry(name.to_owned()).or_default().push(partner.to_owned());
+        order.partners.extend([name.to_owned(), partner.to_owned()]);
     }
 
     /// Returns true if a service takes part in a handover in this pass.
     #[must_use]
     pub fn has_partner(&self, name: &str) -> bool {
-        self.partners.borrow().contains(name)
+        self.0.borrow().partners.contains(name)
     }
 
-    /// Returns true if a service belongs to this pass and has not run yet.
+    /// Returns true if a service belongs to this pass and its run has not finished.
     #[must_use]
     pub fn is_pending(&self, name: &str) -> bool {
-        self.pending.borrow().contains(name)
+        self.0.borrow().pending.contains(name)
     }
 
     /// Returns true if a service has finished its run.
     #[must_use]
     pub fn has_run(&self, name: &str) -> bool {
-        self.finished.borrow().contains(name)
+        self.0.borrow().finished.contains(name)
     }
 
     /// Returns true if a service must not be postponed again, because the waiting is circular.
     #[must_use]
     pub fn is_deadlocked(&self, name: &str) -> bool {
-        self.deadlocked.borrow().contains(name)
+        self.0.borrow().deadlocked.contains(name)
+    }
+}
+
+impl Order {
+    /// Puts the partners of a run that have not begun at the front of the queue, and returns them.
+    fn queue_partners(&mut self, name: &str) -> Vec<String> {
+        let mut partners = self.next.get(name).cloned().unwrap_or_default();
+        partners.retain(|other| {
+            other != name && !self.finished.contains(other) && !self.parked.contains(other)
+        });
+        for partner in partners.iter().rev() {
+            self.queued.retain(|other| other != partner);
+            self.queued.push_front(partner.clone());
+        }
+        partners
+    }
+
+    /// Frees the services that waited for a run.
+    fn release(&mut self, name: &str) {
+        self.parked.remove(name);
+        self.footprints.retain(|(owner, _)| owner != name);
+        self.after.retain(|_, earlier| {
+            earlier.remove(name);
+            !earlier.is_empty()
+        });
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Turn, take_turns};
+    use super::{Footprint, RunQueue};
+
+    fn queue(count: usize) -> RunQueue {
+        let queue = RunQueue::default();
+        queue.fill((0..count).map(|index| index.to_string()).collect());
+        queue
+    }
 
     #[test]
     fn a_service_runs_after_the_one_it_needs() {
@@ -179,25 +246,64 @@ mod tests {
             ("1 | 0", "0! 1"),
         ] {
             let tokens = needs.split_whitespace();
-            let count = tokens.clone().take_while(|token| *token != "|").count();
-            let needs: Vec<Option<usize>> =
-                tokens.filter(|token| *token != "|").map(|text| text.parse().ok()).collect();
-            let (mut ran, mut order) = (Vec::new(), Vec::new());
-            let results = take_turns(count, |index, is_deadlocked| {
-                let lacks = needs[index].filter(|other| !ran.contains(other));
-                if lacks.is_some() && !is_deadlocked {
-                    return (Turn::Postponed, lacks.into_iter().collect());
+            let queue = queue(tokens.clone().take_while(|token| *token != "|").count());
+            let needs: Vec<&str> = tokens.filter(|token| *token != "|").collect();
+            let mut order = Vec::new();
+            while let Some(name) = queue.pop() {
+                let needed = needs[name.parse::<usize>().unwrap()];
+                let lacks = needed != "-" && !queue.has_run(needed);
+                if lacks && !queue.is_deadlocked(&name) {
+                    queue.run_partner_next(&name, needed);
+                    queue.postpone(&name);
+                } else {
+                    order.push(format!("{name}{}", if lacks { "!" } else { "" }));
                 }
-                ran.push(index);
-                order.push(format!("{index}{}", if lacks.is_some() { "!" } else { "" }));
-                (Turn::Done(index), Vec::new())
-            });
+                queue.end(&name);
+            }
             assert_eq!(order.join(" "), expected, "{needs:?}");
-            assert!(results.is_sorted(), "each has its result, in order");
         }
-        let to = |end| {
-            move |index, _| (if index == end { Turn::End } else { Turn::Done(index) }, vec![])
-        };
-        assert_eq!(take_turns(3, to(1)), [0]);
+    }
+
+    #[test]
+    fn only_unrelated_runs_overlap() {
+        // Each service as `owns/uses/partner/provider`, and the groups of runs that wait together.
+        for (services, expected) in [
+            ("a/// b/// c///", "012"),
+            ("a/x// b/x//", "01"),
+            ("a/// a/// c///", "02 1"),
+            ("a/// b/a// c/a//", "0 12"),
+            ("a/b// b///", "0 1"),
+            ("a/// b/a// c/b// d///", "03 1 2"),
+            ("a//1/ b/// c///", "02 1"),
+            ("a///2 b/// c/b//", "1 2 0"),
+        ] {
+            let services: Vec<Vec<&str>> =
+                services.split(' ').map(|one| one.split('/').collect()).collect();
+            let queue = queue(services.len());
+            let mut groups = Vec::new();
+            while !queue.is_empty() {
+                let mut parked = Vec::new();
+                while let Some(name) = queue.pop() {
+                    let service = &services[name.parse::<usize>().unwrap()];
+                    let [owns, uses] = [0, 1].map(|at| [service[at].to_owned()].into());
+                    queue.occupy(&name, Footprint { owns, uses });
+                    assert!(!queue.is_deadlocked(&name), "{name} of {services:?}");
+                    if queue.defer_if_related(&name) || queue.is_pending(service[3]) {
+                        queue.postpone(&name);
+                        queue.end(&name);
+                        continue;
+                    }
+                    if !service[2].is_empty() {
+                        queue.run_partner_next(&name, service[2]);
+                    }
+                    queue.park(&name);
+                    parked.push(name);
+                }
+                assert!(!parked.is_empty(), "{services:?} wait for each other");
+                parked.iter().for_each(|name| drop(queue.end(name)));
+                groups.push(parked.concat());
+            }
+            assert_eq!(groups.join(" "), expected, "{services:?}");
+        }
     }
 }

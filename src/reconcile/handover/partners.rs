@@ -3,7 +3,7 @@
 //! nothing unless the taker can be created. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::exchange::{
     Exchange, Outlook, OwnedContainer, Transfer, UnresolvedTaker, is_named, wanted,
@@ -167,12 +167,12 @@ fn owner(cx: &Context<'_>, own: &str, container: &Container) -> Option<String> {
 fn stacks_of(cx: &Context<'_>, other: &Service) -> DeclaredStacks {
     let name = other.name.as_str();
     if let Some(known) = cx.declared.borrow().get(name) {
-        return Rc::clone(known);
+        return Arc::clone(known);
     }
     let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients);
     let stacks = stacks.ok().filter(|stacks| stacks.fallen_back.is_none());
-    let stacks = Rc::new(stacks.map(|stacks| stacks.list).ok_or_else(|| text_of(cx, other)));
-    cx.declared.borrow_mut().insert(name.to_owned(), Rc::clone(&stacks));
+    let stacks = Arc::new(stacks.map(|stacks| stacks.list).ok_or_else(|| text_of(cx, other)));
+    cx.declared.borrow_mut().insert(name.to_owned(), Arc::clone(&stacks));
     stacks
 }
 

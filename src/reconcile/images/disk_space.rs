@@ -35,6 +35,17 @@ pub fn check_room(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
     ))
 }
 
+/// The size of a pull and the space above `disk_floor`, in bytes. The size is 0 if it is unknown,
+/// or not worth asking for.
+pub(super) fn size_and_spare(cx: &Context<'_>, image: &str) -> (u64, u64) {
+    let floor = cx.config.disk_floor_bytes;
+    let info = (floor > 0).then(|| cx.clients.info()).flatten();
+    let free = info.and_then(|info| crate::sys::fs::free_bytes(Path::new(&info.root_dir)).ok());
+    let spare = free.map_or(u64::MAX, |free| free.saturating_sub(floor));
+    let size = (1..PULL_BYTES_MAX).contains(&spare).then(|| cx.clients.pull_size(image));
+    (size.flatten().unwrap_or(0), spare)
+}
+
 /// The message for a refused pull. It omits the free space, so that it is the same in every run.
 fn refusal_message(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> String {
     let (root, floor) = (root.display(), bytes(floor_bytes));

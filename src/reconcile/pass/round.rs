@@ -19,7 +19,7 @@ use crate::reconcile::clients::engine_look::LatestEngineLook;
 use crate::reconcile::clients::sharing::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
-use crate::reconcile::run;
+use crate::reconcile::run::Run;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;
@@ -105,7 +105,8 @@ impl Round {
         let cx = Context::new(worktree, &compose);
         cx.directories.get_or_init(|| Arc::clone(&look.directories));
         let mut report = cx.report(look.fetch_error.clone());
-        report.services.push(run::run(&cx, service));
+        // A run that has no work does not wait.
+        report.services.extend(Run::default().take_turn(&cx, service).ok());
         (!sharing.begin_repeat()).then_some(report)
     }
 

@@ -14,6 +14,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
+use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 
 /// The pause between two probes of `local_url` after a change.
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -33,32 +34,45 @@ pub enum OwnUrl {
 pub struct QuorumGate<'a> {
     clients: &'a Clients<'a>,
     service: &'a Service,
+    memory: &'a GateMemory,
+}
+
+/// The answers that the gate of a run has had so far.
+pub struct GateMemory {
     answered: RefCell<Option<String>>,
     judgement: RefCell<Option<Judgement>>,
     own_url_silent: Cell<bool>,
     decision: Cell<Gate>,
 }
 
-impl<'a> QuorumGate<'a> {
-    /// Creates a gate that has not been asked. `answered` is a `local_url` known to have answered.
+impl GateMemory {
+    /// No answers yet. `answered` is a `local_url` known to have answered.
     #[must_use]
-    pub fn new(clients: &'a Clients<'a>, service: &'a Service, answered: Option<String>) -> Self {
+    pub fn new(answered: Option<String>) -> GateMemory {
         let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
         let (own_url_silent, decision) = (Cell::new(false), Cell::new(Gate::Unasked));
-        QuorumGate { clients, service, answered, judgement, own_url_silent, decision }
+        GateMemory { answered, judgement, own_url_silent, decision }
+    }
+}
+
+impl<'a> QuorumGate<'a> {
+    /// The gate of a service, which keeps its answers in `memory`.
+    #[must_use]
+    pub fn new(clients: &'a Clients<'a>, service: &'a Service, memory: &'a GateMemory) -> Self {
+        QuorumGate { clients, service, memory }
     }
 
     /// Returns the gate's latest decision.
     #[must_use]
     pub fn decision(&self) -> Gate {
-        self.decision.get()
+        self.memory.decision.get()
     }
 
     /// Returns the configured `local_url`, without secrets, if it is known to have answered.
     #[must_use]
     pub fn answered(&self) -> Option<String> {
         let (url, raw) = (self.own_address()?, self.service.health.local_url.as_ref()?);
-        let known = self.answered.borrow().clone()?;
+        let known = self.memory.answered.borrow().clone()?;
         // An earlier version of renew stored the URL with its secrets.
         (known == url || known == raw.as_str()).then_some(url)
     }
@@ -81,11 +95,11 @@ impl<'a> QuorumGate<'a> {
         if !actions.iter().any(|action| stops(action, observation)) {
             return Ok(());
         }
-        let mut cached = self.judgement.borrow_mut();
+        let mut cached = self.memory.judgement.borrow_mut();
         if cached.is_none() {
             let judgement = self.ask(&self.stopping(actions, observation)?)?;
             log::debug!("{}: gate: {judgement}", self.service.name.as_str());
-            self.decision.set(match judgement {
+            self.memory.decision.set(match judgement {
                 Judgement::Open => Gate::Open,
                 Judgement::Bypassed { .. } => Gate::Bypassed,
                 Judgement::Refused { .. } => Gate::Refused,
@@ -102,7 +116,7 @@ impl<'a> QuorumGate<'a> {
 
     /// Makes the next check ask the peers again. A refusal stays, because its image was not pulled.
     pub fn forget_consent(&self) {
-        let mut judgement = self.judgement.borrow_mut();
+        let mut judgement = self.memory.judgement.borrow_mut();
         if !matches!(*judgement, Some(Judgement::Refused { .. })) {
             *judgement = None;
         }
@@ -173,52 +187,51 @@ impl<'a> QuorumGate<'a> {
         let Some(url) = health.local_url.as_ref().filter(|_| self.answered().is_some()) else {
             return Ok(());
         };
-        if self.decision.get() == Gate::Unasked {
+        if self.memory.decision.get() == Gate::Unasked {
             let target = HealthUrl::new(url.as_str());
             let reply = self.with_prober(|prober| {
                 prober.local(&target, UrlHistory::Answered, health.timeout)
             })?;
-            self.own_url_silent.set(reply != LocalUrl::Answers);
+            self.memory.own_url_silent.set(reply != LocalUrl::Answers);
         }
         Ok(())
     }
 
-    /// Probes `local_url` after a change: until it answers if it did before, else once.
+    /// Probes `local_url` after a change: until it answers if it did before, else once. The probing
+    /// `began` at that monotonic time.
     ///
     /// # Errors
     /// When renew is asked to stop, or TLS cannot be set up.
-    pub fn own_url(&self, patience: Duration) -> Result<OwnUrl, Problem> {
+    pub fn own_url(&self, began: Duration, patience: Duration) -> Resumable<OwnUrl> {
         let health = &self.service.health;
         let Some(url) = &health.local_url else { return Ok(OwnUrl::Unknown) };
         let target = HealthUrl::new(url.as_str());
         // A URL that was silent before the change proves nothing by staying silent.
-        let silent = self.own_url_silent.get() || self.decision.get() == Gate::Bypassed;
+        let silent =
+            self.memory.own_url_silent.get() || self.memory.decision.get() == Gate::Bypassed;
         let known = self.answered().is_some() && !silent;
-        let end = self.clients.clock.monotonic() + patience;
-        self.with_prober(|prober| {
-            loop {
-                let reply = prober.local(&target, UrlHistory::NeverAnswered, health.timeout)?;
-                if reply == LocalUrl::Answers {
-                    self.note_answer();
-                    return Ok(OwnUrl::Answers);
-                }
-                if !known {
-                    return Ok(OwnUrl::Unknown);
-                }
-                if self.clients.clock.monotonic() >= end {
-                    let waited_s = patience.as_secs();
-                    let message = format!(
-                        "{target} answered before the change and not within {waited_s} s after it"
-                    );
-                    return Ok(OwnUrl::Silent(message));
-                }
-                self.clients.clock.sleep(ASK_EVERY);
-            }
-        })
+        let waited = self.clients.clock.monotonic() - began;
+        let reply = self.with_prober(|prober| {
+            prober.local(&target, UrlHistory::NeverAnswered, health.timeout)
+        })?;
+        if reply == LocalUrl::Answers {
+            self.note_answer();
+            return Ok(OwnUrl::Answers);
+        }
+        if !known {
+            return Ok(OwnUrl::Unknown);
+        }
+        if waited < patience {
+            return Err(Halt::wait(self.clients.clock, ASK_EVERY, WaitReason::Watch));
+        }
+        let waited_s = patience.as_secs();
+        let message =
+            format!("{target} answered before the change and not within {waited_s} s after it");
+        Ok(OwnUrl::Silent(message))
     }
 
     fn note_answer(&self) {
-        *self.answered.borrow_mut() = self.own_address();
+        *self.memory.answered.borrow_mut() = self.own_address();
     }
 
     fn with_prober<T>(

@@ -28,7 +28,7 @@ pub fn env_of(
     let Some((program, args)) = service.env_command.split_first() else {
         return Env::read(service.env_file.as_deref(), clients);
     };
-    let mut outputs = resolver.env_outputs.borrow_mut();
+    let mut outputs = resolver.memory.env_outputs.borrow_mut();
     let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
         let job = job(service, program, resolver)?.args(args);
         variables(program, clients.exec.run(&job))

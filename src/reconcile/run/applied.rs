@@ -6,13 +6,17 @@ use crate::decide::plan::{Action, ServiceKey};
 use crate::docker::engine::{ContainerId, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::history::ContainerEvidence;
 
 /// The fate of the actions of a plan.
 #[derive(Default)]
 pub(super) struct Applied {
+    /// The commit of the release before the run; empty before the first.
+    pub previous_commit: String,
     /// Containers that were running before the run changed anything.
     pub ran_before: BTreeSet<ContainerId>,
     /// Actions that were carried out or tried.
@@ -23,6 +27,12 @@ pub(super) struct Applied {
     pub blocked: Blocked,
     /// The objection of `pre_script`, which kept all running containers as they are.
     pub objection: Option<Problem>,
+    /// True if `pre_script` ran and did not object. Then `clean_script` runs in any case.
+    pub script_agreed: bool,
+    /// Files that are not as the target has them after the move.
+    pub unmoved: Unmoved,
+    /// Notices an outage of the engine between the apply and its verdicts.
+    pub outage_watch: Option<OutageWatch>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The last output of containers that failed.

@@ -55,7 +55,7 @@ pub(super) fn skipped_images(
 /// retried as soon as a dependency is acted on; a `blocked` dependency does not count.
 pub(super) fn delayed_services(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     actions: &[Action],
     blocked: &BTreeSet<ServiceKey>,
@@ -101,7 +101,7 @@ pub(super) fn notes(
 /// The back-offs after a run: longer for each try that failed, unchanged where nothing was tried.
 pub(super) fn after_run(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     applied: &Applied,
 ) -> Delays {
@@ -183,12 +183,7 @@ fn overtaken(
 
 /// Returns true if this run tried a compose service, and neither renew, the engine nor a dependency
 /// is to blame for its problem.
-fn failed_by_itself(
-    plan: &Plan<'_>,
-    applied: &Applied,
-    key: &ServiceKey,
-    problem: &Problem,
-) -> bool {
+fn failed_by_itself(plan: &Plan, applied: &Applied, key: &ServiceKey, problem: &Problem) -> bool {
     let is_unready =
         |other: &ServiceKey| applied.verdicts.contains_key(other) && !applied.is_good(other);
     applied.action(key).is_some()
@@ -211,7 +206,7 @@ fn remote_digest(image: &str, observation: &Observation) -> String {
 }
 
 /// Hash of the definition, files and image with which a compose service would run.
-fn target_hash(plan: &Plan<'_>, key: &ServiceKey) -> String {
+fn target_hash(plan: &Plan, key: &ServiceKey) -> String {
     let Some(service) = plan.target.effective().service(key) else { return tried_hash(None, None) };
     let image = plan.observation.observed.images.get(&service.image);
     let tried = Tried {

@@ -11,12 +11,13 @@ use super::todo::Todo;
 use super::{evidence, release};
 use crate::decide::plan::{Action, Sequence, ServiceKey};
 use crate::problem::Problem;
-use crate::reconcile::apply::{Apply, Tree};
+use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::Verdicts;
+use crate::reconcile::wait::Resumable;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
 /// judged. Returns no watch if there is nothing to apply or verify.
@@ -25,11 +26,11 @@ use crate::reconcile::verify::Verdicts;
 /// Fails if renew is asked to stop, or the engine does not answer.
 pub(super) fn prepare(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
-    todo: &Todo<'_>,
+    plan: &Plan,
+    todo: &Todo,
 ) -> Result<Option<OutageWatch>, Problem> {
     if todo.actions.iter().any(Action::makes) {
-        plan.gate.listen_before()?;
+        plan.gate(scope).listen_before()?;
     }
     if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
         return Ok(None);
@@ -37,73 +38,120 @@ pub(super) fn prepare(
     OutageWatch::start(scope.cx.clients).map(Some)
 }
 
-/// Carries out actions and observes the result. If the attempt cannot be stored first, it only
-/// starts stopped containers.
-///
-/// # Errors
-/// Fails if renew is asked to stop, or the engine does not answer.
-pub(super) fn apply(
-    scope: RunScope<'_>,
-    plan: &mut Plan<'_>,
-    record: &mut LockedRecord<'_>,
-    mut todo: Todo<'_>,
-    applied: &mut Applied,
-    report: &mut ServiceReport,
-) -> Result<(), Problem> {
-    let outgoing = store_attempt(scope, plan, record, &mut todo, report);
-    if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
-        return Ok(());
+/// Actions that are being carried out.
+pub(super) struct Applying {
+    todo: Todo,
+    /// The rest of the work, once it has begun.
+    remaining: Option<Remaining>,
+}
+
+impl Applying {
+    /// Takes the actions, and changes nothing yet.
+    pub fn new(todo: Todo) -> Applying {
+        Applying { todo, remaining: None }
     }
-    // The files that moved may have brought secrets.
-    plan.target.effective_stacks().keep_secret(scope.top(), scope.top());
-    if !scope.cx.clients.stop.may_change() {
-        return Err(Problem::interrupted());
-    }
-    if !scope.is_rollback {
-        evidence::collect_from_leaving(scope, plan, &todo.actions, applied);
-    }
-    let engine = scope.cx.clients.engine()?;
-    // Images are retained while compose starts: until it removes a container, that container
-    // protects its image.
-    let (postponed, not_retained) = thread::scope(|threads| {
-        let retain = || retain::create(engine, &outgoing);
-        let thread = thread::Builder::new().spawn_scoped(threads, retain).map_err(|_| retain());
-        if let Err(problem) = remove_networks(scope, plan, record, &todo) {
-            todo.actions.retain(|action| !action.makes());
-            report.add_error(Some(problem));
+
+    /// Carries out the actions and observes the result. If the attempt cannot be stored first, it
+    /// only starts stopped containers.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+        report: &mut ServiceReport,
+    ) -> Resumable<()> {
+        let postponed = if self.remaining.is_some() {
+            self.run_waves(scope, plan, &mut applied.verdicts)?
+        } else {
+            let outgoing = store_attempt(scope, plan, record, &mut self.todo, report);
+            if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
+                return Ok(());
+            }
+            // The files that moved may have brought secrets.
+            plan.target.effective_stacks().keep_secret(scope.top(), scope.top());
+            if !scope.cx.clients.stop.may_change() {
+                return Err(Problem::interrupted().into());
+            }
+            if !scope.is_rollback {
+                evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
+            }
+            while_retaining(scope, record, &outgoing, |record| {
+                if let Err(problem) = remove_networks(scope, plan, record, &self.todo) {
+                    self.todo.actions.retain(|action| !action.makes());
+                    report.add_error(Some(problem));
+                }
+                self.run_waves(scope, plan, &mut applied.verdicts)
+            })?
+        };
+        for action in self.todo.actions.drain(..) {
+            if postponed.contains(&action.key()) {
+                applied.postponed.push(action);
+            } else {
+                applied.tried.push(action);
+            }
         }
-        let postponed = run_waves(scope, plan, &todo, &mut applied.verdicts);
+        Ok(plan.observe_again(scope, record)?)
+    }
+
+    /// Continues the waves. Returns the compose services that are left for a later run.
+    fn run_waves(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        verdicts: &mut Verdicts,
+    ) -> Resumable<Vec<ServiceKey>> {
+        let Todo { actions, unmoved, .. } = &self.todo;
+        let mut apply = applier(scope, plan, &self.todo);
+        if apply.tree == Tree::Mixed && unmoved.0.is_empty() && plan.target.fallback.is_none() {
+            apply.tree = Tree::Follows;
+        }
+        if actions.iter().any(|action| plan.target.restores(&action.key())) {
+            apply.sequence = Sequence::Backward;
+        }
+        let remaining = self.remaining.get_or_insert_with(|| apply.begin(actions, verdicts));
+        apply.advance(remaining, actions, verdicts)
+    }
+}
+
+/// Retains the `outgoing` images while `work` starts compose: until that removes a container, the
+/// container protects its image.
+fn while_retaining<T>(
+    scope: RunScope<'_>,
+    record: &mut LockedRecord<'_>,
+    outgoing: &Retainers,
+    work: impl FnOnce(&mut LockedRecord<'_>) -> Resumable<T>,
+) -> Resumable<T> {
+    let engine = scope.cx.clients.engine()?;
+    thread::scope(|threads| {
+        let retain = || retain::create(engine, outgoing);
+        let thread = thread::Builder::new().spawn_scoped(threads, retain).map_err(|_| retain());
+        let result = work(record);
         let not_retained = match thread {
             Ok(thread) => thread.join().unwrap_or_else(|_| outgoing.keys().cloned().collect()),
             Err(without_thread) => without_thread,
         };
-        (postponed, not_retained)
-    });
-    record.images.retained.retain(|id, _| !not_retained.contains(id));
-    let postponed = postponed?;
-    for action in todo.actions {
-        if postponed.contains(&action.key()) {
-            applied.postponed.push(action);
-        } else {
-            applied.tried.push(action);
-        }
-    }
-    plan.observe_again(scope, record)
+        record.images.retained.retain(|id, _| !not_retained.contains(id));
+        result
+    })
 }
 
 /// Stores the attempt and the release to go back to, and returns the images to retain. Cuts `todo`
 /// down to plain starts if either cannot be stored.
 fn store_attempt(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &mut LockedRecord<'_>,
-    todo: &mut Todo<'_>,
+    todo: &mut Todo,
     report: &mut ServiceReport,
 ) -> Retainers {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
     let mut begun =
-        attempt::begin(record, &todo.actions, stacks, desired, observation, todo.unmoved);
+        attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved);
     let mut outgoing = Retainers::new();
     if !scope.is_rollback {
         let comparison = Comparison::new(plan, record);
@@ -123,9 +171,9 @@ fn store_attempt(
 /// Removes the networks that are to be recreated, from the engine and from the record.
 fn remove_networks(
     scope: RunScope<'_>,
-    plan: &mut Plan<'_>,
+    plan: &mut Plan,
     record: &mut LockedRecord<'_>,
-    todo: &Todo<'_>,
+    todo: &Todo,
 ) -> Result<(), Problem> {
     let removed = applier(scope, plan, todo).release(&todo.actions)?;
     if removed.is_empty() {
@@ -141,24 +189,7 @@ fn remove_networks(
     record.store()
 }
 
-/// Carries out the actions in waves. Returns the compose services that are left for a later run.
-fn run_waves(
-    scope: RunScope<'_>,
-    plan: &Plan<'_>,
-    todo: &Todo<'_>,
-    verdicts: &mut Verdicts,
-) -> Result<Vec<ServiceKey>, Problem> {
-    let mut apply = applier(scope, plan, todo);
-    if apply.tree == Tree::Mixed && todo.unmoved.0.is_empty() && plan.target.fallback.is_none() {
-        apply.tree = Tree::Follows;
-    }
-    if todo.actions.iter().any(|action| plan.target.restores(&action.key())) {
-        apply.sequence = Sequence::Backward;
-    }
-    apply.run(&todo.actions, verdicts)
-}
-
-fn applier<'a>(scope: RunScope<'a>, plan: &'a Plan<'_>, todo: &Todo<'a>) -> Apply<'a> {
+fn applier<'a>(scope: RunScope<'a>, plan: &'a Plan, todo: &'a Todo) -> Apply<'a> {
     Apply {
         clients: scope.cx.clients,
         service: scope.service,
@@ -170,6 +201,6 @@ fn applier<'a>(scope: RunScope<'a>, plan: &'a Plan<'_>, todo: &Todo<'a>) -> Appl
         top: scope.top().to_path_buf(),
         sequence: Sequence::Forward,
         tree: if scope.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
-        turns: todo.turns,
+        turns: &todo.turns,
     }
 }

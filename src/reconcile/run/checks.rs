@@ -25,6 +25,7 @@ use crate::reconcile::stack::{Stack, policy};
 use crate::state::Record;
 
 /// The findings of the preflight.
+#[derive(Default)]
 pub(super) struct Checks {
     /// Changes that use a variable which nothing sets.
     pub unset: Option<Unset>,
@@ -47,7 +48,7 @@ impl Checks {
     /// Adds the first obstacle and the back-offs to the report.
     pub fn new(
         scope: RunScope<'_>,
-        plan: &Plan<'_>,
+        plan: &Plan,
         record: &Record,
         tried: &[Action],
         mut impossible: Blocked,
@@ -104,7 +105,7 @@ impl Checks {
     }
 
     /// All obstacles to a plan, given the files that are `unmoved`.
-    pub fn obstacles<'a>(&'a self, plan: &'a Plan<'_>, unmoved: &'a Unmoved) -> Obstacles<'a> {
+    pub fn obstacles<'a>(&'a self, plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
         Obstacles {
             failed: &plan.unavailable,
             blocked: &self.impossible,
@@ -125,7 +126,7 @@ impl Checks {
 /// Fails if the engine does not answer.
 pub(super) fn impossible(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     actions: &[Action],
     leaving: &[ContainerId],
 ) -> Result<Blocked, Problem> {
@@ -176,7 +177,7 @@ pub(super) fn denied_privileges(
 /// Fails if the engine does not answer.
 pub(super) fn fall_back_where_down(
     scope: RunScope<'_>,
-    plan: &mut Plan<'_>,
+    plan: &mut Plan,
     record: &Record,
     tried: &[Action],
     report: &mut ServiceReport,
@@ -227,7 +228,7 @@ pub(super) fn fall_back_where_down(
 }
 
 /// Returns true if git wants new containers for a recorded compose service that is down.
-fn is_down_and_wanted(plan: &Plan<'_>, record: &Record, action: &Action) -> bool {
+fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     let is_wanted = action.makes()
         || denied_privileges(&plan.target, record, std::slice::from_ref(action)).is_some();
@@ -239,7 +240,7 @@ fn is_down_and_wanted(plan: &Plan<'_>, record: &Record, action: &Action) -> bool
 
 /// The problem of a compose service that cannot be rolled back because its old image is
 /// unavailable.
-fn missing_rollback_image(plan: &Plan<'_>) -> Option<Problem> {
+fn missing_rollback_image(plan: &Plan) -> Option<Problem> {
     plan.actions.iter().filter(|action| plan.target.restores(&action.key())).find_map(|action| {
         let problem = plan.unavailable.get(action.image.declared.as_ref()?)?;
         let name = &action.compose_service;

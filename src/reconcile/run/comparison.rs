@@ -21,7 +21,7 @@ pub(super) struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     /// Compares the target of a plan with a record.
-    pub fn new(plan: &'a Plan<'_>, record: &'a Record) -> Self {
+    pub fn new(plan: &'a Plan, record: &'a Record) -> Self {
         Comparison { target: &plan.target, observation: &plan.observation, record }
     }
 

@@ -35,7 +35,7 @@ pub(super) fn collect_from_failed(
 /// replaced or removed.
 pub(super) fn collect_from_leaving(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     todo: &[Action],
     applied: &mut Applied,
 ) {

@@ -29,7 +29,7 @@ pub(super) struct Failure {
 /// Finds the changes of this run that have to be rolled back. Healing is never rolled back.
 pub(super) fn find(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     applied: &Applied,
     turns: &[Turn],
@@ -123,7 +123,7 @@ fn has_way_back(scope: RunScope<'_>, record: &Record) -> bool {
 /// The `changed` compose services that may go back and whose earlier definition is known.
 fn reversible(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     changed: &BTreeMap<ServiceKey, bool>,
 ) -> BTreeSet<ServiceKey> {

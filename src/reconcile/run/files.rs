@@ -11,6 +11,7 @@ use crate::decide::plan::ServiceKey;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
 
 /// The result of moving the files.
@@ -19,6 +20,19 @@ pub(super) struct Moved {
     pub unmoved: Unmoved,
     /// The reason why a move failed.
     pub problem: Option<Problem>,
+}
+
+/// Waits while another run has the repository, if files are to move. The move takes the lock itself,
+/// and reports any failure.
+pub(super) fn await_repository(
+    scope: RunScope<'_>,
+    target: &Target,
+    wait: &mut LockWait,
+) -> Resumable<()> {
+    let may_move =
+        target.fallback.is_none() && target.unmoved(scope).is_ok_and(|it| !it.0.is_empty());
+    let repository = scope.cx.worktree.repository.filter(|_| may_move);
+    repository.map_or(Ok(()), |repository| repository.await_free(wait))
 }
 
 /// Moves the files of a service. Nothing moves forward if the preflight or `pre_script` objects.

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::checks;
 use super::plan::Plan;
 use super::scope::RunScope;
+use super::{checks, footprint};
 use crate::config::Service;
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Problem, Trouble};
@@ -13,6 +13,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
 use crate::reconcile::handover::partners;
 use crate::reconcile::preflight::{Blocked, Preflight};
+use crate::reconcile::wait::{LockWait, Resumable};
 
 /// Time that a run waits for its own lock if it is part of a handover.
 pub(super) const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,13 +24,17 @@ const TAKER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Previews the run of another service. It is a parameter because a preview uses this module.
 type OutlookOf = fn(&Context<'_>, &Service) -> Outlook;
 
-/// Lets another service of the pass go first if it creates something that this plan needs.
+/// Lets another service of the pass go first if it creates something that this plan needs, or if
+/// its run is under way and the two could disturb each other.
 ///
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
-pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan<'_>) -> Result<(), Problem> {
+pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem> {
     if scope.is_rollback {
         return Ok(());
+    }
+    if footprint::follows_another_run(scope, plan) {
+        return Err(postpone(scope));
     }
     let (cx, name, stacks) = (scope.cx, scope.name(), plan.target.effective_stacks());
     let preflight =
@@ -46,10 +51,15 @@ pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan<'_>) -> Result<
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
 pub(super) fn negotiate(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     tried: &[Action],
+    wait: &mut TakerWait,
     outlook_of: OutlookOf,
-) -> Result<Blocked, Problem> {
+) -> Resumable<Blocked> {
+    // Finding the handovers is costly, so it is repeated only when the wait is over.
+    if let Some(taker) = wait.taker.take() {
+        wait.still_busy(scope.cx, &taker)?;
+    }
     let (name, queue) = (scope.name(), &scope.cx.queue);
     let remaining = plan.remaining(tried);
     let exchange = exchange(scope, plan, &remaining, outlook_of)?;
@@ -62,15 +72,19 @@ pub(super) fn negotiate(
         for other in &first {
             queue.run_partner_next(name, other);
         }
-        return Err(postpone(scope));
+        return Err(postpone(scope).into());
     }
     let mut impossible = checks::impossible(scope, plan, &remaining, &[])?;
     impossible.extend(exchange.blocked_givers(name));
+    let mut free = Vec::new();
     for taker in exchange.takers(name) {
-        match still_busy(scope.cx, &taker) {
+        match wait.still_busy(scope.cx, &taker)? {
             Some(busy) => impossible.extend(exchange.blocked_by_busy_taker(name, &taker, &busy)),
-            None => queue.run_partner_next(name, &taker),
+            None => free.push(taker),
         }
+    }
+    for taker in &free {
+        queue.run_partner_next(name, taker);
     }
     Ok(impossible)
 }
@@ -82,7 +96,7 @@ pub(super) fn negotiate(
 /// Fails if the engine does not answer.
 pub(super) fn predict(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     outlook_of: OutlookOf,
 ) -> Result<Blocked, Problem> {
     let name = scope.name();
@@ -103,7 +117,7 @@ pub(super) fn predict(
 /// Finds the handovers with other services that `actions` involve.
 fn exchange(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     actions: &[Action],
     outlook_of: OutlookOf,
 ) -> Result<Exchange, Problem> {
@@ -131,8 +145,22 @@ fn postpone(scope: RunScope<'_>) -> Problem {
     Problem::interrupted()
 }
 
-/// Waits for another run of `service` to end. Returns the problem if it does not.
-fn still_busy(cx: &Context<'_>, service: &str) -> Option<Problem> {
-    let lock = cx.state.lock_within(service, TAKER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel));
-    lock.err().filter(|problem| problem.trouble == Trouble::Busy)
+/// A giver's wait for the locks of its takers.
+#[derive(Default)]
+pub(super) struct TakerWait {
+    /// The taker that was busy at the last look.
+    taker: Option<String>,
+    lock: LockWait,
+}
+
+impl TakerWait {
+    /// Waits for another run of `taker` to end. Returns the problem if it does not.
+    fn still_busy(&mut self, cx: &Context<'_>, taker: &str) -> Resumable<Option<Problem>> {
+        let busy = cx.state.lock(taker).err().filter(|problem| problem.trouble == Trouble::Busy);
+        if busy.is_some() {
+            self.taker = Some(taker.to_owned());
+            self.lock.retry(TAKER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
+        }
+        Ok(busy)
+    }
 }

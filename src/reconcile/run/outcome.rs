@@ -18,7 +18,7 @@ use crate::state::Record;
 /// Fails if the engine does not answer.
 pub(super) fn find_error(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     checks: &Checks,
     applied: &mut Applied,
@@ -36,7 +36,7 @@ pub(super) fn find_error(
 
 /// Sums a run up in one word.
 pub(super) fn result(
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     checks: &Checks,
     applied: &Applied,

@@ -10,29 +10,29 @@ use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::quorum_gate::QuorumGate;
+use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
 use crate::state::Record;
 
 /// The actions of a run, with the facts that they were decided from.
-pub(super) struct Plan<'a> {
+pub(super) struct Plan {
     /// The state to reach.
     pub target: Target,
     /// The latest observation.
     pub observation: Observation,
     /// One action for each compose service.
     pub actions: Vec<Action>,
-    /// The quorum gate, which remembers its answer.
-    pub gate: QuorumGate<'a>,
+    /// The answers of the quorum gate.
+    gate: GateMemory,
     /// Images that the actions need and that are not available.
     pub unavailable: UnavailableImages,
     /// The unavailable images that were not requested, because they are in back-off.
     pub not_requested: UnavailableImages,
 }
 
-impl<'a> Plan<'a> {
+impl Plan {
     /// Plans the way from an observation to a target.
     pub fn new(
-        scope: RunScope<'a>,
+        scope: RunScope<'_>,
         target: Target,
         observation: Observation,
         record: &Record,
@@ -42,12 +42,17 @@ impl<'a> Plan<'a> {
             target,
             observation,
             actions: Vec::new(),
-            gate: QuorumGate::new(scope.cx.clients, scope.service, answered),
+            gate: GateMemory::new(answered),
             unavailable: UnavailableImages::new(),
             not_requested: UnavailableImages::new(),
         };
         plan.actions = plan.decide(scope)?;
         Ok(plan)
+    }
+
+    /// The quorum gate, which remembers its answer.
+    pub fn gate<'a>(&'a self, scope: RunScope<'a>) -> QuorumGate<'a> {
+        QuorumGate::new(scope.cx.clients, scope.service, &self.gate)
     }
 
     /// Decides the actions for the latest observation.
@@ -66,7 +71,7 @@ impl<'a> Plan<'a> {
                 }
             }
         } else {
-            self.gate.check(&mut actions, observation)?;
+            self.gate(scope).check(&mut actions, observation)?;
             stay_as_one(&mut actions, &target.desired);
             if target.fallback.is_none() {
                 actions = keep_whole(actions, &target.desired, &memory, &observation.observed);

@@ -88,13 +88,13 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
     report.notes.extend(notes(scope, &plan, &checks));
-    report.gate = plan.gate.decision();
+    report.gate = plan.gate(scope).decision();
     report.actions = plan.actions;
     Ok((report, plan.target.effective_stacks().list.clone()))
 }
 
 /// Notes on exposing mounts, inactive profiles, shared paths and local work.
-fn notes(scope: RunScope<'_>, plan: &Plan<'_>, checks: &Checks) -> Vec<String> {
+fn notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks) -> Vec<String> {
     let (worktree, stacks) = (&scope.cx.worktree, &plan.target.stacks);
     let remarks = summary::remarks(scope, plan);
     let mut notes = Vec::new();

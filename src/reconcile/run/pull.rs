@@ -3,61 +3,103 @@
 use std::collections::BTreeSet;
 
 use super::applied::Applied;
+use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{backoff, change, checks};
+use super::{backoff, checks};
 use crate::decide::plan::{Action, Fetch, ServiceKey};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::apply::networks;
 use crate::reconcile::images::prune::{ImagesBeforePull, prune};
-use crate::reconcile::images::pull::pull;
+use crate::reconcile::images::pull::Pulls;
 use crate::reconcile::preflight::obstacles::{before_pull, replanned};
 use crate::reconcile::preflight::turns::new_data;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::declared;
+use crate::reconcile::wait::Resumable;
 use crate::state::Record;
 
-/// Pulls the images that the plan needs, then observes and plans again: a pull that changes nothing
-/// is no drift. Containers that need no pull are started first.
-///
-/// # Errors
-/// Fails if renew is asked to stop, or the engine does not answer.
-pub(super) fn pull_and_replan(
+/// The state of the pull step.
+#[derive(Default)]
+pub(super) struct Pulling {
+    /// The actions that need a pull; none before the step begins.
+    wanted: Vec<Action>,
+    /// The starts that come first, until they are verified.
+    early: Option<Applying>,
+    pulls: Option<(Pulls, ImagesBeforePull)>,
+}
+
+impl Pulling {
+    /// Pulls the images that the plan needs, then observes and plans again: a pull that changes
+    /// nothing is no drift. Containers that need no pull are started first.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+        report: &mut ServiceReport,
+    ) -> Resumable<()> {
+        if self.wanted.is_empty() {
+            *self = Pulling::select(scope, plan, record)?;
+        }
+        if let Some(early) = &mut self.early {
+            early.advance(scope, plan, record, applied, report)?;
+            self.early = None;
+        }
+        if !self.wanted.is_empty() {
+            let (pulls, images_before) = self.pulls.get_or_insert_with(|| {
+                let images_before = ImagesBeforePull::list(scope.cx.clients, scope.service);
+                let skipped =
+                    backoff::skipped_images(scope, record, &self.wanted, &plan.observation);
+                plan.not_requested = skipped.in_backoff;
+                (Pulls::new(&self.wanted, skipped.all), images_before)
+            });
+            plan.unavailable = pulls.advance(scope.cx, scope.service.timeouts.pull)?;
+            replan(scope, plan, record, applied, &self.wanted, images_before)?;
+        }
+        Ok(checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?)
+    }
+
+    fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Pulling, Problem> {
+        let unset = checks::unset_variables(&plan.target, record, &plan.actions);
+        let refused = unset.map(|unset| unset.refused).unwrap_or_default();
+        let wanted = plan.actions.iter().filter(|a| a.pull && !refused.contains(&a.key()));
+        let wanted: Vec<Action> = wanted.cloned().collect();
+        if wanted.is_empty() {
+            return Ok(Pulling::default());
+        }
+        let unmoved = plan.target.unmoved(scope)?;
+        let actions = early_starts(scope, plan, record, &unmoved, &refused)?;
+        let todo = Todo { actions, unmoved, turns: Vec::new() };
+        let early = (!todo.actions.is_empty()).then(|| Applying::new(todo));
+        Ok(Pulling { wanted, early, pulls: None })
+    }
+}
+
+/// Records the pulls for the `wanted` actions, and plans with the images that are here now.
+fn replan(
     scope: RunScope<'_>,
-    plan: &mut Plan<'_>,
+    plan: &mut Plan,
     record: &mut LockedRecord<'_>,
-    applied: &mut Applied,
-    report: &mut ServiceReport,
+    applied: &Applied,
+    wanted: &[Action],
+    images_before: &ImagesBeforePull,
 ) -> Result<(), Problem> {
     let RunScope { cx, service, .. } = scope;
-    let unset = checks::unset_variables(&plan.target, record, &plan.actions);
-    let refused = unset.map(|unset| unset.refused).unwrap_or_default();
-    let wanted = plan.actions.iter().filter(|a| a.pull && !refused.contains(&a.key()));
-    let wanted: Vec<Action> = wanted.cloned().collect();
-    if wanted.is_empty() {
-        return Ok(());
-    }
-    let unmoved = plan.target.unmoved(scope)?;
-    let actions = early_starts(scope, plan, record, &unmoved, &refused)?;
-    if !actions.is_empty() {
-        let todo = Todo { actions, unmoved: &unmoved, turns: &[] };
-        change::apply(scope, plan, record, todo, applied, report)?;
-    }
-
-    let images_before = ImagesBeforePull::list(cx.clients, service);
-    let skipped = backoff::skipped_images(scope, record, &wanted, &plan.observation);
-    plan.not_requested = skipped.in_backoff;
-    plan.unavailable = pull(cx, &wanted, skipped.all, service.timeouts.pull);
-    record_pull_times(scope, plan, record, &wanted)?;
+    record_pull_times(scope, plan, record, wanted)?;
 
     // A pull can take long, so the gate and the window may have closed meanwhile.
-    plan.gate.forget_consent();
+    plan.gate(scope).forget_consent();
     plan.target.recheck_window(scope, record)?;
     plan.observe_again(scope, record)?;
-    images_before.record_pulled(&mut record.images, &wanted, &plan.unavailable, &plan.observation);
+    images_before.record_pulled(&mut record.images, wanted, &plan.unavailable, &plan.observation);
     prune(cx, service, record, &plan.observation);
     if let Err(problem) = record.store() {
         // An image that is not recorded is never pruned, which does no harm.
@@ -70,7 +112,7 @@ pub(super) fn pull_and_replan(
 /// Selects the starts that need not wait for the pulls.
 fn early_starts(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     unmoved: &Unmoved,
     refused: &BTreeSet<ServiceKey>,
@@ -88,7 +130,7 @@ fn early_starts(
 
 /// Returns true if a network of the action's project is recreated, or if the new container takes
 /// over data. Both involve other containers, so they wait until all images are here.
-fn involves_others(plan: &Plan<'_>, action: &Action) -> bool {
+fn involves_others(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     let key = action.key();
     let definition = declared(&target.effective_stacks().list, &key);
@@ -102,7 +144,7 @@ fn involves_others(plan: &Plan<'_>, action: &Action) -> bool {
 /// not bring the digest that the registry had named.
 fn record_pull_times(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &mut Record,
     wanted: &[Action],
 ) -> Result<(), Problem> {

@@ -15,20 +15,19 @@ use crate::reconcile::images::prune::supersede;
 use crate::reconcile::preflight::accepted::still_accepted;
 use crate::reconcile::record::{Deployment, after_run};
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Probation, Record, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.
 pub(super) fn store(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     old: &LockedRecord<'_>,
-    unmoved: &Unmoved,
     applied: &Applied,
     report: &mut ServiceReport,
 ) {
     let Plan { target, observation, actions, .. } = plan;
+    let unmoved = &applied.unmoved;
     let deployment = Deployment {
         stacks: target.effective_stacks(),
         desired: target.effective(),
@@ -43,7 +42,7 @@ pub(super) fn store(
         unmoved,
     };
     let mut new = after_run(old, &deployment, scope.now());
-    new.local_url_answered = plan.gate.answered();
+    new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
@@ -64,7 +63,7 @@ pub(super) fn store(
 /// Fails if the state directory cannot be written.
 pub(super) fn archive(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &LockedRecord<'_>,
     actions: &[Action],
 ) -> Result<(), Problem> {
@@ -90,7 +89,7 @@ fn active_probation<'a>(scope: RunScope<'_>, record: &'a Record) -> Option<&'a P
 /// Makes `new` the next release if the run deployed or removed something.
 fn number_release(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     old: &Record,
     applied: &Applied,
     new: &mut Record,

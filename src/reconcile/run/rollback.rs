@@ -23,7 +23,7 @@ const PROMPT_RETRIES_MAX: u32 = 3;
 /// Stores and returns the record with the failed targets in quarantine.
 pub(super) fn quarantine(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     current: &LockedRecord<'_>,
     applied: &Applied,
     failure: &Failure,
@@ -142,7 +142,7 @@ fn engine_restarted(scope: RunScope<'_>) -> bool {
     matches!(is_up_since(engine, now - SETTLING, now), Ok(false))
 }
 
-fn fails_preflight(scope: RunScope<'_>, plan: &Plan<'_>, action: &Action) -> bool {
+fn fails_preflight(scope: RunScope<'_>, plan: &Plan, action: &Action) -> bool {
     let impossible = checks::impossible(scope, plan, std::slice::from_ref(action), &[]);
     impossible.is_ok_and(|impossible| !impossible.is_empty())
 }

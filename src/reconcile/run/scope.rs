@@ -78,12 +78,12 @@ pub struct LockedRecord<'a> {
     /// The lock of the service.
     pub lock: &'a ServiceLock,
     state: &'a StateDir,
-    record: Record,
+    record: &'a mut Record,
 }
 
 impl<'a> LockedRecord<'a> {
     /// Ties a record to its lock.
-    pub fn new(scope: RunScope<'a>, lock: &'a ServiceLock, record: Record) -> Self {
+    pub fn new(scope: RunScope<'a>, lock: &'a ServiceLock, record: &'a mut Record) -> Self {
         LockedRecord { lock, state: &scope.cx.state, record }
     }
 
@@ -92,7 +92,7 @@ impl<'a> LockedRecord<'a> {
     /// # Errors
     /// Fails if the state directory cannot be written.
     pub fn store(&self) -> Result<(), Problem> {
-        self.state.store(self.lock, &self.record)
+        self.state.store(self.lock, self.record)
     }
 
     /// Writes `new` to disk if it differs, and takes it as the record once that succeeded.
@@ -100,9 +100,9 @@ impl<'a> LockedRecord<'a> {
     /// # Errors
     /// Fails if the state directory cannot be written.
     pub fn replace(&mut self, new: Record) -> Result<(), Problem> {
-        if new != self.record {
+        if new != *self.record {
             self.state.store(self.lock, &new)?;
-            self.record = new;
+            *self.record = new;
         }
         Ok(())
     }
@@ -112,12 +112,12 @@ impl Deref for LockedRecord<'_> {
     type Target = Record;
 
     fn deref(&self) -> &Record {
-        &self.record
+        self.record
     }
 }
 
 impl DerefMut for LockedRecord<'_> {
     fn deref_mut(&mut self) -> &mut Record {
-        &mut self.record
+        self.record
     }
 }

@@ -1,7 +1,6 @@
 //! The scripts of a service: one that may object before a running container stops, one that cleans
 //! up after a change. Both are those of the commit being deployed. Changes no container itself.
 
-use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::io;
@@ -30,14 +29,13 @@ pub struct Scripts<'a> {
     service: &'a Service,
     /// The commit of the current release; empty before the first.
     previous: String,
-    agreed: Cell<bool>,
 }
 
 impl<'a> Scripts<'a> {
-    /// The scripts of a service, none of which has run.
+    /// The scripts of a service.
     #[must_use]
     pub fn new(cx: &'a Context<'a>, service: &'a Service, previous: &str) -> Scripts<'a> {
-        Scripts { cx, service, previous: previous.to_owned(), agreed: Cell::new(false) }
+        Scripts { cx, service, previous: previous.to_owned() }
     }
 
     /// Asks `pre_script` whether the actions may be carried out, and returns its objection.
@@ -51,10 +49,7 @@ impl<'a> Scripts<'a> {
         let Some(path) = &self.service.pre_script else { return Ok(None) };
         let env = self.env("pre_script", actions);
         match self.run("pre_script", path, env, stacks) {
-            Ok(()) => {
-                self.agreed.set(true);
-                Ok(None)
-            }
+            Ok(()) => Ok(None),
             Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
             Err(problem) => Ok(Some(problem)),
         }
@@ -71,12 +66,6 @@ impl<'a> Scripts<'a> {
             format!("{} would run on this host, which `contained` does not allow", path.display()),
             "leave the scripts out of renew.json, or add \"scripts\" to `contained.allow`",
         ))
-    }
-
-    /// Returns true if `pre_script` ran and did not object. Then `clean_script` runs in any case.
-    #[must_use]
-    pub fn agreed(&self) -> bool {
-        self.agreed.get()
     }
 
     /// The problem that would keep `pre_script` from starting.

@@ -2,6 +2,7 @@
 //! URL must answer. Changes no container.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::applied::Applied;
 use super::plan::Plan;
@@ -10,49 +11,70 @@ use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::observe::condition::looping;
-use crate::reconcile::observe::engine_outage::{OutageWatch, is_unreachable};
+use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
-use crate::reconcile::verify::{Subject, Verdict, Verdicts, restarting, soak};
+use crate::reconcile::verify::{Subject, Verdict, Verdicts, Watch, restarting};
+use crate::reconcile::wait::Resumable;
 use crate::state::Record;
 
-/// Watches created and started containers for `verify.soak`, then asks `health.local_url`. The
-/// silence of a URL that never answered proves nothing.
-///
-/// # Errors
-/// Fails if renew is asked to stop, or the engine does not answer.
-pub(super) fn watch(
-    scope: RunScope<'_>,
-    plan: &Plan<'_>,
-    applied: &mut Applied,
-) -> Result<(), Problem> {
-    let mut created: BTreeSet<ServiceKey> = plan.observation.unproven.iter().cloned().collect();
-    created.extend(applied.tried.iter().filter(|action| action.makes()).map(Action::key));
-    let mut watched: Vec<ServiceKey> = created.iter().cloned().collect();
-    // A container that had ended may end again.
-    for action in &applied.tried {
-        if action.starts_again() && !action.restarts() && !created.contains(&action.key()) {
-            watched.push(action.key());
-        }
-    }
-    watched.retain(|key| applied.is_good(key) && !plan.observation.is_completed(key));
-    created.retain(|key| watched.contains(key));
+/// The watch of a change whose containers have been verified.
+pub(super) struct Soak {
+    /// The compose services that are watched.
+    watched: Vec<ServiceKey>,
+    /// Those among them that have new containers.
+    created: BTreeSet<ServiceKey>,
+    watch: Watch,
+    /// The monotonic time since which `health.local_url` is asked.
+    asking_since: Option<Duration>,
+}
 
-    let verify = scope.service.verify;
-    if !watched.is_empty() && !verify.soak.is_zero() {
-        let subjects: Vec<Subject> =
-            watched.iter().map(|key| subject(plan, applied, key)).collect();
-        let verdicts = soak(scope.cx.clients, &subjects, verify.soak)?;
-        applied.verdicts.extend(watched.into_iter().zip(verdicts));
+impl Soak {
+    /// Begins to watch the containers that were created or started.
+    pub fn new(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Soak {
+        let mut created: BTreeSet<ServiceKey> = plan.observation.unproven.iter().cloned().collect();
+        created.extend(applied.tried.iter().filter(|action| action.makes()).map(Action::key));
+        let mut watched: Vec<ServiceKey> = created.iter().cloned().collect();
+        // A container that had ended may end again.
+        for action in &applied.tried {
+            if action.starts_again() && !action.restarts() && !created.contains(&action.key()) {
+                watched.push(action.key());
+            }
+        }
+        watched.retain(|key| applied.is_good(key) && !plan.observation.is_completed(key));
+        created.retain(|key| watched.contains(key));
+        let subjects = watched.iter().map(|key| subject(plan, applied, key)).collect();
+        Soak { watched, created, watch: Watch::new(scope.cx.clients, subjects), asking_since: None }
     }
-    if !created.is_empty()
-        && created.iter().all(|key| applied.is_good(key))
-        && let OwnUrl::Silent(message) = plan.gate.own_url(verify.timeout)?
-    {
-        let resolution = "look at the logs of the service";
-        let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
-        applied.verdicts.extend(created.into_iter().map(|key| (key, bad.clone())));
+
+    /// Watches for `verify.soak`, then asks `health.local_url`. The silence of a URL that never
+    /// answered proves nothing.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        let Soak { watched, created, watch, asking_since } = self;
+        let (clients, verify) = (scope.cx.clients, scope.service.verify);
+        if asking_since.is_none() && !watched.is_empty() && !verify.soak.is_zero() {
+            watch.soak(clients, verify.soak)?;
+            let verdicts = watch.verdicts().map(|(_, verdict)| verdict);
+            applied.verdicts.extend(watched.iter().cloned().zip(verdicts));
+        }
+        let since = *asking_since.get_or_insert(clients.clock.monotonic());
+        if !created.is_empty()
+            && created.iter().all(|key| applied.is_good(key))
+            && let OwnUrl::Silent(message) = plan.gate(scope).own_url(since, verify.timeout)?
+        {
+            let resolution = "look at the logs of the service";
+            let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
+            applied.verdicts.extend(created.iter().map(|key| (key.clone(), bad.clone())));
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A
@@ -64,11 +86,10 @@ pub(super) fn watch(
 pub(super) fn rule_out_outage(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
-    outage_watch: Option<OutageWatch>,
-    applied: &Applied,
+    applied: &mut Applied,
     result: Result<(), Problem>,
 ) -> Result<(), Problem> {
-    let Some(outage_watch) = outage_watch else { return result };
+    let Some(outage_watch) = applied.outage_watch.take() else { return result };
     let outage = match &result {
         Ok(()) if applied.failed().is_empty() => None,
         Err(problem) if problem.trouble == Trouble::Interrupted => None,
@@ -94,7 +115,7 @@ pub(super) fn rule_out_outage(
 /// Fails if the engine does not answer.
 pub(super) fn find_crash_loops(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     verdicts: &mut Verdicts,
 ) -> Result<Option<Problem>, Problem> {
@@ -121,7 +142,7 @@ pub(super) fn find_crash_loops(
     Ok(unrecorded)
 }
 
-fn subject(plan: &Plan<'_>, applied: &Applied, key: &ServiceKey) -> Subject {
+fn subject(plan: &Plan, applied: &Applied, key: &ServiceKey) -> Subject {
     let declared = plan.target.effective().service(key);
     Subject {
         name: key.service.clone(),

@@ -39,38 +39,38 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
 /// Fails with the error of `result` if nothing was tried, and in a rollback.
 pub(super) fn finish(
     scope: RunScope<'_>,
-    plan: Plan<'_>,
-    scripts: &Scripts<'_>,
-    applied: Applied,
-    result: Result<Outcome, Problem>,
-    mut report: ServiceReport,
-) -> Result<ServiceReport, Problem> {
+    plan: &Plan,
+    applied: &Applied,
+    result: &Result<Outcome, Problem>,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
     if !scope.is_rollback {
-        report.remarks = Some(remarks(scope, &plan));
+        report.remarks = Some(remarks(scope, plan));
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
-        if scripts.agreed() || verified_any || !applied.tried.is_empty() {
+        if applied.script_agreed || verified_any || !applied.tried.is_empty() {
+            let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
             report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
         }
     }
-    if let Err(problem) = result {
+    if let Err(problem) = result.clone() {
         if scope.is_rollback || applied.tried.is_empty() {
             return Err(problem);
         }
         report.error = Some(problem);
     }
     report.result = Some(outcome);
-    report.gate = plan.gate.decision();
-    report.actions = plan.actions;
+    report.gate = plan.gate(scope).decision();
+    report.actions.clone_from(&plan.actions);
     todo::mark_blocked(&mut report.actions, &applied.blocked);
-    report.tried = applied.tried;
-    report.evidence.extend(applied.evidence);
-    Ok(report)
+    report.tried.clone_from(&applied.tried);
+    report.evidence.extend_from_slice(&applied.evidence);
+    Ok(())
 }
 
 /// Collects the findings that lead to no action.
-pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan<'_>) -> Remarks {
+pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let mut remarks = Remarks::default();
     for (name, image) in &plan.observation.observed.images {
         if matches!(image.registry, Registry::Unknown(_))

@@ -19,25 +19,25 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 
 /// Actions that are ready to be applied.
-pub(super) struct Todo<'a> {
+pub(super) struct Todo {
     /// The actions.
     pub actions: Vec<Action>,
     /// Files that are not as the target has them.
-    pub unmoved: &'a Unmoved,
+    pub unmoved: Unmoved,
     /// The handovers between the actions.
-    pub turns: &'a [Turn],
+    pub turns: Vec<Turn>,
 }
 
-impl<'a> Todo<'a> {
+impl Todo {
     /// Selects the actions that have no obstacle now that the files have moved. Enters the others
     /// into `applied` and the report.
     pub fn select(
-        plan: &Plan<'_>,
-        checks: &'a Checks,
-        moved: &'a Moved,
+        plan: &Plan,
+        checks: &Checks,
+        moved: &Moved,
         applied: &mut Applied,
         report: &mut ServiceReport,
-    ) -> Todo<'a> {
+    ) -> Todo {
         let obstacles = checks.obstacles(plan, &moved.unmoved);
         // Neither an objection nor a failed move keeps a container down.
         let is_allowed = |action: &Action| {
@@ -58,22 +58,22 @@ impl<'a> Todo<'a> {
             }
         }
         report.error = moved.problem.clone().or(report.error.take());
-        Todo { actions, unmoved: &moved.unmoved, turns: &checks.turns }
+        applied.unmoved.clone_from(&moved.unmoved);
+        Todo { actions, unmoved: moved.unmoved.clone(), turns: checks.turns.clone() }
     }
 }
 
-/// Runs `pre_script` if a running container would stop in order to follow git. Returns its
-/// objection.
+/// Runs `pre_script` if a running container would stop in order to follow git. Enters its
+/// answer into `applied`.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or git cannot compare the files.
 pub(super) fn ask_pre_script(
     scope: RunScope<'_>,
-    scripts: &Scripts<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     checks: &Checks,
-    applied: &Applied,
-) -> Result<Option<Problem>, Problem> {
+    applied: &mut Applied,
+) -> Result<(), Problem> {
     let Plan { target, observation, .. } = plan;
     let unmoved = checks.expected_unmoved(scope, target)?;
     let obstacles = checks.obstacles(plan, &unmoved);
@@ -81,17 +81,16 @@ pub(super) fn ask_pre_script(
         possible(&plan.actions, &obstacles, &applied.tried, &observation.observed, |_| true);
     let stops_any = actions.iter().any(|a| !target.restores(&a.key()) && stops(a, observation));
     if scope.is_rollback || !stops_any {
-        return Ok(None);
+        return Ok(());
     }
-    scripts.before(&target.stacks, &actions)
+    let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
+    applied.objection = scripts.before(&target.stacks, &actions)?;
+    applied.script_agreed = applied.objection.is_none() && scope.service.pre_script.is_some();
+    Ok(())
 }
 
 /// Lists the compose services whose action was not `tried` and is not possible, with the obstacle.
-pub(super) fn find_blocked(
-    plan: &Plan<'_>,
-    obstacles: &Obstacles<'_>,
-    tried: &[Action],
-) -> Blocked {
+pub(super) fn find_blocked(plan: &Plan, obstacles: &Obstacles<'_>, tried: &[Action]) -> Blocked {
     let able = possible(&plan.actions, obstacles, tried, &plan.observation.observed, |_| true);
     let able: BTreeSet<ServiceKey> = able.iter().chain(tried).map(Action::key).collect();
     let mut blocked = Blocked::new();
@@ -116,7 +115,7 @@ pub(super) fn mark_blocked(actions: &mut [Action], blocked: &Blocked) {
 }
 
 /// The obstacle of an action itself, or else a note that it waits for something else.
-fn obstacle_of(plan: &Plan<'_>, obstacles: &Obstacles<'_>, action: &Action) -> Problem {
+fn obstacle_of(plan: &Plan, obstacles: &Obstacles<'_>, action: &Action) -> Problem {
     let key = action.key();
     let unset = obstacles.unset.filter(|unset| unset.refused.contains(&key));
     let own = [

@@ -2,11 +2,12 @@
 //! objects again. A plan does none of this.
 
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::wait::{LockWait, Resumable};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
@@ -42,7 +43,31 @@ impl Repository<'_> {
     /// # Errors
     /// Fails if another renew keeps the lock for too long, or the file cannot be created.
     pub fn lock(&self) -> Result<Lock, Problem> {
-        let lock = self.take()?;
+        Ok(self.recover(self.take(self.lock_timeout).map_err(|error| self.explain(&error))?))
+    }
+
+    /// Like [`Repository::lock`], but blocks only once, for at most `in_place`.
+    ///
+    /// # Errors
+    /// As [`Repository::lock`].
+    pub fn lock_or_wait(&self, in_place: Duration, wait: &mut LockWait) -> Resumable<Lock> {
+        let in_place = in_place.min(self.lock_timeout);
+        let taken = self.take(if wait.has_begun() { Duration::ZERO } else { in_place });
+        if let Err(LockError::Busy(_)) = taken {
+            wait.retry(self.lock_timeout - in_place, (self.clock, self.cancel))?;
+        }
+        Ok(self.recover(taken.map_err(|error| self.explain(&error))?))
+    }
+
+    /// Waits until the lock is free or its timeout is over. Does not keep the lock.
+    pub fn await_free(&self, wait: &mut LockWait) -> Resumable<()> {
+        match self.take(Duration::ZERO) {
+            Err(LockError::Busy(_)) => wait.retry(self.lock_timeout, (self.clock, self.cancel)),
+            Ok(_) | Err(LockError::Io(..)) => Ok(()),
+        }
+    }
+
+    fn recover(&self, lock: Lock) -> Lock {
         if let Some(since) = ChildRecord::made_at(self.child_record) {
             if ChildRecord::end(self.child_record, TERMINATE_TIMEOUT, self.clock) {
                 log::warn!("ended a git process that a killed run left behind");
@@ -56,12 +81,16 @@ impl Repository<'_> {
                 log::debug!("{problem}");
             }
         }
-        Ok(lock)
+        lock
     }
 
-    fn take(&self) -> Result<Lock, Problem> {
-        let path = self.git.git_dir().join(git::locks::LOCK_FILE);
-        self.take_at(&path).map_err(|error| match error {
+    fn lock_path(&self) -> PathBuf {
+        self.git.git_dir().join(git::locks::LOCK_FILE)
+    }
+
+    fn explain(&self, error: &LockError) -> Problem {
+        let path = self.lock_path();
+        match error {
             LockError::Busy(_) if self.cancel.is_set() => Problem::interrupted(),
             LockError::Busy(_) => Problem::setup(
                 Cause::GitLock,
@@ -74,7 +103,7 @@ impl Repository<'_> {
                 "let the tree and all of its .git belong to one user, who may write there; \
                  remove what is in the way",
             ),
-        })
+        }
     }
 
     /// Runs `work` under the caller's lock, and retries it after a stale git lock or damage.
@@ -109,17 +138,17 @@ impl Repository<'_> {
 
     /// Takes the lock as the tree's owner. If the repository is distrusted or the owner lacks
     /// permission, locks a file in the state directory instead, so that healing still works.
-    fn take_at(&self, path: &Path) -> Result<Lock, LockError> {
+    fn take(&self, patience: Duration) -> Result<Lock, LockError> {
         let waits = (self.clock, self.cancel);
         if self.git.distrust().is_none() {
-            match Lock::take(path, self.git.files(), self.lock_timeout, waits) {
+            match Lock::take(&self.lock_path(), self.git.files(), patience, waits) {
                 Err(LockError::Io(_, cause))
                     if cause.kind() == ErrorKind::PermissionDenied
                         && self.git.identity().is_some() => {}
                 outcome => return outcome,
             }
         }
-        Lock::take(&self.child_record.with_extension("lock"), Files::OWN, self.lock_timeout, waits)
+        Lock::take(&self.child_record.with_extension("lock"), Files::OWN, patience, waits)
     }
 }
 

@@ -21,9 +21,10 @@ use crate::state::StateDir;
 use crate::sys::lock::Lock;
 
 /// The files of a service that may move to the target.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Moving {
     /// No files: the changes of the service are deferred, or it is only observed.
+    #[default]
     Nothing,
     /// All but these mounted ones, whose compose services are only observed.
     AllBut(BTreeSet<String>),
@@ -56,6 +57,13 @@ pub struct Worktree<'a> {
     position: RefCell<TreePosition>,
     ownership: RefCell<Ownership>,
     differences: RefCell<Option<Arc<Vec<Move>>>>,
+}
+
+/// The knowledge of a [`Worktree`], kept while its pass waits.
+pub struct TreeMemory {
+    position: TreePosition,
+    ownership: Ownership,
+    differences: Option<Arc<Vec<Move>>>,
 }
 
 impl<'a> Worktree<'a> {
@@ -95,6 +103,19 @@ impl<'a> Worktree<'a> {
             ownership: RefCell::new(ownership),
             differences: RefCell::new(choice.differences.clone()),
         }
+    }
+
+    /// Ends the borrows, and keeps what has been learned.
+    pub fn into_memory(self) -> TreeMemory {
+        let (ownership, differences) = (self.ownership.take(), self.differences.take());
+        TreeMemory { position: self.position.into_inner(), ownership, differences }
+    }
+
+    /// Continues where an earlier value for the same choice ended.
+    pub fn recall(&self, memory: TreeMemory) {
+        self.position.replace(memory.position);
+        self.ownership.replace(memory.ownership);
+        self.differences.replace(memory.differences);
     }
 
     /// Returns the position of the tree after the moves so far.

@@ -7,6 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use std::thread;
 use std::time::Duration;
 
+use super::polled::Decoder;
 use super::{Cidr, Client, Http, HttpError, Method, Request};
 use crate::fuzz::{Parser, folder, seen, text};
 use crate::sys::exec::Cancel;
@@ -14,7 +15,12 @@ use crate::sys::exec::Cancel;
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "http-answer",
-        sources: &["sys/http/client.rs", "sys/http/lines.rs", "sys/http/unix_transport.rs"],
+        sources: &[
+            "sys/http/client.rs",
+            "sys/http/lines.rs",
+            "sys/http/polled.rs",
+            "sys/http/unix_transport.rs",
+        ],
         words: &[
             "HTTP/1.1 200 OK\r\n",
             "HTTP/1.0 204 \r\n",
@@ -49,6 +55,9 @@ static ANSWER: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 /// Whatever is answered, it comes to an end, is no longer than it may be, and is the same line by
 /// line.
 fn answer(input: &[u8]) -> Option<u64> {
+    let mut decoded = Vec::new();
+    drop(Decoder::default().feed(input, &mut decoded));
+    assert!(decoded.len() <= input.len(), "decoding only removes the framing");
     static SERVER: OnceLock<thread::JoinHandle<()>> = OnceLock::new();
     let socket = folder().join("http");
     SERVER.get_or_init(|| {

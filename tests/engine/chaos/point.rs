@@ -87,6 +87,8 @@ pub enum Source {
     Script,
     /// What renew and compose ask the engine to change.
     Engine,
+    /// The inspections of containers after the first start, mostly those of verification and soak.
+    Watch,
     /// One kind of system call of renew itself.
     Call(Call),
 }
@@ -154,7 +156,7 @@ impl Source {
         let inside =
             Verb::ALL.iter().flat_map(|verb| in_git.map(|call| Source::Inside(*verb, call)));
         let calls = Call::ALL.iter().map(|call| Source::Call(*call));
-        let others = [Source::Git, Source::Compose, Source::Script, Source::Engine];
+        let others = [Source::Git, Source::Compose, Source::Script, Source::Engine, Source::Watch];
         others.into_iter().chain(inside).chain(calls).collect()
     }
 
@@ -172,6 +174,7 @@ impl Source {
             Source::Compose => "compose processes",
             Source::Script => "scripts",
             Source::Engine => "requests to the engine",
+            Source::Watch => "inspections in a watch",
             Source::Call(_) => "system calls of renew",
         }
     }
@@ -187,6 +190,7 @@ impl Source {
             Source::Git | Source::Script => {
                 &[(Before, Renew), (Before, Child), (Before, Told), (After, Renew), (After, Child)]
             }
+            Source::Watch => &[(Before, Renew), (Before, Told), (Before, Link)],
             Source::Compose => &[
                 (Before, Renew),
                 (Before, All),
@@ -228,6 +232,7 @@ impl fmt::Display for Source {
             Source::Compose => out.write_str("compose"),
             Source::Script => out.write_str("script"),
             Source::Engine => out.write_str("engine"),
+            Source::Watch => out.write_str("watch"),
             Source::Call(call) => write!(out, "call.{}", call.word()),
         }
     }

@@ -71,11 +71,29 @@ struct Hunt {
     prey: Option<Point>,
     renew: Option<Pid>,
     count: usize,
+    /// The inspections since a container was first started, if one was.
+    inspections: Option<usize>,
     fired: bool,
     /// Nobody reaches the engine.
     cut: bool,
     /// The engine, if it may be ended.
     engine: Option<OwnEngine>,
+}
+
+impl Hunt {
+    /// Counts a request to the engine. Returns its source and number, if it is an effect.
+    fn note(&mut self, line: &str, head: &str) -> Option<(Source, usize)> {
+        if !line.starts_with("GET ") && !line.starts_with("HEAD ") {
+            self.inspections = self.inspections.or(line.contains("/start").then_some(0));
+            self.count += 1;
+            return Some((Source::Engine, self.count));
+        }
+        let inspects = line.split_once("/containers/")?.1.contains("/json");
+        let count =
+            self.inspections.as_mut().filter(|_| inspects && head.contains("agent: renew"))?;
+        *count += 1;
+        Some((Source::Watch, *count))
+    }
 }
 
 /// How a hunted run ended.
@@ -133,7 +151,9 @@ impl Traps {
                 let line = format!("{source} {nth} {} {}\n", moment.word(), victim.word());
                 fs::write(self.root.join("trap"), line).expect("a trap");
             }
-            Source::Engine => self.hunt.lock().expect("the hunt").prey = Some(point),
+            Source::Engine | Source::Watch => {
+                self.hunt.lock().expect("the hunt").prey = Some(point)
+            }
             Source::Call(call) => {
                 let how = if point.victim == Victim::Error { "error=EIO" } else { "signal=KILL" };
                 let inject = format!("inject={}:{how}:when={}", call.word(), point.nth);
@@ -163,7 +183,7 @@ impl Traps {
                 log.contains("(INJECTED)")
             }
             Source::Call(_) => output.code == 137,
-            Source::Engine => self.hunt.lock().expect("the hunt").fired,
+            Source::Engine | Source::Watch => self.hunt.lock().expect("the hunt").fired,
             _ => self.root.join("fired").exists(),
         };
         let reached = fired || self.hits(point.source) >= point.nth;
@@ -186,6 +206,7 @@ impl Traps {
         let lines = |name: String| fs::read_to_string(self.root.join(name)).unwrap_or_default();
         match source {
             Source::Engine => self.hunt.lock().expect("the hunt").count,
+            Source::Watch => self.hunt.lock().expect("the hunt").inspections.unwrap_or(0),
             Source::Inside(..) => 0,
             Source::Call(call) => {
                 let begin = format!("{}(", call.word());
@@ -222,16 +243,14 @@ fn traced(command: &Command, log: &Path, calls: &str, more: &[&str]) -> Command 
 /// A socket before the engine's.
 fn front(sandbox: &Sandbox, hunt: Arc<Mutex<Hunt>>) -> Front {
     let engine = sandbox.engine_socket();
-    Front::unix(&sandbox.root().join("front.sock"), engine.as_ref(), move |line, _| {
+    Front::unix(&sandbox.root().join("front.sock"), engine.as_ref(), move |line, head| {
         let mut known = hunt.lock().expect("the hunt");
         if known.cut {
             return Turn::Answer(String::new());
         }
-        if line.starts_with("GET ") || line.starts_with("HEAD ") {
-            return Turn::Pass;
-        }
-        known.count += 1;
-        let Some(point) = known.prey.filter(|point| point.nth == known.count) else {
+        let effect = known.note(line, head);
+        let Some(point) = known.prey.filter(|point| effect == Some((point.source, point.nth)))
+        else {
             return Turn::Pass;
         };
         let renew = known.renew.expect("a run");

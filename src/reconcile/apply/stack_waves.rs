@@ -1,0 +1,134 @@
+//! The waves of one stack. Each begins when the one before it has its verdicts.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::from_worktree;
+use super::wave::{StartedWave, Wave};
+use super::work::{Apply, StackWork};
+use crate::decide::plan::{Lifetime, Sequence};
+use crate::decide::waves::{reachable, waves};
+use crate::docker::compose::Scope;
+use crate::problem::Cause;
+use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::reconcile::wait::{LockWait, Resumable};
+
+/// The progress of an apply through one stack.
+#[derive(Default)]
+pub(super) struct StackWaves {
+    /// The files that compose reads.
+    scope: Scope,
+    /// The compose services of all waves.
+    changing: BTreeSet<String>,
+    /// The waves that have not begun.
+    later: VecDeque<BTreeSet<String>>,
+    started: Option<StartedWave>,
+    project_lock: LockWait,
+}
+
+impl StackWaves {
+    /// Plans the waves. If compose has no files to read, there are none and all actions fail.
+    pub fn new(work: &StackWork<'_>, verdicts: &mut Verdicts) -> StackWaves {
+        let changing = acting_and_watched(work, verdicts);
+        let to_create = work.to_create();
+        let scope = match to_create.is_empty() {
+            true => Ok(Scope::default()),
+            false => from_worktree::scope(work, &to_create),
+        };
+        match scope {
+            Ok(scope) => {
+                let later = waves(&changing, &work.in_turn).into();
+                StackWaves { scope, changing, later, ..StackWaves::default() }
+            }
+            Err(problem) => {
+                for name in work.acting.keys() {
+                    verdicts.insert(work.key(name), Verdict::Bad(problem.clone()));
+                }
+                StackWaves::default()
+            }
+        }
+    }
+
+    /// Starts and verifies one wave after the other.
+    ///
+    /// # Errors
+    /// When renew is asked to stop.
+    pub fn advance(&mut self, work: StackWork<'_>, verdicts: &mut Verdicts) -> Resumable<()> {
+        let work = StackWork { scope: self.scope.clone(), ..work };
+        loop {
+            if let Some(started) = &mut self.started {
+                for (name, verdict) in started.verify(&work)? {
+                    verdicts.insert(work.key(&name), verdict);
+                }
+                (self.started, self.project_lock) = Default::default();
+            }
+            let Some(names) = self.later.front() else { return Ok(()) };
+            let wave = ready(&work, names, &self.changing, verdicts);
+            if wave.values().flatten().any(|action| action.makes()) {
+                await_project(&work, &mut self.project_lock)?;
+            }
+            self.started = Some(StartedWave::start(&work, &wave)?);
+            self.later.pop_front();
+        }
+    }
+}
+
+/// Waits while another run has compose working on the project. Each `up` takes the lock itself.
+fn await_project(work: &StackWork<'_>, wait: &mut LockWait) -> Resumable<()> {
+    let Apply { clients, service, state, .. } = work.apply;
+    let waits = (clients.clock, &clients.cancel);
+    match state.lock_project(work.stack.project(), Duration::ZERO, waits) {
+        Err(busy) if busy.cause == Cause::ProjectBusy => wait.retry(service.timeouts.up, waits),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Selects those of `names` whose dependencies are good, and those that only have to be started.
+fn ready<'w>(
+    work: &StackWork<'w>,
+    names: &'w BTreeSet<String>,
+    changing: &BTreeSet<String>,
+    verdicts: &Verdicts,
+) -> Wave<'w> {
+    let mut wave = Wave::new();
+    for name in names {
+        let dependencies = reachable(name, &work.in_turn);
+        let mut earlier = dependencies.iter().filter(|other| !names.contains(*other));
+        let waits = earlier.any(|other| match verdicts.get(&work.key(other)) {
+            Some(verdict) => *verdict != Verdict::Good,
+            // A changing dependency without a verdict is waiting itself.
+            None => changing.contains(other),
+        });
+        let waits = waits || work.waits_for_another_stack(name, verdicts);
+        let action = work.acting.get(name.as_str()).copied();
+        if !waits || action.is_some_and(|action| action.starts_again() && !action.restarts()) {
+            wave.insert(name, action);
+        }
+    }
+    wave
+}
+
+/// Lists the services that have an action, and the others that must be verified first: unproven
+/// changes of an interrupted or failed run, running one-shots that others wait for, and starting
+/// services that others need healthy.
+fn acting_and_watched(work: &StackWork<'_>, verdicts: &Verdicts) -> BTreeSet<String> {
+    let observation = work.apply.observation;
+    let dependencies: BTreeSet<String> =
+        work.acting.keys().flat_map(|name| reachable(name, &work.depends_on)).collect();
+    let mut names: BTreeSet<String> = work.acting.keys().map(|name| (*name).to_owned()).collect();
+    for (name, declared) in work.services {
+        let key = work.key(name);
+        let must_complete = dependencies.contains(name)
+            && work.is_awaited(name)
+            && declared.lifetime == Lifetime::OneShot
+            && observation.observed.is_running(&key);
+        let must_get_healthy = work.apply.sequence == Sequence::Forward
+            && work.is_needed_healthy(name)
+            && observation.is_starting(&key);
+        let is_watched = must_complete || must_get_healthy || observation.unproven.contains(&key);
+        if is_watched && !verdicts.contains_key(&key) {
+            names.insert(name.clone());
+        }
+    }
+    names
+}

@@ -1,0 +1,156 @@
+//! One wave: compose services of a stack that start together and are verified together.
+
+use std::collections::BTreeMap;
+
+use super::batch::{self, Complaints, containers_of};
+use super::work::{Apply, StackWork};
+use super::{compose_up, networks, signal};
+use crate::decide::plan::{Action, Step};
+use crate::docker::compose::Existing;
+use crate::docker::engine::{Container, ContainerId, State};
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::model::addresses::fixes_an_address;
+use crate::reconcile::preflight::Preflight;
+use crate::reconcile::report::STEP_LOG;
+use crate::reconcile::verify::{Subject, Verdict, Watch};
+use crate::reconcile::wait::{Halt, Resumable};
+
+/// The compose services of one wave with their actions. One without an action is only verified.
+pub(super) type Wave<'a> = BTreeMap<&'a str, Option<&'a Action>>;
+
+/// A wave whose actions have been carried out.
+pub(super) struct StartedWave {
+    /// The compose services that have failed already.
+    bad: BTreeMap<String, Verdict>,
+    /// The watch of the others.
+    watch: Watch,
+    complaints: Complaints,
+}
+
+impl StartedWave {
+    /// Starts stopped containers, and lets compose create the others.
+    ///
+    /// # Errors
+    /// When renew is asked to stop.
+    pub fn start(work: &StackWork<'_>, wave: &Wave<'_>) -> Result<StartedWave, Problem> {
+        let mut bad: BTreeMap<&str, Problem> = BTreeMap::new();
+        let mut by_compose: BTreeMap<&str, (&Action, Existing)> = BTreeMap::new();
+        // Fixed addresses come first: the engine gives the other containers any free address.
+        let model = work.stack.model();
+        let (fixed, free): (Vec<_>, Vec<_>) =
+            wave.iter().partition(|(name, _)| fixes_an_address(model, name));
+        for (name, action) in fixed.into_iter().chain(free) {
+            let Some(action) = action else { continue };
+            announce(work.apply.service.name.as_str(), action);
+            let done = match action.step {
+                Step::Signal => signal::send(work, action),
+                _ if action.starts_again() => start(work, action),
+                _ => {
+                    by_compose.insert(name, (action, compose_up::existing(work, action)));
+                    continue;
+                }
+            };
+            match done {
+                Err(problem) if networks::lost_its_network(work, action, &problem) => {
+                    by_compose.insert(name, (action, Existing::Replace));
+                }
+                Err(problem) => {
+                    let Apply { clients, stacks, observation, top, .. } = work.apply;
+                    let preflight = Preflight::new(clients, stacks, observation, work.actions, top);
+                    bad.insert(name, preflight.explain(action, problem));
+                }
+                Ok(()) => {}
+            }
+        }
+        let complaints = match batch::create(work, &by_compose) {
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            Err(problem) => return Ok(all_bad(work, wave, &problem)),
+            Ok(complaints) => complaints,
+        };
+        let containers = match work.apply.clients.engine()?.containers(work.stack.project()) {
+            Ok(containers) => containers,
+            Err(error) => return Ok(all_bad(work, wave, &error.into())),
+        };
+        for (name, (action, existing)) in &by_compose {
+            let own = containers_of(&containers, name);
+            if let Some(problem) = compose_up::check_result(work, action, *existing, &own) {
+                bad.insert(name, problem);
+            }
+        }
+        let mut subjects = Vec::new();
+        for (name, action) in wave.iter().filter(|(name, _)| !bad.contains_key(**name)) {
+            subjects.extend(subject(work, name, *action, &containers_of(&containers, name)));
+        }
+        let bad = bad.into_iter().map(|(name, problem)| (name.to_owned(), Verdict::Bad(problem)));
+        let watch = Watch::new(work.apply.clients, subjects);
+        Ok(StartedWave { bad: bad.collect(), watch, complaints })
+    }
+
+    /// Waits for the verdict on each compose service of the wave.
+    ///
+    /// # Errors
+    /// When renew is asked to stop.
+    pub fn verify(&mut self, work: &StackWork<'_>) -> Resumable<BTreeMap<String, Verdict>> {
+        let verified = self.watch.verify(work.apply.clients, work.apply.service.verify.timeout);
+        let mut verdicts = self.bad.clone();
+        verdicts.extend(self.watch.verdicts());
+        match verified {
+            Ok(()) => batch::add_complaints(&mut verdicts, &self.complaints),
+            Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+                verdicts.values_mut().for_each(|verdict| *verdict = Verdict::Bad(problem.clone()));
+            }
+            Err(halt) => return Err(halt),
+        }
+        Ok(verdicts)
+    }
+}
+
+fn announce(service: &str, action: &Action) {
+    let (step, reason) = (action.step.name(), action.reason.name());
+    let name = &action.compose_service;
+    log::info!(target: STEP_LOG, "{service}: {step} {name} ({reason}: {})", action.detail);
+}
+
+fn start(work: &StackWork<'_>, action: &Action) -> Result<(), Problem> {
+    let engine = work.apply.clients.engine()?;
+    for id in action.containers.iter().map(|id| ContainerId(id.clone())) {
+        if action.restarts() {
+            let grace = work.stack.model().longest_stop(&[&action.compose_service]);
+            engine.restart(&id, grace)?;
+        } else {
+            engine.start(&id)?;
+        }
+    }
+    Ok(())
+}
+
+/// Describes a compose service and its current containers for verification.
+fn subject(
+    work: &StackWork<'_>,
+    name: &str,
+    action: Option<&Action>,
+    containers: &[&Container],
+) -> Option<Subject> {
+    // The engine does not forget the restarts of a container that is restarted by hand.
+    let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
+    let key = work.key(name);
+    let ran_before = work.apply.observation.containers_of(&key).filter(|container| {
+        matches!(container.state, State::Running | State::Restarting)
+            && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
+    });
+    Some(Subject {
+        name: name.to_owned(),
+        lifetime: work.services.get(name)?.lifetime,
+        is_none: work.services.get(name)?.replicas == 0,
+        must_end: work.is_awaited(name),
+        containers: containers.iter().map(|container| container.id.clone()).collect(),
+        ran_before: ran_before.map(|container| container.id.clone()).collect(),
+    })
+}
+
+/// Fails the whole wave: the engine no longer answers, so its state is unknown.
+fn all_bad(work: &StackWork<'_>, wave: &Wave<'_>, problem: &Problem) -> StartedWave {
+    let bad = wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone())));
+    let watch = Watch::new(work.apply.clients, Vec::new());
+    StartedWave { bad: bad.collect(), watch, complaints: Complaints::new() }
+}

@@ -1,0 +1,59 @@
+//! Limits the pulls that this process has in progress. They share the line and the disk.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::sys::mutex::locked;
+
+/// The most pulls at once. The engine downloads only three layers at a time (dockerd's
+/// `--max-concurrent-downloads`); the others are there so that a few hanging pulls block nobody.
+const PULLS_MAX: usize = 8;
+
+/// The images being pulled, each with the bytes that it may still add to the disk.
+static PULLING: Mutex<Vec<(String, u64)>> = Mutex::new(Vec::new());
+static DOWNLOADS: AtomicU64 = AtomicU64::new(0);
+
+/// The permission to pull one image. Dropping it frees the slot.
+pub(super) struct PullSlot(String);
+
+impl PullSlot {
+    /// Takes a slot, unless all are taken, the image is being pulled already, or the pulls together
+    /// would need more than `spare_bytes`.
+    pub fn take(image: &str, size_bytes: u64, spare_bytes: u64) -> Option<PullSlot> {
+        let mut pulling = locked(&PULLING);
+        let together = pulling.iter().map(|pull| pull.1).fold(size_bytes, u64::saturating_add);
+        let fits = pulling.is_empty() || together <= spare_bytes;
+        if !fits || pulling.len() >= PULLS_MAX || pulling.iter().any(|pull| pull.0 == image) {
+            return None;
+        }
+        pulling.push((image.to_owned(), size_bytes));
+        Some(PullSlot(image.to_owned()))
+    }
+}
+
+impl Drop for PullSlot {
+    fn drop(&mut self) {
+        locked(&PULLING).retain(|(image, _)| *image != self.0);
+    }
+}
+
+/// Adds newly downloaded bytes to the count of all pulls, and returns that count. It may wrap.
+pub(super) fn count_download(bytes: u64) -> u64 {
+    DOWNLOADS.fetch_add(bytes, Ordering::Relaxed).wrapping_add(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{PULLS_MAX, PullSlot};
+
+    #[test]
+    fn pulls_are_limited_in_number_and_size() {
+        let first = PullSlot::take("a", 60, 50).expect("alone, it has its own check");
+        assert!(PullSlot::take("a", 0, 100).is_none(), "the same image");
+        assert!(PullSlot::take("b", 41, 100).is_none(), "too large together");
+        assert!(PullSlot::take("b", 40, 100).is_some());
+        drop(first);
+        let all: Vec<_> = (0..99).filter_map(|n| PullSlot::take(&n.to_string(), 1, 100)).collect();
+        assert_eq!(all.len(), PULLS_MAX);
+    }
+}

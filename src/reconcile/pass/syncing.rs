@@ -1,0 +1,249 @@
+//! A pass that changes services, as a value that can wait without a thread. Each turn builds the
+//! context anew from what the last one kept, and repeats no request for that.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::runs::Runs;
+use super::{PassRequest, Restart, Synced, git_deadline, removed_services, repository, stopped};
+use crate::docker::compose::Compose;
+use crate::events::Event;
+use crate::git::Git;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::sharing::NoPrograms;
+use crate::reconcile::context::{Context, ContextMemory};
+use crate::reconcile::record::{history, publish};
+use crate::reconcile::report::Report;
+use crate::reconcile::source::open::open_or_clone;
+use crate::reconcile::source::path_owners::Ownership;
+use crate::reconcile::source::target::{self, TargetChoice};
+use crate::reconcile::source::worktree::Worktree;
+use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
+use crate::state::{Silences, StateDir, silent_registries};
+
+/// The time that a worker waits for the repository before it parks its pass. The lock is usually
+/// held for less, and such a wait is cheaper than a second try.
+const WORKER_LOCK_WAIT: Duration = Duration::from_millis(250);
+
+/// Brings the services in step with the repository, on this thread. Sleeps only while all runs
+/// wait.
+pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
+    let mut pass = Pass { waiting: None, lock_in_place: Duration::MAX };
+    loop {
+        match pass.advance(clients, request) {
+            Ok(synced) => return synced,
+            Err(wakeup) => clients.clock.sleep(wakeup.at.saturating_sub(clients.clock.monotonic())),
+        }
+    }
+}
+
+/// A sync in progress.
+pub struct Pass {
+    waiting: Option<Waiting>,
+    /// The longest time for which the repository lock blocks the thread.
+    lock_in_place: Duration,
+}
+
+/// The state of a pass between two turns.
+enum Waiting {
+    ForRepository(Box<Git<'static>>, LockWait),
+    ForRuns(Box<Running>, Box<ContextMemory>),
+}
+
+/// A pass that has chosen its target.
+struct Running {
+    git: Git<'static>,
+    compose: Compose<'static>,
+    choice: TargetChoice,
+    runs: Runs,
+    report: Report,
+    /// The silent registries as they were stored at the beginning.
+    silent: Silences,
+}
+
+impl Pass {
+    /// A pass whose thread has other work while it waits.
+    #[must_use]
+    pub fn on_worker() -> Pass {
+        Pass { waiting: None, lock_in_place: WORKER_LOCK_WAIT }
+    }
+
+    /// Works until the pass ends or has to wait.
+    ///
+    /// # Errors
+    /// Returns the time at which to call it again, with the same clients and request.
+    pub fn advance(
+        &mut self,
+        clients: &Clients<'_>,
+        request: &PassRequest<'_>,
+    ) -> Result<Synced, Wakeup> {
+        let mut turn = self.take_turn(clients, request);
+        // The looks of other runs showed work, which needs fresher ones.
+        if self.waiting.is_none() && clients.round.begin_repeat() {
+            turn = self.open(clients, request);
+        }
+        let synced = match turn {
+            Ok(synced) => Ok(synced),
+            Err(Halt::Failed(problem)) => Err(problem),
+            Err(Halt::Wait(wakeup)) => return Err(wakeup),
+        };
+        if let (Some(round), Err(_)) = (&request.round, &synced) {
+            round.withdraw();
+        }
+        let problems: &[Problem] = match &synced {
+            Ok(Synced::Done(report)) => {
+                publish::early_failures(clients, request.config, report);
+                &report.problems
+            }
+            Ok(Synced::ConfigMoved(_)) => &[],
+            Err(problem) => {
+                publish::event(clients, request.config, Event::PassFailed(problem));
+                std::slice::from_ref(problem)
+            }
+        };
+        history::write_pass_problems(clients, request.config, problems);
+        Ok(synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem))))
+    }
+
+    fn take_turn(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
+        match self.waiting.take() {
+            None => self.begin(clients, request),
+            Some(Waiting::ForRepository(git, wait)) => {
+                self.fetch(clients, request, git.with_exec(clients.exec.as_ref()), wait)
+            }
+            Some(Waiting::ForRuns(running, memory)) => {
+                self.resume(clients, request, running, *memory)
+            }
+        }
+    }
+
+    /// Syncs with the looks of other runs if that is enough.
+    fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
+        if let (Some(round), [service]) = (&request.round, &request.services[..])
+            && let Some(report) = round.try_run(clients, request.config, service)
+        {
+            return Ok(Synced::Done(report));
+        }
+        if request.services.len() > 1 {
+            clients.round.within_pass();
+        }
+        self.open(clients, request)
+    }
+
+    fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
+        let state = StateDir::at(&request.config.state_dir);
+        let git = open_or_clone(clients, request.config, git_deadline(request))?;
+        state.prepare()?;
+        self.fetch(clients, request, git.recorded_at(state.running_git()), LockWait::default())
+    }
+
+    /// Chooses the target and moves the free paths under the repository lock, then begins the runs.
+    fn fetch(
+        &mut self,
+        clients: &Clients<'_>,
+        request: &PassRequest<'_>,
+        git: Git<'_>,
+        mut wait: LockWait,
+    ) -> Resumable<Synced> {
+        let (config, state) = (request.config, StateDir::at(&request.config.state_dir));
+        let (child_record, kept_git) =
+            (state.running_git(), git.with_exec(NoPrograms::unobserved()));
+        let repository = repository(clients, request, &git, &child_record);
+        let lock = match repository.lock_or_wait(self.lock_in_place, &mut wait) {
+            Err(waiting @ Halt::Wait(_)) => {
+                self.waiting = Some(Waiting::ForRepository(Box::new(kept_git), wait));
+                return Err(waiting);
+            }
+            taken => taken?,
+        };
+        let rename_errors = removed_services::carry_over(config, &state);
+        let (choice, fetch_error) =
+            target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
+        let compose = clients.compose()?;
+        let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
+        let fallback;
+        let (worktree, config_moved) = match repository
+            .with_repair(&lock, |_| worktree.follow_branch(&lock))
+        {
+            Ok(config_moved) => {
+                target::save_accepted(config, &state, &lock, &choice);
+                (worktree, config_moved)
+            }
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem.into()),
+            Err(problem) => {
+                fallback = choice.fall_back(problem)?;
+                (Worktree::new(clients, config, &state, &git, Some(repository), &fallback), false)
+            }
+        };
+        let cx = Context::new(worktree, &compose);
+        let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
+        match &request.round {
+            Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),
+            Some(round) => round.publish(&cx, &compose),
+            None => {}
+        }
+        drop(lock);
+        if config_moved && request.restart == Restart::Allowed {
+            return Ok(Synced::ConfigMoved(cx.commits()));
+        }
+        let mut running = Box::new(Running {
+            git: kept_git,
+            compose: compose.with_exec(NoPrograms::unobserved()),
+            choice: cx.worktree.choice.clone(),
+            runs: Runs::new(&cx, &request.services, rename_errors),
+            report: cx.report(fetch_error),
+            silent: silent_registries::load(&state),
+        });
+        // The list of all files can be large, and is rarely needed after the first turn.
+        running.choice.listing = None;
+        publish::pass(clients, config, &running.report);
+        clients.remember_silence(running.silent.clone());
+        self.run(cx, request, running)
+    }
+
+    fn resume(
+        &mut self,
+        clients: &Clients<'_>,
+        request: &PassRequest<'_>,
+        running: Box<Running>,
+        memory: ContextMemory,
+    ) -> Resumable<Synced> {
+        let (config, exec) = (request.config, clients.exec.as_ref());
+        let (git, compose) = (running.git.with_exec(exec), running.compose.with_exec(exec));
+        let (state, choice) = (StateDir::at(&config.state_dir), running.choice.clone());
+        let child_record = state.running_git();
+        let mut worktree =
+            Worktree::read_only(clients, config, &state, &git, &choice, Ownership::default());
+        worktree.repository = Some(repository(clients, request, &git, &child_record));
+        self.run(Context::new(worktree, &compose).recall(memory), request, running)
+    }
+
+    /// Gives the runs their turns, and ends the pass after the last of them.
+    fn run(
+        &mut self,
+        cx: Context<'_>,
+        request: &PassRequest<'_>,
+        mut running: Box<Running>,
+    ) -> Resumable<Synced> {
+        if let Some(wakeup) = running.runs.advance(&cx) {
+            self.waiting = Some(Waiting::ForRuns(running, Box::new(cx.into_memory())));
+            return Err(Halt::Wait(wakeup));
+        }
+        let Running { mut runs, mut report, silent, .. } = *running;
+        let clients = cx.clients;
+        report.services = runs.take_reports(&cx, &request.services);
+        if clients.cancel.is_set() && report.services.len() < request.services.len() {
+            report.problems.push(Problem::interrupted());
+        } else {
+            removed_services::clean_up(&cx);
+            cx.worktree.remember_if_clean();
+        }
+        if let Some(updated) = clients.silence().filter(|now| *now != silent)
+            && let Err(problem) = silent_registries::save(&cx.state, &updated)
+        {
+            log::debug!("{problem}");
+        }
+        Ok(Synced::Done(report))
+    }
+}

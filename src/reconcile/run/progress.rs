@@ -1,0 +1,149 @@
+//! The state of a run between its steps. It borrows nothing, so a run can wait without a thread.
+
+use super::applied::Applied;
+use super::change::{self, Applying};
+use super::checks::Checks;
+use super::failure::{self, Failure};
+use super::handover::{self, TakerWait};
+use super::plan::Plan;
+use super::pull::Pulling;
+use super::scope::{LockedRecord, RunScope};
+use super::soak::{self, Soak};
+use super::todo::Todo;
+use super::{evidence, files, preview, rollback};
+use crate::decide::plan::Action;
+use crate::problem::Problem;
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::wait::{LockWait, Resumable};
+
+/// A run that has a plan.
+pub(super) struct Progress {
+    /// The next step.
+    pub stage: Stage,
+    /// The actions, and the facts behind them.
+    pub plan: Plan,
+    /// The findings of the preflight; none before that step.
+    pub checks: Checks,
+    /// The effects so far.
+    pub applied: Applied,
+    /// The output for the user.
+    pub report: ServiceReport,
+}
+
+/// A step of a run, with the state that it keeps while it waits.
+pub(super) enum Stage {
+    /// Waits for images.
+    Pull(Box<Pulling>),
+    /// Waits for the locks that the change needs.
+    Check(Locks),
+    /// Waits for the containers of a wave.
+    Apply(Applying),
+    /// Waits for the end of the soak.
+    Verify(Soak),
+    /// Waits for the run that rolls this failure back.
+    RollBack(Failure, Box<Option<Progress>>),
+    /// The verdicts are in.
+    Record,
+    /// The run has this result.
+    CleanUp(Result<Outcome, Problem>),
+    /// The report is complete, or this problem replaces it.
+    Done(Result<(), Problem>),
+}
+
+/// The waits for locks before a change.
+#[derive(Default)]
+pub(super) struct Locks {
+    /// The wait for the repository.
+    repository: LockWait,
+    /// The wait for the other side of a handover.
+    taker: TakerWait,
+}
+
+impl Locks {
+    /// Waits for the locks, and returns the compose services that cannot be changed.
+    ///
+    /// # Errors
+    /// As [`handover::negotiate`].
+    pub fn negotiate(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        tried: &[Action],
+    ) -> Resumable<Blocked> {
+        files::await_repository(scope, &plan.target, &mut self.repository)?;
+        handover::negotiate(scope, plan, tried, &mut self.taker, preview::outlook)
+    }
+}
+
+impl Progress {
+    /// A run that has changed nothing yet.
+    pub fn new(plan: Plan, record: &LockedRecord<'_>, report: ServiceReport) -> Progress {
+        let (stage, previous_commit) = (Stage::Pull(Box::default()), record.commit.clone());
+        let applied = Applied { previous_commit, ..Applied::new(&plan.observation) };
+        Progress { stage, plan, checks: Checks::default(), applied, report }
+    }
+
+    /// Skips to the clean-up or to the end, because the present step has failed.
+    pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
+        self.stage = match self.stage {
+            Stage::Pull(_) | Stage::CleanUp(_) | Stage::Done(_) => Stage::Done(Err(problem)),
+            Stage::Apply(_) | Stage::Verify(_) => {
+                let failed = soak::rule_out_outage(scope, record, &mut self.applied, Err(problem));
+                self.report.error = failed.err();
+                Stage::CleanUp(Ok(Outcome::Failed))
+            }
+            Stage::Check(_) | Stage::RollBack(..) | Stage::Record => Stage::CleanUp(Err(problem)),
+        };
+    }
+}
+
+impl Stage {
+    /// Applies `todo`, or rolls it back if earlier attempts at it were cut off too often.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn apply_or_give_up(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &mut LockedRecord<'_>,
+        todo: Todo,
+        applied: &mut Applied,
+    ) -> Result<Stage, Problem> {
+        if let Some(failure) = failure::cut_off_too_often(scope, record, &todo.actions) {
+            return Ok(Stage::roll_back(scope, plan, record, applied, failure));
+        }
+        applied.outage_watch = change::prepare(scope, plan, &todo)?;
+        Ok(Stage::Apply(Applying::new(todo)))
+    }
+
+    /// Judges a change by its verdicts.
+    ///
+    /// # Errors
+    /// Fails if an outage of the engine makes the verdicts worthless.
+    pub fn record_or_roll_back(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &mut LockedRecord<'_>,
+        checks: &Checks,
+        applied: &mut Applied,
+    ) -> Result<Stage, Problem> {
+        soak::rule_out_outage(scope, record, applied, Ok(()))?;
+        evidence::collect_from_failed(scope, &plan.observation, applied);
+        Ok(match failure::find(scope, plan, record, applied, &checks.turns) {
+            Some(failure) => Stage::roll_back(scope, plan, record, applied, failure),
+            None => Stage::Record,
+        })
+    }
+
+    fn roll_back(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &Applied,
+        failure: Failure,
+    ) -> Stage {
+        **record = rollback::quarantine(scope, plan, record, applied, &failure);
+        Stage::RollBack(failure, Box::default())
+    }
+}

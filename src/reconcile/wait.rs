@@ -1,0 +1,70 @@
+//! Waiting as a value. A step that has to wait keeps its state, returns a wake-up time, and is
+//! called again then. Nothing here sleeps.
+
+use std::time::Duration;
+
+pub use crate::decide::scheduler::{WaitReason, Wakeup};
+use crate::problem::Problem;
+use crate::sys::clock::Clock;
+use crate::sys::exec::Cancel;
+
+/// The shortest pause between two looks at something that may end at any moment.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// The longest pause, and so the longest time until a waiting run notices a stop.
+pub const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The result of a step that may have to wait.
+pub type Resumable<T> = Result<T, Halt>;
+
+/// The reason why a step has no result.
+#[derive(Debug)]
+pub enum Halt {
+    /// The step continues when it is called again. An early or late call does no harm.
+    Wait(Wakeup),
+    /// The step failed.
+    Failed(Problem),
+}
+
+impl Halt {
+    /// A wait that ends after `pause`.
+    pub fn wait(clock: &dyn Clock, pause: Duration, reason: WaitReason) -> Halt {
+        Halt::Wait(Wakeup { at: clock.monotonic() + pause, reason })
+    }
+
+    /// A pause in a wait of unknown length that `began` at this monotonic time. It is a tenth of
+    /// the time so far: a short wait ends promptly, and a long one costs few wake-ups.
+    pub fn keep_waiting(clock: &dyn Clock, began: Duration, reason: WaitReason) -> Halt {
+        let pause = clock.monotonic().saturating_sub(began) / 10;
+        Halt::wait(clock, pause.clamp(PAUSE_MIN, PAUSE_MAX), reason)
+    }
+}
+
+impl From<Problem> for Halt {
+    fn from(problem: Problem) -> Halt {
+        Halt::Failed(problem)
+    }
+}
+
+/// A bounded wait for a busy lock.
+#[derive(Debug, Default)]
+pub struct LockWait {
+    /// The monotonic time at which the lock was first found busy.
+    began: Option<Duration>,
+}
+
+impl LockWait {
+    /// Returns true if the lock has been found busy.
+    pub fn has_begun(&self) -> bool {
+        self.began.is_some()
+    }
+
+    /// Asks for another try. Returns `Ok` once `patience` is used up or renew is asked to stop.
+    pub fn retry(&mut self, patience: Duration, waits: (&dyn Clock, &Cancel)) -> Resumable<()> {
+        let (clock, cancel) = waits;
+        let began = *self.began.get_or_insert(clock.monotonic());
+        if clock.monotonic() - began >= patience || cancel.is_set() {
+            return Ok(());
+        }
+        Err(Halt::keep_waiting(clock, began, WaitReason::Lock))
+    }
+}
