@@ -1,6 +1,6 @@
 # Names only; what they do is in scripts/ and cargo.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough endless chaos soak unit clippy lint matrix demo bench release package deny setup install fuzz
+.PHONY: build test thorough endless chaos leases soak unit clippy lint matrix demo bench release package deny setup install fuzz
 PREFIX ?= /usr/local
 
 build:
@@ -20,9 +20,14 @@ endless:
 
 # A hundred bad nights, then the whole kill matrix; POINT=change:engine:3:before:all plays one point of it, RESUME=FILE goes on
 # where the last go with that file was stopped.
-chaos: setup
+chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required NIGHTS=100 cargo test $(CARGO_FLAGS) --test thorough -- nights::whatever --nocapture)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
+
+# A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.
+leases: setup
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- lease::no_slot
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- in_turn::
 
 # A daemon that ticks every second for 20 minutes: it must not grow. MINUTES=2 for less.
 soak: setup

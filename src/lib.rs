@@ -11,6 +11,7 @@
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
 //! - [`notices`]: tells chats, pagers, forges and commands of events.
 //! - [`events`]: the one stream of events, and its readers.
+//! - [`lease`]: slots in etcd or at a FleetLock server, which limit how many hosts change at once.
 //! - [`docker`]: the engine's socket, the compose plugin, registries and their credentials.
 //! - [`git`]: the working tree and its remote, driven through the git command.
 //! - [`health`]: asks this host and its peers whether the service works there.
@@ -43,6 +44,7 @@ mod harmless;
 pub mod health;
 pub mod init;
 mod key_text;
+pub mod lease;
 mod nearest;
 pub mod notices;
 pub mod problem;

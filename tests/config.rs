@@ -241,7 +241,11 @@ fn values() {
         ),
         (
             s("\"lease\": {\"url\": \"ftp://x\"}"),
-            &["2:18 services[0].lease.url: is not an http or https address"],
+            &["2:18 services[0].lease.url: is not an etcd, etcds, http or https address"],
+        ),
+        (
+            s("\"lease\": {\"group\": \"a_b\", \"url\": \"etcd://x\"}"),
+            &["2:20 services[0].lease.group: is not the name of a group"],
         ),
         (top("\"workers\": 0"), &["2:12 workers: 0 is not a whole number from 1 to 256"]),
         (top("\"log_format\": \"xml\""), &["2:15 log_format: \"xml\" is not a choice here"]),
@@ -536,10 +540,7 @@ fn fields_without_an_effect_are_warned_about() {
         (service("\"recreate_on\": [\"image\", \"unhealthy\"], \"heal\": \"none\""), vec![]),
         (
             service("\"lease\": {\"group\": \"g\"}"),
-            vec![
-                "2:10 services[0].lease: has no effect without \"url\"",
-                "2:20 services[0].lease.group: \"services[0].lease.group\" is not acted on in this version",
-            ],
+            vec!["2:10 services[0].lease: has no effect without \"url\""],
         ),
         (top("\"retention\": {\"bytes\": \"65536KiB\"}"), vec![]),
         (top("\"retention\": {\"bytes\": 5}"), vec![]),
@@ -550,10 +551,7 @@ fn fields_without_an_effect_are_warned_about() {
         ),
         (
             top("\"defaults\": {\"lease\": {\"id\": \"h\"}}"),
-            vec![
-                "2:23 defaults.lease: has no effect without \"url\"",
-                "2:30 defaults.lease.id: \"defaults.lease.id\" is not acted on in this version",
-            ],
+            vec!["2:23 defaults.lease: has no effect without \"url\""],
         ),
     ] {
         assert_eq!(shown(&good(&text).warnings), expected, "{text}");

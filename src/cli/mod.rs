@@ -36,6 +36,7 @@ mod starter;
 mod status;
 mod sync;
 mod table;
+mod unlock;
 mod untrusted_text;
 pub mod validate;
 mod verb;
@@ -66,6 +67,7 @@ const COMMANDS: &[Command] = &[
     follow::COMMAND,
     retry::COMMAND,
     accept::COMMAND,
+    unlock::COMMAND,
     validate::COMMAND,
     doctor::COMMAND,
     init::COMMAND,

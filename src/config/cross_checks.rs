@@ -1,4 +1,5 @@
-//! Checks across services: names and stacks used twice. Services on different hosts never clash.
+//! Checks across services: names, stacks and lease ids used twice. Services on different hosts
+//! never clash.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -40,6 +41,23 @@ pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
             }
             before.push(index);
         }
+    }
+    check_lease_ids(services, origins, sink);
+}
+
+/// Refuses two services with one id in one lease group: each would give back the other's slot.
+fn check_lease_ids(services: &[Service], origins: &[Found], sink: &mut Sink) {
+    let mut holders: HashMap<_, Vec<&Service>> = HashMap::new();
+    for (service, origin) in services.iter().zip(origins) {
+        let Some(lease) = service.lease.as_ref().filter(|lease| lease.id.is_some()) else {
+            continue;
+        };
+        let before = holders.entry((lease.url.as_str(), &lease.group, &lease.id)).or_default();
+        if let Some(other) = before.iter().find(|other| may_share_host(other, service)) {
+            let message = format!("has the group and id of service \"{}\"", other.name);
+            report(origin, "lease", ValueError::new(message, "leave lease.id out"), sink);
+        }
+        before.push(service);
     }
 }
 

@@ -37,6 +37,10 @@ pub enum FieldType {
     Address,
     /// An http or https address.
     Url,
+    /// The address of a FleetLock server or an etcd cluster.
+    LeaseUrl,
+    /// The name of a lease group.
+    LeaseGroup,
     /// A semver range.
     Versions,
     /// The name of a service.
@@ -113,6 +117,8 @@ impl FieldType {
             Self::HostPath | Self::RepoPath => "path",
             Self::GitUrl | Self::Url | Self::Address | Self::EngineHost => "address",
             Self::Header => "text or file",
+            Self::LeaseUrl => "address",
+            Self::LeaseGroup => "text",
             Self::Versions => "version range",
             Self::Schedule => "schedule",
             Self::Choice(_) | Self::FilesAction => "choice",
@@ -140,6 +146,8 @@ impl FieldType {
             Self::RepoPath => text(r"^[^/]"),
             Self::EngineHost => text(r"^unix:///"),
             Self::Url => text(r"^https?://[^\s]+$"),
+            Self::LeaseUrl => text(r"^(https?|etcds?)://[^\s]+$"),
+            Self::LeaseGroup => text(r"^[a-zA-Z0-9.-]+$"),
             Self::HostGlob => text(r"^[A-Za-z0-9._*?-]+$"),
             Self::FilesAction => text(&format!("^(recreate|none|signal:({}))$", SIGNALS.join("|"))),
             Self::Ask => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::value::choice::Mode;
 use super::value::privilege::Ask;
@@ -15,7 +16,7 @@ use crate::config::value::glob::HostGlob;
 use crate::config::value::name::{self, ServiceName};
 use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
-use crate::config::value::{ValueError, path, plain};
+use crate::config::value::{ValueError, path};
 use crate::decide::schedule::Schedule;
 
 /// One service of this host.
@@ -80,17 +81,6 @@ pub struct Health {
     pub peers_required: usize,
     /// Timeout of one request.
     pub timeout: Duration,
-}
-
-/// A FleetLock slot.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lease {
-    /// Base address of the server.
-    pub url: HttpUrl,
-    /// Group within which slots are counted.
-    pub group: String,
-    /// Holder; by default `<machine id>/<service>`.
-    pub id: Option<String>,
 }
 
 /// Time limits for verifying a change.
@@ -190,7 +180,7 @@ pub fn read(
     if let Some(lease) = &mut service.lease
         && lease.group.is_empty()
     {
-        lease.group = service.name.to_string();
+        lease.group = service.name.as_str().replace('_', "-");
     }
     Some(service)
 }
@@ -219,7 +209,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         image_check_every: reader.duration("image_check_every"),
         remove_orphans: reader.flag_or_preset("remove_orphans"),
         health: read_health(reader),
-        lease: read_lease(reader),
+        lease: lease::read(reader, config_dir),
         verify: Verify {
             timeout: reader.duration("verify.timeout"),
             soak: reader.duration("verify.soak"),
@@ -305,17 +295,6 @@ fn read_health(reader: &mut Reader) -> Health {
         timeout: reader.duration("health.timeout"),
         peer_urls,
     }
-}
-
-fn read_lease(reader: &mut Reader) -> Option<Lease> {
-    let own_text = |text: &str| plain(text).map(str::to_owned);
-    let url = reader.optional("lease.url", HttpUrl::parse);
-    let group = reader.optional("lease.group", own_text).unwrap_or_default();
-    let id = reader.optional("lease.id", own_text);
-    if let (None, Some(lease)) = (reader.find("lease.url"), reader.find("lease")) {
-        reader.sink.warning(lease.node.offset, lease.path, "has no effect without \"url\"");
-    }
-    Some(Lease { url: url?, group, id })
 }
 
 fn script(

@@ -168,6 +168,8 @@ causes! {
         ClockBehind = "clock_behind", ClockUnsynchronized = "clock_unsynchronized",
         UnitMissing = "unit_missing", UnitInactive = "unit_inactive", UnitRestart = "unit_restart",
         OldTimer = "old_timer", RivalUpdater = "rival_updater", NoStacks = "no_stacks",
+        LeaseTaken = "lease_taken", LeaseUnreachable = "lease_unreachable",
+        LeaseMisconfigured = "lease_misconfigured",
     }
     (Owner::Renew, Blame::None, Retry::Later) {
         Config = "config", ServiceRemoved = "service_removed", NoRelease = "no_release",

@@ -4,6 +4,7 @@
 pub mod compose;
 pub mod decrypt;
 pub mod engine;
+pub mod fleetlock;
 pub mod git;
 pub mod hints;
 pub mod pull;

@@ -12,6 +12,7 @@ pub mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 use crate::config::Service;
 use crate::decide::plan::{
@@ -73,6 +74,13 @@ impl Observation {
     pub fn is_starting(&self, key: &ServiceKey) -> bool {
         self.containers_of(key)
             .any(|c| c.state == State::Running && StatusText::HealthStarting.is_in(&c.status))
+    }
+
+    /// Returns true if a container of the compose service is starting or unhealthy.
+    #[must_use]
+    pub fn lacks_health(&self, key: &ServiceKey) -> bool {
+        self.is_starting(key)
+            || self.containers_of(key).any(|c| StatusText::Unhealthy.is_in(&c.status))
     }
 
     /// The container ids of a compose service.
@@ -226,8 +234,13 @@ fn image_facts(
         let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
         // The digest of a missing image matters only if it could be a quarantined one.
         let ask = is_due && (image.is_some() || !record.quarantine.is_empty());
+        // An image that waits for a lease slot may have failed elsewhere and been replaced since.
+        let is_waiting = service.lease.is_some()
+            && containers_declaring(name, desired, containers)
+                .any(|container| image.is_some_and(|image| image.id != container.image_id));
+        let age_max = if is_waiting { Duration::ZERO } else { service.image_check_every };
         let (registry, meant) = match reference.filter(|_| ask) {
-            Some(reference) => compare_with_registry(clients, service, reference, image),
+            Some(reference) => compare_with_registry(clients, age_max, reference, image),
             None => (Registry::NotAsked, None),
         };
         let local_id = image.map(|image| image.id.0.clone());
@@ -287,7 +300,7 @@ fn aliases<'c>(
 /// without a registry digest was built or loaded locally and does not follow a registry.
 fn compare_with_registry(
     clients: &Clients<'_>,
-    service: &Service,
+    age_max: Duration,
     reference: &Reference,
     image: Option<&Image>,
 ) -> (Registry, Option<String>) {
@@ -299,7 +312,7 @@ fn compare_with_registry(
     }
     let name = named.familiar_name();
     let local_id = image.map(|image| image.id.0.as_str());
-    match clients.registry_digest(named, local_id, service.image_check_every) {
+    match clients.registry_digest(named, local_id, age_max) {
         Ok(digest) => {
             let is_local = image.is_some_and(|image| image.has_digest(&name, &digest));
             let registry = if is_local { Registry::Same } else { Registry::Newer };

@@ -25,6 +25,7 @@ mod rollback;
 pub mod scope;
 mod scripts;
 mod settled;
+mod slot;
 mod soak;
 mod summary;
 pub mod target;

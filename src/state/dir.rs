@@ -17,7 +17,7 @@ pub const STACKS_MAX: usize = 64;
 /// The folders of the state directory. Temporary files of dead processes are removed from each.
 const FOLDERS: &[&str] = &[
     "services", "paused", "history", "locks", "cache", "models", "releases", "running", "anchors",
-    "tmp",
+    "leases", "tmp",
 ];
 
 /// The files directly in the state directory that only runs need.

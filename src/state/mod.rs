@@ -18,6 +18,7 @@ pub mod history;
 mod images;
 pub mod known_services;
 pub mod last_run;
+pub mod leases;
 pub mod local_work;
 mod locks;
 mod memory;

@@ -1,6 +1,7 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
 //! from stored state: no request, no lock, no write.
 
+pub mod leases;
 mod live;
 mod needs_human;
 mod releases;
@@ -34,6 +35,8 @@ pub struct HostStatus {
     pub warnings: Vec<Attention>,
     /// Saved local work, oldest first.
     pub put_aside: Vec<SavedWorkEntry>,
+    /// The lease slots that this host holds or may hold.
+    pub leases: Vec<leases::SlotStatus>,
     /// Failures to read the state.
     pub problems: Vec<Problem>,
     /// The status of the daemon, if one runs.
@@ -56,6 +59,7 @@ pub struct Document<'s> {
     needs_human: &'s [Attention],
     warnings: &'s [Attention],
     put_aside: &'s [SavedWorkEntry],
+    leases: &'s [leases::SlotStatus],
     errors: Vec<ProblemSince>,
 }
 
@@ -84,6 +88,12 @@ impl HostStatus {
         }
         status.put_aside =
             local_work::load(&state).into_iter().filter(SavedWorkEntry::exists).collect();
+        for (slot, attention) in leases::read(&state) {
+            let list =
+                if slot.needs_human { &mut status.needs_human } else { &mut status.warnings };
+            list.push(attention);
+            status.leases.push(slot);
+        }
         let former = known_services::former(&state, &config.path, &config.files_here());
         for name in &former.removed {
             if let Ok(record) = state.record(name) {
@@ -173,6 +183,7 @@ impl HostStatus {
             needs_human: &self.needs_human,
             warnings: &self.warnings,
             put_aside: &self.put_aside,
+            leases: &self.leases,
             errors: self.problems.iter().map(|error| ProblemSince::new(error, self.at)).collect(),
         }
     }

@@ -33,6 +33,7 @@ mod git;
 mod hardened;
 mod heal;
 mod image;
+mod in_turn;
 mod killed;
 mod oneshot;
 mod order;

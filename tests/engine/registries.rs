@@ -9,7 +9,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Front, Registry, Sandbox, Turn, run, wait_for};
+use crate::support::{Front, Registry, Sandbox, Turn, certificates, wait_for};
 use crate::{THREE, three_running};
 
 /// `u:hunter2`.
@@ -122,16 +122,7 @@ fn a_real_registry_with_a_password_and_a_private_authority() {
     let dir = sandbox.root().join("secured");
     fs::create_dir(&dir).expect("a folder");
     fs::write(dir.join("htpasswd"), HTPASSWD).expect("a password file");
-    let script = format!(
-        "cd \"$0\" && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout \
-         ca.key -out ca.crt -days 2 -subj /CN=ca -addext basicConstraints=critical,CA:TRUE && \
-         openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out leaf.csr \
-         -subj /CN=leaf && printf 'subjectAltName=IP:{address}\\n' >ext && openssl x509 -req -in \
-         leaf.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 2 -extfile ext -out cert.pem"
-    );
-    let mut openssl = Command::new("sh");
-    openssl.args(["-ec", &script]).arg(&dir);
-    run(openssl).expect(0);
+    certificates(&dir, &address);
     let registry = Registry::start_secured(&dir, &address);
     let at = registry.address();
     // Somebody pushes by way of the store: the content is the same.

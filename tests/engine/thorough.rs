@@ -16,6 +16,7 @@ mod support;
 mod accept;
 mod between;
 mod booted;
+mod brake;
 #[allow(dead_code, reason = "as above")]
 mod canary;
 mod causes;
@@ -44,6 +45,7 @@ mod kept;
 mod keys;
 mod lacks;
 mod large;
+mod lease;
 mod lines;
 mod manners;
 mod meanwhile;

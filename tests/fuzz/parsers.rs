@@ -9,7 +9,7 @@ use super::{Parser, corpus, seen, text};
 use crate::harmless::{one_line, uncoloured};
 use crate::state::history::last_lines;
 use crate::steady::steady;
-use crate::{config, control, docker, git, health, reconcile, state, sys};
+use crate::{config, control, docker, git, health, lease, reconcile, state, sys};
 
 /// All of them.
 pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
@@ -25,6 +25,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
         crate::events::fuzz::PARSERS,
         reconcile::fuzz::PARSERS,
         health::fuzz::PARSERS,
+        lease::fuzz::PARSERS,
         SHOWN,
     ];
     layers.into_iter().flatten()
@@ -85,7 +86,10 @@ const OTHERS: &[(&str, &[&str])] = &[
             "sys/fs.rs",
         ],
     ),
-    ("reads what whoever runs it says", &["cli/args.rs", "config/value/privilege.rs"]),
+    (
+        "reads what whoever runs it says",
+        &["cli/args.rs", "config/value/lease.rs", "config/value/privilege.rs"],
+    ),
     ("looks for words in a text, to tell them", &["docker/compose/unresolved.rs"]),
     ("reads one period in a single pass, with checked arithmetic", &["reconcile/stack/policy.rs"]),
     (

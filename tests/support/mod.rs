@@ -2,10 +2,12 @@
 //! containers of its own, so that a test reads as a story and leaves nothing behind. It never
 //! touches a container, image, network or volume that a sandbox did not make.
 
+mod certificates;
 mod clearing;
 mod daemon;
 mod endpoint;
 mod engine;
+mod etcd;
 mod front;
 pub mod image;
 mod likeness;
@@ -19,12 +21,15 @@ mod small_engine;
 mod snapshot;
 mod stored;
 mod terminal;
+mod three_hosts;
 mod wrappers;
 
 use std::time::{Duration, Instant};
 
+pub use certificates::certificates;
 pub use endpoint::Endpoint;
 pub use engine::{label, text};
+pub use etcd::EtcdCluster;
 pub use front::{Front, Turn};
 pub use image::LABEL;
 pub use machine::Machine;
@@ -32,6 +37,7 @@ pub use process::{Output, Running, run};
 pub use registry::Registry;
 pub use sandbox::{Form, Sandbox};
 pub use small_engine::{Freeze, OwnEngine};
+pub use three_hosts::{HOSTS, ThreeHosts, trials};
 
 /// Polls until `look` finds something; panics with `what` after `limit_s` seconds.
 pub fn wait_for<T>(what: &str, limit_s: u64, mut look: impl FnMut() -> Option<T>) -> T {

@@ -19,6 +19,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "reconcile",
             "notices",
             "events",
+            "lease",
             "docker",
             "git",
             "health",
@@ -55,10 +56,14 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("status", &["events", "state", "config", "decide", "problem", "sys"]),
     (
         "reconcile",
-        &["events", "docker", "git", "health", "state", "config", "decide", "problem", "sys"],
+        &[
+            "events", "lease", "docker", "git", "health", "state", "config", "decide", "problem",
+            "sys",
+        ],
     ),
     ("notices", &["events", "state", "config", "decide", "sys"]),
     ("events", &["state", "config", "decide", "problem", "sys"]),
+    ("lease", &["health", "state", "config", "problem", "sys"]),
     ("docker", &["decide", "problem", "sys"]),
     ("git", &["problem", "sys"]),
     ("health", &["decide", "problem", "sys"]),

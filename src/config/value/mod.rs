@@ -5,6 +5,7 @@ pub mod choice;
 pub mod duration;
 pub mod git;
 pub mod glob;
+pub mod lease;
 pub mod name;
 pub mod path;
 pub mod privilege;

@@ -46,6 +46,15 @@ impl Wait {
         }
     }
 
+    /// Returns true if the wait began with a failed change.
+    #[must_use]
+    pub fn follows_failure(&self) -> bool {
+        match self {
+            Wait::Retry(_) | Wait::Quarantine(_) | Wait::Companion(_) => true,
+            Wait::Deferred(_) | Wait::Hold(_) => false,
+        }
+    }
+
     /// Returns true if containers are rolled back to the current release, not only kept running.
     #[must_use]
     pub fn restores(&self) -> bool {

@@ -48,7 +48,11 @@ pub fn clean_up(cx: &Context<'_>) {
     let (config, state) = (cx.config, &cx.state);
     let mut names: BTreeSet<String> = config.files_here().into_keys().collect();
     for name in former(config, state).removed {
-        if config.service(&name).is_some() {
+        if let Err(problem) = state.lock(&name).and_then(|_lock| cx.slot(&name).release()) {
+            // The status names the slot until a later pass has given it back.
+            log::debug!("the removed service {name} may still hold a lease slot: {problem}");
+            names.insert(name);
+        } else if config.service(&name).is_some() {
             // The service is meant for another host, or the host name changed temporarily.
             names.insert(name);
         } else if let Err(problem) = forget_service(cx, &name) {

@@ -114,6 +114,20 @@ impl<'a> QuorumGate<'a> {
         Ok(())
     }
 
+    /// Returns true if `actions` stop nothing that works: no such container runs and is healthy, or
+    /// `local_url` has stopped answering.
+    ///
+    /// # Errors
+    /// When renew is asked to stop, the engine does not answer, or TLS cannot be set up.
+    pub fn is_down(&self, actions: &[Action], observation: &Observation) -> Result<bool, Problem> {
+        let stopping = self.stopping(actions, observation)?;
+        if stopping.iter().all(|container| container.works != Works::Yes) {
+            return Ok(true);
+        }
+        self.listen_before()?;
+        Ok(self.own_url_silent.get() || self.decision.get() == Gate::Bypassed)
+    }
+
     /// Makes the next check ask the peers again. A refusal stays, because its image was not pulled.
     pub fn forget_consent(&self) {
         let mut judgement = self.memory.judgement.borrow_mut();

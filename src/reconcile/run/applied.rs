@@ -33,6 +33,8 @@ pub(super) struct Applied {
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
+    /// The refusal of a lease slot, because of which the run only heals.
+    pub lease_refusal: Option<Problem>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The last output of containers that failed.

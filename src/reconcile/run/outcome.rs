@@ -30,6 +30,7 @@ pub(super) fn find_error(
     report.add_error(not_reached(applied));
     report.add_error(applied.objection.clone());
     report.add_error(waits::problem(scope.name(), plan.target.waits()));
+    report.add_error(applied.lease_refusal.clone());
     report.add_error(checks::denied_privileges(&plan.target, record, &plan.actions));
     Ok(())
 }

@@ -6,7 +6,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::todo;
+use super::{slot, todo};
 use crate::decide::plan::{Registry, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::preflight::exposure::Exposure;
@@ -53,6 +53,7 @@ pub(super) fn finish(
             let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
             report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
         }
+        slot::settle(scope, &plan, &applied, &mut report);
     }
     if let Err(problem) = result.clone() {
         if scope.is_rollback || applied.tried.is_empty() {

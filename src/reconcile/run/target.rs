@@ -113,11 +113,24 @@ impl Target {
             return Ok(());
         }
         let (changes, _) = window::changes(scope.cx.clients, scope.service, &self.stacks, record)?;
-        if matches!(changes, Changes::Deferred(_)) {
-            self.set_desired(scope, changes);
-            self.choose_fallback(scope, record, None)?;
+        if let Changes::Deferred(until) = changes {
+            self.defer(scope, record, &until)?;
         }
         Ok(())
+    }
+
+    /// Defers all changes `until` an event, unless they wait already.
+    pub(super) fn defer(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+        until: &str,
+    ) -> Result<(), Problem> {
+        if self.deferred_until.is_some() {
+            return Ok(());
+        }
+        self.set_desired(scope, Changes::Deferred(until.to_owned()));
+        self.choose_fallback(scope, record, None)
     }
 
     fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {

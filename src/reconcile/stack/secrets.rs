@@ -19,8 +19,8 @@ const NAMING: &[&str] = &["services", "networks", "volumes", "secrets", "configs
 #[must_use]
 pub fn of_service(service: &Service) -> Secrets {
     let mut secrets = Secrets::default();
-    let lease = service.lease.iter().map(|lease| &lease.url);
-    let urls = service.health.local_url.iter().chain(&service.health.peer_urls).chain(lease);
+    service.lease.iter().for_each(|lease| secrets.add_address(lease.url.as_str()));
+    let urls = service.health.local_url.iter().chain(&service.health.peer_urls);
     urls.for_each(|url| secrets.add_address(url.as_str()));
     secrets
 }

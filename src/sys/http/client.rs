@@ -82,7 +82,19 @@ impl Client {
     /// # Errors
     /// [`HttpError::Tls`] if a certificate of `trust` cannot be read.
     pub fn tcp(trust: &TlsTrust, via: Via) -> Result<Client, HttpError> {
-        let config = tls::configure(common(), trust)?.build();
+        Client::with_tls(trust, None, via)
+    }
+
+    /// A direct client over TCP that shows a certificate `chain`. Chain and `key` are PEM.
+    ///
+    /// # Errors
+    /// [`HttpError::Tls`] if a certificate or the key cannot be read.
+    pub fn tcp_as(trust: &TlsTrust, chain: &[u8], key: &[u8]) -> Result<Client, HttpError> {
+        Client::with_tls(trust, Some([chain, key]), Via::Direct)
+    }
+
+    fn with_tls(trust: &TlsTrust, own: Option<[&[u8]; 2]>, via: Via) -> Result<Client, HttpError> {
+        let config = tls::configure(common(), trust, own)?.build();
         let agent =
             Agent::with_parts(config, DefaultConnector::default(), CachingResolver::default());
         Ok(Client { agent, via })
@@ -234,8 +246,14 @@ fn head_of(answer: &http::Response<Body>) -> Head {
 mod tls {
     //! Certificates and whom to trust.
 
+    use rustls::crypto::ring::default_provider;
+    use rustls::pki_types::PrivateKeyDer;
+    use rustls::pki_types::pem::PemObject;
+    use rustls::sign::CertifiedKey;
     use ureq::config::ConfigBuilder;
-    use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
+    use ureq::tls::{
+        Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem,
+    };
     use ureq::typestate::AgentScope;
 
     use super::{HttpError, TlsTrust};
@@ -243,17 +261,40 @@ mod tls {
     pub(super) fn configure(
         config: ConfigBuilder<AgentScope>,
         trust: &TlsTrust,
+        own: Option<[&[u8]; 2]>,
     ) -> Result<ConfigBuilder<AgentScope>, HttpError> {
-        let tls = TlsConfig::builder();
+        let tls = TlsConfig::builder().client_cert(own.map(client_cert).transpose()?);
         let tls = match trust {
             TlsTrust::Public => tls.root_certs(RootCerts::WebPki),
-            TlsTrust::Only(files) => tls.root_certs(roots(files)?),
+            TlsTrust::Only(files) => {
+                tls.root_certs(certificates(files, "no certificate authority to trust")?.into())
+            }
             TlsTrust::Anyone => tls.disable_verification(true),
         };
         Ok(config.tls_config(tls.build()))
     }
 
-    fn roots(files: &[Vec<u8>]) -> Result<RootCerts, HttpError> {
+    fn client_cert([chain, key]: [&[u8]; 2]) -> Result<ClientCert, HttpError> {
+        let chain = certificates(&[chain.to_vec()], "no client certificate in PEM format")?;
+        // The messages of the parsers could quote the key.
+        let (Ok(der), Ok(key)) = (PrivateKeyDer::from_pem_slice(key), PrivateKey::from_pem(key))
+        else {
+            return Err(HttpError::Tls("no private key in PEM format".to_owned()));
+        };
+        // ureq panics at the first request if rustls refuses the pair.
+        let ders = chain.iter().map(|certificate| certificate.der().to_vec().into()).collect();
+        CertifiedKey::from_der(ders, der, &default_provider()).map_err(|cause| {
+            HttpError::Tls(format!(
+                "the client certificate is bad or does not fit its key: {cause}"
+            ))
+        })?;
+        Ok(ClientCert::new_with_certs(&chain, key))
+    }
+
+    fn certificates(
+        files: &[Vec<u8>],
+        if_none: &str,
+    ) -> Result<Vec<Certificate<'static>>, HttpError> {
         let mut certificates = Vec::new();
         for item in files.iter().flat_map(|file| parse_pem(file)) {
             match item {
@@ -263,9 +304,9 @@ mod tls {
             }
         }
         if certificates.is_empty() {
-            return Err(HttpError::Tls("no certificate authority to trust".to_owned()));
+            return Err(HttpError::Tls(if_none.to_owned()));
         }
-        Ok(RootCerts::new_with_certs(&certificates))
+        Ok(certificates)
     }
 }
 
@@ -281,6 +322,7 @@ mod tls {
     pub(super) fn configure(
         config: ConfigBuilder<AgentScope>,
         _: &TlsTrust,
+        _: Option<[&[u8]; 2]>,
     ) -> Result<ConfigBuilder<AgentScope>, HttpError> {
         Ok(config)
     }

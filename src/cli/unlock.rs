@@ -1,0 +1,71 @@
+//! `renew unlock`: frees a lease slot. Touches no container.
+
+use super::command::{Args, Command, Flag, Operands, Usage};
+use super::load::UsableConfig;
+use super::pause::change_pauses;
+use crate::config::ConfigFile;
+use crate::lease::Slot;
+use crate::problem::Problem;
+use crate::state::leases;
+use crate::sys::clock::SystemClock;
+use crate::sys::exec::Cancel;
+
+/// The `unlock` command.
+pub(super) const COMMAND: Command = Command {
+    name: "unlock",
+    summary: "free a lease slot, so that other hosts may change",
+    help: HELP,
+    options: &[HOLDER],
+    operands: Operands::Service,
+    run,
+};
+
+const HOLDER: Flag = Flag::with_value(
+    "--holder",
+    "ID",
+    "the id of a holder",
+    "free the slot of another host; `renew status` shows its id",
+);
+
+const HELP: &str = "Usage: renew [--config PATH] unlock NAME [--holder ID]
+
+Frees the lease slot that this host holds for service NAME. A host keeps its
+slot after a failed change, and a dead host keeps it for ever. Once the slot is
+free, the next host tries the same change. After a pushed fix, a running host
+gives its slot back by itself.
+
+Never free the slot of a host that is in the middle of a change.
+
+{options}
+
+Exit codes: 0, also if the slot was free; 1 if it could not be freed.
+
+Example:
+  renew unlock shop --holder 5f0c2a9e41d7b3c8a6e0f1d2c3b4a596
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let (name, holder) = (args.service()?, args.value(HOLDER));
+    Ok(change_pauses(file, |usable| Ok(vec![unlock(usable, name, holder.as_deref())?])))
+}
+
+fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<String, Problem> {
+    let (config, state) = (&usable.config, &usable.state()?);
+    // A service that left the configuration may still have a slot.
+    let has_journal = leases::names(state).contains(name);
+    let service = if has_journal { config.service(name) } else { Some(config.service_here(name)?) };
+    state.prepare()?;
+    let _lock = state.lock(name)?;
+    let lease = service.and_then(|service| service.lease.as_ref());
+    let (clock, cancel) = (&SystemClock::default(), &Cancel::default());
+    let slot = Slot { state, name, lease, clock, cancel };
+    let journal = leases::load(state, name)?;
+    let is_own = holder.is_none_or(|id| journal.slots.iter().any(|entry| entry.id == id));
+    let was_held =
+        if has_journal && is_own { slot.release().map(|()| true)? } else { slot.evict(holder)? };
+    let holder = holder.unwrap_or("this host");
+    Ok(match was_held {
+        true => format!("{name}: the slot of {holder} is free"),
+        false => format!("{name}: {holder} held no slot"),
+    })
+}

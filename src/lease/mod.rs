@@ -1,0 +1,211 @@
+//! Slots that limit how many hosts change at once, kept by etcd or by a FleetLock server. renew is
+//! only a client. This layer knows no run and no container.
+//!
+//! A slot never expires, because a host that died in a change must stop the others. So every
+//! request is journalled first, and the entry stays until the slot is known to be free.
+
+mod etcd;
+mod fleetlock;
+#[cfg(test)]
+pub(crate) mod fuzz;
+mod refusal;
+mod server;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::config::Lease;
+use crate::problem::{Cause, Problem};
+use crate::state::StateDir;
+use crate::state::history::StoredProblem;
+use crate::state::leases::{self, Journal, SlotEntry};
+use crate::sys::clock::Clock;
+use crate::sys::env;
+use crate::sys::exec::Cancel;
+use crate::sys::fs::{real, text_or_empty};
+use crate::sys::sha256::sha256;
+use refusal::SlotError;
+use server::SlotServer;
+
+/// See machine-id(5).
+const MACHINE_ID: &str = "/etc/machine-id";
+/// Number of hex digits in a derived id: as many as the ids of Zincati have.
+const ID_DIGITS: usize = 32;
+
+/// The slot of one service on this host. The caller of a method that changes something holds the
+/// lock of that service.
+#[derive(Clone, Copy)]
+pub struct Slot<'a> {
+    /// The state directory, which has the journal.
+    pub state: &'a StateDir,
+    /// The name of the service.
+    pub name: &'a str,
+    /// The configured lease. Without one, a slot of the journal can still be released.
+    pub lease: Option<&'a Lease>,
+    /// The clock.
+    pub clock: &'a dyn Clock,
+    /// Set when renew is asked to stop: no request is repeated after that.
+    pub cancel: &'a Cancel,
+}
+
+impl Slot<'_> {
+    /// Takes the slot for `changes`, or confirms that this host still has it. Does not wait for a
+    /// slot to become free.
+    ///
+    /// # Errors
+    /// Fails if all slots are taken, the server cannot be asked, or the journal cannot be written.
+    pub fn take(&self, changes: &BTreeSet<String>) -> Result<(), Problem> {
+        let Some(lease) = self.lease else { return Ok(()) };
+        let mut entry = self.entry(lease);
+        let mut journal = self.journal()?;
+        // A slot under a former id could be the very one that is needed now.
+        journal.slots.retain(|old| old.has_holder_of(&entry) || self.free(old).is_err());
+        let earlier = position(&journal, &entry).map(|index| journal.slots.remove(index));
+        if let Some(earlier) = &earlier {
+            (entry.since, entry.granted) = (earlier.since, earlier.granted);
+        }
+        journal.slots.push(entry.clone());
+        self.save(&journal)?;
+
+        let answer = self.server(&entry).and_then(|server| server.take(lease.slots));
+        journal.slots.pop();
+        match &answer {
+            Ok(()) => {
+                journal.slots.push(SlotEntry { granted: true, ..entry.clone() });
+                journal.changes.extend(changes.iter().cloned());
+                journal.unreleased = None;
+            }
+            Err(SlotError::Full(_)) => {}
+            Err(SlotError::Rejected(_) | SlotError::Unreachable(_)) if earlier.is_none() => {}
+            Err(SlotError::Rejected(_) | SlotError::Unreachable(_) | SlotError::Uncertain(_)) => {
+                journal.slots.push(entry.clone());
+            }
+        }
+        self.save(&journal)?;
+        answer.map_err(|error| error.problem(self.name, &entry))
+    }
+
+    /// Notes `why` the slot stays taken: in the journal and, for the other hosts, in etcd.
+    ///
+    /// # Errors
+    /// Fails if the journal cannot be read or written. The slot stays taken in any case.
+    pub fn keep(&self, why: &str) -> Result<(), Problem> {
+        let mut journal = self.journal()?;
+        if let Some(entry) = journal.slots.last()
+            && let Err(error) = self.server(entry).and_then(|server| server.annotate(why))
+        {
+            log::debug!("{}", error.problem(self.name, entry));
+        }
+        journal.kept = Some(why.to_owned());
+        self.save(&journal)
+    }
+
+    /// Gives back every slot of the journal. Sends no request if there is none.
+    ///
+    /// # Errors
+    /// Fails if a server cannot be asked. Its slot then stays in the journal.
+    pub fn release(&self) -> Result<(), Problem> {
+        let before = self.journal()?;
+        let (mut after, mut failure) = (Journal::default(), None);
+        for entry in &before.slots {
+            if let Err(problem) = self.free(entry) {
+                after.slots.push(entry.clone());
+                after.unreleased = Some(StoredProblem::from(&problem));
+                failure = Some(problem);
+            }
+        }
+        if after != before {
+            self.save(&after)?;
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Frees the slot of the holder `id`, by default of this host, whatever the journal says.
+    /// Returns false if the holder is known to have had none.
+    ///
+    /// # Errors
+    /// Fails if no lease is configured, or the server cannot be asked.
+    pub fn evict(&self, id: Option<&str>) -> Result<bool, Problem> {
+        let own = self.entry(self.configured()?);
+        self.free(&SlotEntry { id: id.unwrap_or(&own.id).to_owned(), ..own })
+    }
+
+    /// Checks that a slot could be requested, without taking one. Returns a description.
+    ///
+    /// # Errors
+    /// Fails if the server cannot be asked, or etcd shows that all slots are taken.
+    pub fn probe(&self) -> Result<String, Problem> {
+        let lease = self.configured()?;
+        let entry = self.entry(lease);
+        let answer = self.server(&entry).and_then(|server| server.probe(lease.slots));
+        answer.map_err(|error| error.problem(self.name, &entry))?;
+        Ok(format!("{} answers; group {}, id {}", entry.server, entry.group, entry.id))
+    }
+
+    fn configured(&self) -> Result<&Lease, Problem> {
+        self.lease.ok_or_else(|| {
+            let message = format!("{} has no lease", self.name);
+            Problem::setup(Cause::LeaseMisconfigured, message, "name a service that sets lease.url")
+        })
+    }
+
+    /// Reads the journal. The configured slot gets the present credentials and certificates.
+    fn journal(&self) -> Result<Journal, Problem> {
+        let mut journal = leases::load(self.state, self.name)?;
+        if let Some(lease) = self.lease.filter(|_| !journal.is_empty()) {
+            let entry = self.entry(lease);
+            if let Some(index) = position(&journal, &entry) {
+                let stored = &mut journal.slots[index];
+                *stored = SlotEntry { since: stored.since, granted: stored.granted, ..entry };
+            } else if journal.is_damaged {
+                journal.slots.push(entry);
+            }
+        }
+        Ok(journal)
+    }
+
+    fn save(&self, journal: &Journal) -> Result<(), Problem> {
+        leases::save(self.state, self.name, journal)
+    }
+
+    fn free(&self, entry: &SlotEntry) -> Result<bool, Problem> {
+        let answer = self.server(entry).and_then(|server| server.release());
+        answer.map_err(|error| error.problem(self.name, entry))
+    }
+
+    fn server<'s>(&'s self, entry: &'s SlotEntry) -> Result<SlotServer<'s>, SlotError> {
+        SlotServer::new(entry, self.clock, self.cancel)
+    }
+
+    fn entry(&self, lease: &Lease) -> SlotEntry {
+        let id = lease.id.clone().unwrap_or_else(|| {
+            let machine = text_or_empty(Path::new(MACHINE_ID), 64);
+            derived_id(machine.trim(), &env::hostname(), &real(self.state.root()), self.name)
+        });
+        SlotEntry {
+            url: lease.url.as_str().to_owned(),
+            server: server::shown(&lease.url),
+            group: lease.group.clone(),
+            id,
+            timeout_s: lease.timeout.as_secs(),
+            ca_file: lease.ca_file.clone(),
+            client_files: lease.client_files.clone(),
+            since: self.clock.now(),
+            granted: false,
+        }
+    }
+}
+
+fn position(journal: &Journal, entry: &SlotEntry) -> Option<usize> {
+    journal.slots.iter().position(|old| old.has_holder_of(entry) && old.server == entry.server)
+}
+
+/// Derives the id of a holder without revealing the machine id. Holders with one id share a slot,
+/// so the host name tells cloned machines apart, and the state directory instances on one machine.
+fn derived_id(machine: &str, host: &str, state: &Path, name: &str) -> String {
+    let mut id = sha256(&format!("renew lease\n{machine}\n{host}\n{}\n{name}", state.display()));
+    id.truncate(ID_DIGITS);
+    id
+}

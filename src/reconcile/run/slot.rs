@@ -1,0 +1,193 @@
+//! The lease of a run: takes a slot before a container stops, and gives it back once the change is
+//! good. A slot that is kept after a failure stops the other hosts. Changes no container.
+
+use std::collections::BTreeSet;
+
+use super::applied::Applied;
+use super::comparison::Comparison;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use super::waits;
+use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
+use crate::lease::Slot;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::source::target::short;
+use crate::reconcile::verify::Verdict;
+use crate::state::Record;
+use crate::state::leases::{self, Journal};
+
+/// The state of the changes that were made under a slot.
+enum Progress {
+    /// They are verified, or no longer wanted.
+    Done,
+    /// One is unfinished or unverified.
+    Open,
+    /// The change of this compose service failed, and its target is still the same.
+    Failed(ServiceKey),
+}
+
+/// Takes the slot if the plan needs it. If it is refused, cuts the plan down to healing the current
+/// release, and notes the refusal in `applied`.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or the engine does not answer.
+pub(super) fn take(
+    scope: RunScope<'_>,
+    plan: &mut Plan<'_>,
+    record: &LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    if scope.service.lease.is_none() || scope.is_rollback {
+        return Ok(());
+    }
+    let mut acting = plan.remaining(&applied.tried);
+    acting.retain(|action| action.step != Step::Nothing && plan.image_problem(action).is_none());
+    if !acting.iter().any(|action| needs_slot(plan, record, action)) {
+        return Ok(());
+    }
+    let changes = acting.iter().map(|action| journal_key(&action.key())).collect();
+    let Err(refusal) = slot(scope).take(&changes) else { return Ok(()) };
+    if refusal.cause != Cause::LeaseTaken && plan.gate.is_down(&acting, &plan.observation)? {
+        report.notes.push(format!("down here, so changed without a slot: {}", refusal.message));
+    } else if only_heal(scope, plan, record, &applied.tried, &refusal)? {
+        applied.lease_refusal = Some(refusal);
+    }
+    Ok(())
+}
+
+/// Gives the slot back, unless a change made under it is open or has failed. Also finds the slot of
+/// a run that was killed. Asks no server if the journal is empty.
+pub(super) fn settle(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    applied: &Applied,
+    report: &mut ServiceReport,
+) {
+    // The server has just been asked, and the next run asks it again.
+    if applied.lease_refusal.is_some() {
+        return;
+    }
+    if let Err(problem) = try_settle(scope, plan, applied) {
+        report.notes.push(format!("the lease slot may still be held: {problem}"));
+    }
+}
+
+fn try_settle(scope: RunScope<'_>, plan: &Plan<'_>, applied: &Applied) -> Result<(), Problem> {
+    let journal = leases::load(&scope.cx.state, scope.name())?;
+    if journal.is_empty() {
+        return Ok(());
+    }
+    if scope.service.lease.is_none() {
+        return slot(scope).release();
+    }
+    // The stored record has the results of this run and of its rollback.
+    let record = scope.cx.state.record(scope.name())?;
+    match progress(scope, plan, &record, applied, &journal) {
+        Progress::Done => slot(scope).release(),
+        Progress::Failed(key) if journal.kept.is_none() || is_new_try(plan, applied, &key) => {
+            let commit = short(&scope.cx.target.id);
+            slot(scope).keep(&format!("the change of {} failed at commit {commit}", key.service))
+        }
+        Progress::Failed(_) | Progress::Open => Ok(()),
+    }
+}
+
+/// Returns true if an action stops a container, or deploys a new version of a compose service that
+/// is down. That version may be the one that failed on another host.
+fn needs_slot(plan: &Plan<'_>, record: &Record, action: &Action) -> bool {
+    let key = action.key();
+    stops(action, &plan.observation)
+        || action.makes()
+            && record.service(&key).is_some()
+            && !plan.is_running(&key)
+            && Comparison::new(plan, record).is_change(action)
+}
+
+/// Plans again as if a window were closed, and refuses what would still stop a working container.
+/// Returns true if anything was left out.
+fn only_heal(
+    scope: RunScope<'_>,
+    plan: &mut Plan<'_>,
+    record: &Record,
+    tried: &[Action],
+    refusal: &Problem,
+) -> Result<bool, Problem> {
+    let comparison = Comparison::new(plan, record);
+    let mut left_out = plan.remaining(tried).iter().any(|action| comparison.is_change(action));
+    plan.target.defer(scope, record, "this host gets a lease slot")?;
+    plan.observe_again(scope, record)?;
+    let mut actions = plan.decide(scope)?;
+    let is_down = plan.gate.is_down(&actions, &plan.observation)?;
+    // Undoing a failed change never waits, and takes its dependents along.
+    let undoes = actions.iter().any(|action| {
+        stops(action, &plan.observation)
+            && plan.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
+    });
+    for action in &mut actions {
+        let key = action.key();
+        let wanted = plan.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
+        let was_deferred = wanted.is_some() && action.reason == Reason::Deferred;
+        if let Some(done) = tried.iter().find(|done| done.belongs_to(&key)) {
+            action.clone_from(done);
+        } else if was_deferred || !is_down && !undoes && stops(action, &plan.observation) {
+            let wanted = wanted.unwrap_or(action).wanted();
+            action.detail = format!("{}: {}; {wanted}", refusal.cause, refusal.message);
+            (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
+            left_out = true;
+        }
+    }
+    plan.actions = actions;
+    Ok(left_out)
+}
+
+/// Judges the compose services that were changed under the slot; all of them if that is unknown.
+fn progress(
+    scope: RunScope<'_>,
+    plan: &Plan<'_>,
+    record: &Record,
+    applied: &Applied,
+    journal: &Journal,
+) -> Progress {
+    let Plan { target, observation, .. } = plan;
+    let images = Some(&observation.observed.images);
+    let waits = waits::from_record(scope, record, &target.stacks, &target.desired, images);
+    let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
+    keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
+    let mut progress = Progress::Done;
+    for key in keys {
+        let (verdict, wait) = (applied.verdicts.get(&key), waits.get(&key));
+        if matches!(verdict, Some(Verdict::Bad(_)))
+            || matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
+        {
+            return Progress::Failed(key);
+        }
+        // A hold, an obstacle or a commit that does not resolve hides the failure, and mends nothing.
+        let hides_failure = record.hold.is_some()
+            || applied.blocked.contains_key(&key)
+            || target.stacks.fallen_back.is_some();
+        if journal.kept.is_some() && hides_failure
+            || wait.is_some_and(Wait::follows_failure)
+            || record.attempt(&key).is_some()
+            || !applied.is_good(&key) && observation.lacks_health(&key)
+        {
+            progress = Progress::Open;
+        }
+    }
+    progress
+}
+
+/// Returns true if this run tried the target of a compose service, and not only healed it.
+fn is_new_try(plan: &Plan<'_>, applied: &Applied, key: &ServiceKey) -> bool {
+    applied.action(key).is_some_and(Action::makes) && plan.target.follows_git(key)
+}
+
+fn journal_key(key: &ServiceKey) -> String {
+    format!("{}/{}", key.project, key.service)
+}
+
+fn slot(scope: RunScope<'_>) -> Slot<'_> {
+    scope.cx.slot(scope.name())
+}
