@@ -1,8 +1,11 @@
 //! `renew unlock`: frees a lease slot. Touches no container.
 
-use super::command::{Args, Command, Flag, Operands, Usage};
+use serde::Serialize;
+
+use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
+use super::{audit, verb};
 use crate::config::ConfigFile;
 use crate::lease::Slot;
 use crate::problem::Problem;
@@ -15,7 +18,7 @@ pub(super) const COMMAND: Command = Command {
     name: "unlock",
     summary: "free a lease slot, so that other hosts may change",
     help: HELP,
-    options: &[HOLDER],
+    options: &[HOLDER, JSON],
     operands: Operands::Service,
     run,
 };
@@ -27,7 +30,7 @@ const HOLDER: Flag = Flag::with_value(
     "free the slot of another host; `renew status` shows its id",
 );
 
-const HELP: &str = "Usage: renew [--config PATH] unlock NAME [--holder ID]
+const HELP: &str = "Usage: renew [--config PATH] unlock NAME [--holder ID] [--json]
 
 Frees the lease slot that this host holds for service NAME. A host keeps its
 slot after a failed change, and a dead host keeps it for ever. Once the slot is
@@ -44,12 +47,20 @@ Example:
   renew unlock shop --holder 5f0c2a9e41d7b3c8a6e0f1d2c3b4a596
 ";
 
-fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    let (name, holder) = (args.service()?, args.value(HOLDER));
-    Ok(change_pauses(file, |usable| Ok(vec![unlock(usable, name, holder.as_deref())?])))
+#[derive(Serialize)]
+struct Unlocked {
+    name: String,
+    holder: Option<String>,
+    was_held: bool,
 }
 
-fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<String, Problem> {
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let (name, holder) = (args.service()?, args.value(HOLDER));
+    let unlocked = change_pauses(file, |usable| Ok(vec![unlock(usable, name, holder.as_deref())?]));
+    Ok(verb::answer(args, unlocked, |all| all.iter().map(describe).collect()))
+}
+
+fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Unlocked, Problem> {
     let (config, state) = (&usable.config, &usable.state()?);
     // A service that left the configuration may still have a slot.
     let has_journal = leases::names(state).contains(name);
@@ -63,9 +74,14 @@ fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Str
     let is_own = holder.is_none_or(|id| journal.slots.iter().any(|entry| entry.id == id));
     let was_held =
         if has_journal && is_own { slot.release().map(|()| true)? } else { slot.evict(holder)? };
-    let holder = holder.unwrap_or("this host");
-    Ok(match was_held {
+    audit::record(config, "unlock", name, holder.unwrap_or_default());
+    Ok(Unlocked { name: name.to_owned(), holder: holder.map(str::to_owned), was_held })
+}
+
+fn describe(Unlocked { name, holder, was_held }: &Unlocked) -> String {
+    let holder = holder.as_deref().unwrap_or("this host");
+    match was_held {
         true => format!("{name}: the slot of {holder} is free"),
         false => format!("{name}: {holder} held no slot"),
-    })
+    }
 }

@@ -10,7 +10,8 @@ use crate::state::leases::{self, Journal, SlotEntry};
 /// A slot that this host holds or may hold.
 #[derive(Debug, Serialize)]
 pub struct SlotStatus {
-    service: String,
+    /// The service that it belongs to.
+    pub service: String,
     server: String,
     group: String,
     id: String,

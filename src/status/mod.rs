@@ -143,6 +143,7 @@ impl HostStatus {
     /// Keeps only the named services, and the conditions that concern them or the whole host.
     pub fn select(&mut self, names: &[String]) {
         self.services.retain(|service| names.contains(&service.name));
+        self.leases.retain(|slot| names.contains(&slot.service));
         for parts in [&mut self.needs_human, &mut self.warnings] {
             parts.retain(|part| part.service.as_ref().is_none_or(|name| names.contains(name)));
         }
