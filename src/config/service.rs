@@ -16,7 +16,7 @@ use crate::config::value::glob::HostGlob;
 use crate::config::value::name::{self, ServiceName};
 use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
-use crate::config::value::{ValueError, path};
+use crate::config::value::{ValueError, path, plain};
 use crate::decide::schedule::Schedule;
 
 /// One service of this host.

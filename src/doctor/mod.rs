@@ -4,6 +4,7 @@ mod clock;
 mod files;
 mod finding;
 mod jobs;
+mod leases;
 mod peers;
 mod repository;
 mod rivals;
@@ -29,6 +30,7 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     files::disks,
     files::env_files,
     peers::check,
+    leases::check,
     clock::check,
     runners::check,
     rivals::check,

@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::harmless::one_line;
+use crate::harmless::{one_line, shell_word};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
 use crate::state::leases::SlotEntry;
@@ -94,7 +94,9 @@ impl Blocker {
             Blocker::Quoted(_) => None,
         };
         let command = match oldest {
-            Some(holder) => format!("`renew unlock {name} --holder {}`", shell_word(&holder.id)),
+            Some(holder) => {
+                format!("`renew unlock {name} --holder {}`", shell_word(one_line(&holder.id)))
+            }
             None => format!("`renew unlock {name}` on the host whose `renew status` shows it"),
         };
         format!("wait, or push a fix if the change failed there; to free the slot, run {command}")
@@ -159,12 +161,4 @@ fn describe(holder: &SlotHolder) -> String {
 /// Makes foreign text safe to print. Secrets are hidden first, since a cut one is not recognised.
 fn excerpt(text: &str) -> String {
     one_line(&hide(text)).chars().take(QUOTE_CHARS_MAX).collect()
-}
-
-/// Quotes an id that another host wrote, so that the command can be pasted into a shell.
-fn shell_word(id: &str) -> String {
-    if id.chars().all(|c| c.is_ascii_alphanumeric() || "._-/".contains(c)) {
-        return id.to_owned();
-    }
-    format!("'{}'", one_line(id).replace('\'', r"'\''"))
 }

@@ -23,8 +23,9 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, DEFAULT_HOST, Engine, Image, Info};
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{RegistryClient, RegistryError};
+use crate::lease::Slot;
 use crate::problem::Problem;
-use crate::state::Silences;
+use crate::state::{Silences, StateDir};
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::stop::Stop;
@@ -300,6 +301,13 @@ impl<'a> Clients<'a> {
     #[must_use]
     pub fn docker_host(&self) -> &str {
         self.place.host.as_str()
+    }
+
+    /// Returns the lease slot of a service, which may have left the configuration.
+    #[must_use]
+    pub fn slot<'s>(&'s self, config: &'s Config, state: &'s StateDir, name: &'s str) -> Slot<'s> {
+        let lease = config.service(name).and_then(|service| service.lease.as_ref());
+        Slot { state, name, lease, clock: self.clock, cancel: &self.cancel }
     }
 
     /// The variables that point a docker command at the same engine and configuration.

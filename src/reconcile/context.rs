@@ -12,7 +12,6 @@ use std::sync::Arc;
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::{Commit, Git};
-use crate::lease::Slot;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::sharing::Freshness;
@@ -156,14 +155,6 @@ impl<'a> Context<'a> {
     /// Notes the ids of containers that a preview would replace.
     pub fn add_replaced(&self, replaced: impl IntoIterator<Item = String>) {
         self.replaced.borrow_mut().extend(replaced);
-    }
-
-    /// Returns the lease slot of a service, which may have left the configuration.
-    #[must_use]
-    pub fn slot<'s>(&'s self, name: &'s str) -> Slot<'s> {
-        let lease = self.config.service(name).and_then(|service| service.lease.as_ref());
-        let (clock, cancel) = (self.clients.clock, &self.clients.cancel);
-        Slot { state: &self.state, name, lease, clock, cancel }
     }
 
     /// Returns true if compose may read the working tree. If commits must be signed, unsigned

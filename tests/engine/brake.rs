@@ -124,4 +124,8 @@ fn a_kept_slot_is_freed_by_hand_or_with_its_service() {
     etcd.heal();
     hosts.renew("b", &["sync"]).expect(0);
     assert_eq!((hosts.journal("b"), etcd.holders("app").len()), (None, 0));
+
+    hosts.renew("c", &["sync"]).expect(2);
+    hosts.renew("c", &["leave"]).expect(0);
+    assert_eq!(etcd.holders("app").len(), 0);
 }

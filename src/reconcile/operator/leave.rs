@@ -43,7 +43,7 @@ pub struct Handback {
 ///
 /// # Errors
 /// Fails before any change if a run is in progress or the engine does not answer; later if a
-/// retaining container or a file cannot be removed.
+/// lease slot cannot be given back, or a retaining container or a file cannot be removed.
 pub fn leave(
     clients: &Clients<'_>,
     config: &Config,
@@ -72,6 +72,9 @@ pub fn leave(
         services.iter().flat_map(|service| hand_back(clients, &compose, config, service)).collect();
     if clients.cancel.is_set() {
         return Err(Problem::interrupted());
+    }
+    for (lock, _) in &locked {
+        clients.slot(config, &state, lock.service()).release()?;
     }
     for (lock, record) in &locked {
         forget(clients, &state, lock, record, &all)?;

@@ -48,7 +48,8 @@ pub fn clean_up(cx: &Context<'_>) {
     let (config, state) = (cx.config, &cx.state);
     let mut names: BTreeSet<String> = config.files_here().into_keys().collect();
     for name in former(config, state).removed {
-        if let Err(problem) = state.lock(&name).and_then(|_lock| cx.slot(&name).release()) {
+        let slot = cx.clients.slot(config, state, &name);
+        if let Err(problem) = state.lock(&name).and_then(|_lock| slot.release()) {
             // The status names the slot until a later pass has given it back.
             log::debug!("the removed service {name} may still hold a lease slot: {problem}");
             names.insert(name);

@@ -189,5 +189,5 @@ fn journal_key(key: &ServiceKey) -> String {
 }
 
 fn slot(scope: RunScope<'_>) -> Slot<'_> {
-    scope.cx.slot(scope.name())
+    scope.cx.clients.slot(scope.cx.config, &scope.cx.state, scope.name())
 }
