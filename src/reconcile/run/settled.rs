@@ -9,7 +9,7 @@ use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::policy;
-use crate::state::Record;
+use crate::state::{Record, leases};
 
 /// Observes a service. If the result gives it work, the engine was asked by this run and the remote
 /// by this pass.
@@ -60,6 +60,8 @@ fn has_work(
     let may_move = policy::moving(&target.desired, target.waits()) != Moving::Nothing;
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || !observation.unproven.is_empty()
+        // An older commit would pass for a revert, and free a slot that has to be kept.
+        || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
         || may_move && !target.unmoved(scope)?.0.is_empty())
 }
 
