@@ -125,7 +125,7 @@ impl<'a> QuorumGate<'a> {
             return Ok(true);
         }
         self.listen_before()?;
-        Ok(self.own_url_silent.get() || self.decision.get() == Gate::Bypassed)
+        Ok(self.memory.own_url_silent.get() || self.decision() == Gate::Bypassed)
     }
 
     /// Makes the next check ask the peers again. A refusal stays, because its image was not pulled.

@@ -57,5 +57,9 @@ fn footprint(scope: RunScope<'_>, plan: &Plan) -> Footprint {
     if is_refused || needs_consent && actions.iter().any(|action| stops(action, observation)) {
         owns.insert(CONSENT.to_owned());
     }
+    // Services of one lease group would refuse each other.
+    if actions.iter().any(|action| stops(action, observation)) {
+        owns.extend(service.lease.iter().map(|lease| format!("lease {}", lease.group)));
+    }
     Footprint { owns, uses }
 }

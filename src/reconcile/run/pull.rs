@@ -7,7 +7,7 @@ use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{backoff, checks};
+use super::{backoff, checks, slot};
 use crate::decide::plan::{Action, Fetch, ServiceKey};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
@@ -34,7 +34,8 @@ pub(super) struct Pulling {
 
 impl Pulling {
     /// Pulls the images that the plan needs, then observes and plans again: a pull that changes
-    /// nothing is no drift. Containers that need no pull are started first.
+    /// nothing is no drift. Containers that need no pull are started first. Ends by taking the
+    /// lease slot, since a refusal changes the plan once more.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or the engine does not answer.
@@ -64,7 +65,8 @@ impl Pulling {
             plan.unavailable = pulls.advance(scope.cx, scope.service.timeouts.pull)?;
             replan(scope, plan, record, applied, &self.wanted, images_before)?;
         }
-        Ok(checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?)
+        checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?;
+        Ok(slot::take(scope, plan, record, applied, report)?)
     }
 
     fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Pulling, Problem> {
@@ -121,6 +123,7 @@ fn early_starts(
     let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
     early.retain(|action| !refused.contains(&action.key()));
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
+    early.retain(|action| scope.service.lease.is_none() || !slot::needs_slot(plan, record, action));
     let impossible = checks::impossible(scope, plan, &early, &[])?;
     let blocked = impossible.into_keys().collect();
     let delayed = backoff::delayed_services(scope, plan, record, &early, &blocked);

@@ -35,7 +35,7 @@ enum Progress {
 /// Fails if renew is asked to stop, or the engine does not answer.
 pub(super) fn take(
     scope: RunScope<'_>,
-    plan: &mut Plan<'_>,
+    plan: &mut Plan,
     record: &LockedRecord<'_>,
     applied: &mut Applied,
     report: &mut ServiceReport,
@@ -50,7 +50,7 @@ pub(super) fn take(
     }
     let changes = acting.iter().map(|action| journal_key(&action.key())).collect();
     let Err(refusal) = slot(scope).take(&changes) else { return Ok(()) };
-    if refusal.cause != Cause::LeaseTaken && plan.gate.is_down(&acting, &plan.observation)? {
+    if refusal.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
         report.notes.push(format!("down here, so changed without a slot: {}", refusal.message));
     } else if only_heal(scope, plan, record, &applied.tried, &refusal)? {
         applied.lease_refusal = Some(refusal);
@@ -62,7 +62,7 @@ pub(super) fn take(
 /// a run that was killed. Asks no server if the journal is empty.
 pub(super) fn settle(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     applied: &Applied,
     report: &mut ServiceReport,
 ) {
@@ -75,7 +75,7 @@ pub(super) fn settle(
     }
 }
 
-fn try_settle(scope: RunScope<'_>, plan: &Plan<'_>, applied: &Applied) -> Result<(), Problem> {
+fn try_settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(), Problem> {
     let journal = leases::load(&scope.cx.state, scope.name())?;
     if journal.is_empty() {
         return Ok(());
@@ -97,7 +97,7 @@ fn try_settle(scope: RunScope<'_>, plan: &Plan<'_>, applied: &Applied) -> Result
 
 /// Returns true if an action stops a container, or deploys a new version of a compose service that
 /// is down. That version may be the one that failed on another host.
-fn needs_slot(plan: &Plan<'_>, record: &Record, action: &Action) -> bool {
+pub(super) fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     stops(action, &plan.observation)
         || action.makes()
@@ -110,7 +110,7 @@ fn needs_slot(plan: &Plan<'_>, record: &Record, action: &Action) -> bool {
 /// Returns true if anything was left out.
 fn only_heal(
     scope: RunScope<'_>,
-    plan: &mut Plan<'_>,
+    plan: &mut Plan,
     record: &Record,
     tried: &[Action],
     refusal: &Problem,
@@ -120,7 +120,7 @@ fn only_heal(
     plan.target.defer(scope, record, "this host gets a lease slot")?;
     plan.observe_again(scope, record)?;
     let mut actions = plan.decide(scope)?;
-    let is_down = plan.gate.is_down(&actions, &plan.observation)?;
+    let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
     // Undoing a failed change never waits, and takes its dependents along.
     let undoes = actions.iter().any(|action| {
         stops(action, &plan.observation)
@@ -146,7 +146,7 @@ fn only_heal(
 /// Judges the compose services that were changed under the slot; all of them if that is unknown.
 fn progress(
     scope: RunScope<'_>,
-    plan: &Plan<'_>,
+    plan: &Plan,
     record: &Record,
     applied: &Applied,
     journal: &Journal,
@@ -180,7 +180,7 @@ fn progress(
 }
 
 /// Returns true if this run tried the target of a compose service, and not only healed it.
-fn is_new_try(plan: &Plan<'_>, applied: &Applied, key: &ServiceKey) -> bool {
+fn is_new_try(plan: &Plan, applied: &Applied, key: &ServiceKey) -> bool {
     applied.action(key).is_some_and(Action::makes) && plan.target.follows_git(key)
 }
 

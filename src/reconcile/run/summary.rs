@@ -53,7 +53,7 @@ pub(super) fn finish(
             let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
             report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
         }
-        slot::settle(scope, &plan, &applied, &mut report);
+        slot::settle(scope, plan, applied, report);
     }
     if let Err(problem) = result.clone() {
         if scope.is_rollback || applied.tried.is_empty() {
