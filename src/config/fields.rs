@@ -208,6 +208,8 @@ static TABLE: &[ConfigField] = &[
         "restarts within this time still count against the change"),
     field("services[].on_failure", FieldType::Choice(choice::OnFailure::WORDS), Is("rollback"), Acted,
         "`rollback`, or `keep` (roll forward only)").overridable(),
+    field("services[].update_order", FieldType::Choice(choice::UpdateOrder::WORDS), Is("together"), Acted,
+        "`one_by_one` verifies each replica of a compose service before it replaces the next").overridable(),
     field("services[].pre_script", FieldType::RepoPath, Nothing, Acted,
         "run before anything stops, from the commit being deployed; failure refuses the change"),
     field("services[].clean_script", FieldType::RepoPath, Nothing, Acted,

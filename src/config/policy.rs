@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use super::unknown_keys;
 use crate::config::read::{Found, Reader};
-use crate::config::value::choice::{FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason};
+use crate::config::value::choice::{
+    FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, UpdateOrder,
+};
 use crate::config::value::name;
 use crate::decide::plan::{Policy, RecreateOn};
 
@@ -18,6 +20,8 @@ pub struct EffectivePolicy {
     pub image_check: ImageCheck,
     /// The reaction to a failed change; `None` if it is not configured.
     pub on_failure: Option<OnFailure>,
+    /// The order in which its replicas are replaced.
+    pub update_order: UpdateOrder,
     /// The settings that the planner reads. A run fills in the fields that are not configured.
     pub planner: Policy,
 }
@@ -34,6 +38,9 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         mode: reader.optional("mode", Mode::parse).unwrap_or(base.mode),
         image_check: reader.optional("image_check", ImageCheck::parse).unwrap_or(base.image_check),
         on_failure: reader.optional("on_failure", OnFailure::parse).or(base.on_failure),
+        update_order: reader
+            .optional("update_order", UpdateOrder::parse)
+            .unwrap_or(base.update_order),
         planner,
     }
 }

@@ -202,6 +202,11 @@ impl<'a> Compose<'a> {
     fn scoped(&self, scope: &Scope, deadline: Duration) -> Job {
         let mut job = self.for_terminal(scope);
         job.args.splice(..0, ["--ansi", "never", "--progress", "plain"].map(Into::into));
+        // Compose accepts `--host` only before its own options. `DOCKER_HOST` has to stay as it
+        // is, because a compose file may use that variable.
+        if let Some(host) = &scope.one_replica_host {
+            job.args.splice(..0, ["--host".into(), host.into()]);
+        }
         Job { deadline, ..job }
     }
 

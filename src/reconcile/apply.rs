@@ -7,6 +7,7 @@ mod leftovers;
 pub mod networks;
 pub mod order;
 mod remove;
+mod replicas;
 mod signal;
 mod stack_waves;
 mod wave;

@@ -311,7 +311,7 @@ impl<'a> Resolver<'a> {
             profiles: spec.profiles.clone(),
             pwd: Some(spec.folder_in(self.git.top())),
             directory,
-            variables: BTreeMap::new(),
+            ..Scope::default()
         })
     }
 }

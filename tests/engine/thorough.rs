@@ -66,6 +66,7 @@ mod quarantine;
 mod quiet;
 mod registries;
 mod renamed;
+mod replicas;
 mod review;
 mod round;
 mod scale;

@@ -81,6 +81,17 @@ choices! {
 }
 
 choices! {
+    /// The order in which the replicas of a compose service are replaced.
+    UpdateOrder {
+        /// All at once, as compose does it.
+        #[default]
+        Together = "together",
+        /// Each is verified before the next.
+        OneByOne = "one_by_one",
+    }
+}
+
+choices! {
     /// A kind of drift that may lead to a recreate.
     Reason {
         /// The image behind the declared reference is another one.

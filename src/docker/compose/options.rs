@@ -22,6 +22,8 @@ pub struct Scope {
     pub pwd: Option<PathBuf>,
     /// More variables. They may be secret.
     pub variables: BTreeMap<String, String>,
+    /// The address of a view of the engine in which each service of an `up` has one replica.
+    pub one_replica_host: Option<String>,
 }
 
 impl Scope {

@@ -68,6 +68,10 @@ impl Compose<'_> {
             Existing::Replace => job.arg("--force-recreate"),
             Existing::Keep => job.arg("--no-recreate"),
         };
+        if up.scope.one_replica_host.is_some() {
+            job =
+                job.args(scales(&up.services.iter().map(|name| ((*name).to_owned(), 1)).collect()));
+        }
         job = job.args(up.services);
         job.record = Some(up.record.to_path_buf());
         self.exec.run(&job).map_err(|error| self.exec_problem(&error))

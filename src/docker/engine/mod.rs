@@ -13,6 +13,7 @@ mod pull;
 mod resources;
 mod subscription;
 mod types;
+mod view;
 mod wire;
 
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
@@ -26,6 +27,7 @@ pub use types::{
     Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected, Platform,
     RestartPolicy, State,
 };
+pub use view::EngineView;
 
 #[cfg(test)]
 mod tests;

@@ -200,6 +200,18 @@ pub(super) fn check_result(
         Existing::Compare => wanted.is_some_and(|id| container.image_id.0 != id),
         Existing::Replace => before.contains(&container.id.0),
     });
+    check_containers(work, name, has_old, replicas, containers)
+}
+
+/// Checks that none of the `containers` is old, that there are `replicas` of them, and that each
+/// is in its networks.
+pub(super) fn check_containers(
+    work: &StackWork<'_>,
+    name: &str,
+    has_old: bool,
+    replicas: usize,
+    containers: &[&Container],
+) -> Option<Problem> {
     if has_old {
         let message = format!("{name} still has its old container");
         return Some(Problem::engine(Cause::NotReplaced, message, "look at the log of this run"));

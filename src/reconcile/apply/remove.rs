@@ -48,7 +48,8 @@ pub(super) fn is_still_needed(leaving: &Action, sequence: Sequence, verdicts: &V
         })
 }
 
-fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> {
+/// Stops and removes the containers of one action.
+pub(super) fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> {
     let name = action.compose_service.as_str();
     let grace = apply.stop_grace(&action.key());
     for id in &action.containers {

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use super::batch::{self, Complaints, containers_of};
-use super::work::{Apply, StackWork};
+use super::replicas::OneByOne;
+use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, signal};
 use crate::decide::plan::{Action, Step};
 use crate::docker::compose::Existing;
-use crate::docker::engine::{Container, ContainerId, State};
+use crate::docker::engine::ContainerId;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{Subject, Verdict, Watch};
+use crate::reconcile::verify::{Verdict, Watch};
 use crate::reconcile::wait::{Halt, Resumable};
 
 /// The compose services of one wave with their actions. One without an action is only verified.
@@ -20,8 +21,10 @@ pub(super) type Wave<'a> = BTreeMap<&'a str, Option<&'a Action>>;
 
 /// A wave whose actions have been carried out.
 pub(super) struct StartedWave {
-    /// The compose services that have failed already.
-    bad: BTreeMap<String, Verdict>,
+    /// The compose services that have their verdict already.
+    judged: BTreeMap<String, Verdict>,
+    /// Those whose replicas are replaced in turn, once the others are verified.
+    one_by_one: BTreeMap<String, OneByOne>,
     /// The watch of the others.
     watch: Watch,
     complaints: Complaints,
@@ -35,6 +38,7 @@ impl StartedWave {
     pub fn start(work: &StackWork<'_>, wave: &Wave<'_>) -> Result<StartedWave, Problem> {
         let mut bad: BTreeMap<&str, Problem> = BTreeMap::new();
         let mut by_compose: BTreeMap<&str, (&Action, Existing)> = BTreeMap::new();
+        let mut one_by_one = BTreeMap::new();
         // Fixed addresses come first: the engine gives the other containers any free address.
         let model = work.stack.model();
         let (fixed, free): (Vec<_>, Vec<_>) =
@@ -42,6 +46,10 @@ impl StartedWave {
         for (name, action) in fixed.into_iter().chain(free) {
             let Some(action) = action else { continue };
             announce(work.apply.service.name.as_str(), action);
+            if let Some(steps) = OneByOne::plan(work, action) {
+                one_by_one.insert((*name).to_owned(), steps);
+                continue;
+            }
             let done = match action.step {
                 Step::Signal => signal::send(work, action),
                 _ if action.starts_again() => start(work, action),
@@ -78,12 +86,15 @@ impl StartedWave {
             }
         }
         let mut subjects = Vec::new();
-        for (name, action) in wave.iter().filter(|(name, _)| !bad.contains_key(**name)) {
+        for (name, action) in wave
+            .iter()
+            .filter(|(name, _)| !bad.contains_key(**name) && !one_by_one.contains_key(**name))
+        {
             subjects.extend(subject(work, name, *action, &containers_of(&containers, name)));
         }
         let bad = bad.into_iter().map(|(name, problem)| (name.to_owned(), Verdict::Bad(problem)));
         let watch = Watch::new(work.apply.clients, subjects);
-        Ok(StartedWave { bad: bad.collect(), watch, complaints })
+        Ok(StartedWave { judged: bad.collect(), one_by_one, watch, complaints })
     }
 
     /// Waits for the verdict on each compose service of the wave.
@@ -92,7 +103,8 @@ impl StartedWave {
     /// When renew is asked to stop.
     pub fn verify(&mut self, work: &StackWork<'_>) -> Resumable<BTreeMap<String, Verdict>> {
         let verified = self.watch.verify(work.apply.clients, work.apply.service.verify.timeout);
-        let mut verdicts = self.bad.clone();
+        let verified = verified.and_then(|()| self.replace_replicas(work));
+        let mut verdicts = self.judged.clone();
         verdicts.extend(self.watch.verdicts());
         match verified {
             Ok(()) => batch::add_complaints(&mut verdicts, &self.complaints),
@@ -102,6 +114,21 @@ impl StartedWave {
             Err(halt) => return Err(halt),
         }
         Ok(verdicts)
+    }
+
+    fn replace_replicas(&mut self, work: &StackWork<'_>) -> Resumable<()> {
+        while let Some(mut next) = self.one_by_one.first_entry() {
+            let verdict = match next.get_mut().advance(work) {
+                Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+                    Verdict::Bad(problem)
+                }
+                result => result?,
+            };
+            let (name, finished) = next.remove_entry();
+            self.complaints.insert(name.clone(), finished.complaint);
+            self.judged.insert(name, verdict);
+        }
+        Ok(())
     }
 }
 
@@ -124,33 +151,14 @@ fn start(work: &StackWork<'_>, action: &Action) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Describes a compose service and its current containers for verification.
-fn subject(
-    work: &StackWork<'_>,
-    name: &str,
-    action: Option<&Action>,
-    containers: &[&Container],
-) -> Option<Subject> {
-    // The engine does not forget the restarts of a container that is restarted by hand.
-    let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
-    let key = work.key(name);
-    let ran_before = work.apply.observation.containers_of(&key).filter(|container| {
-        matches!(container.state, State::Running | State::Restarting)
-            && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
-    });
-    Some(Subject {
-        name: name.to_owned(),
-        lifetime: work.services.get(name)?.lifetime,
-        is_none: work.services.get(name)?.replicas == 0,
-        must_end: work.is_awaited(name),
-        containers: containers.iter().map(|container| container.id.clone()).collect(),
-        ran_before: ran_before.map(|container| container.id.clone()).collect(),
-    })
-}
-
 /// Fails the whole wave: the engine no longer answers, so its state is unknown.
 fn all_bad(work: &StackWork<'_>, wave: &Wave<'_>, problem: &Problem) -> StartedWave {
     let bad = wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone())));
     let watch = Watch::new(work.apply.clients, Vec::new());
-    StartedWave { bad: bad.collect(), watch, complaints: Complaints::new() }
+    StartedWave {
+        judged: bad.collect(),
+        one_by_one: BTreeMap::new(),
+        watch,
+        complaints: Complaints::new(),
+    }
 }

@@ -8,13 +8,14 @@ use crate::config::Service;
 use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
 use crate::decide::waves::{Condition, Dependencies};
 use crate::docker::compose::Scope;
+use crate::docker::engine::{Container, State};
 use crate::git::Git;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::reconcile::verify::{Subject, Verdict, Verdicts};
 use crate::state::StateDir;
 
 /// Carries out the plan of one service.
@@ -144,4 +145,28 @@ impl StackWork<'_> {
         }
         false
     }
+}
+
+/// Describes a compose service and its current containers for verification.
+pub(super) fn subject(
+    work: &StackWork<'_>,
+    name: &str,
+    action: Option<&Action>,
+    containers: &[&Container],
+) -> Option<Subject> {
+    // The engine does not forget the restarts of a container that is restarted by hand.
+    let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
+    let key = work.key(name);
+    let ran_before = work.apply.observation.containers_of(&key).filter(|container| {
+        matches!(container.state, State::Running | State::Restarting)
+            && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
+    });
+    Some(Subject {
+        name: name.to_owned(),
+        lifetime: work.services.get(name)?.lifetime,
+        is_none: work.services.get(name)?.replicas == 0,
+        must_end: work.is_awaited(name),
+        containers: containers.iter().map(|container| container.id.clone()).collect(),
+        ran_before: ran_before.map(|container| container.id.clone()).collect(),
+    })
 }

@@ -1,0 +1,197 @@
+//! Replaces the replicas of a compose service one by one, for `update_order: "one_by_one"`.
+//! Nothing is stored: an interrupted change begins again.
+
+use std::collections::BTreeSet;
+
+use super::batch::containers_of;
+use super::compose_up::{check_containers, up};
+use super::work::{StackWork, subject};
+use super::{from_worktree, remove};
+use crate::config::value::choice::UpdateOrder;
+use crate::decide::plan::{Action, Reason, Shared, Step};
+use crate::docker::compose::{Existing, Scope};
+use crate::docker::engine::{Container, EngineView, State};
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::verify::{Verdict, Watch};
+use crate::reconcile::wait::Resumable;
+
+/// The number of a replica, which a recreate keeps.
+type Number = Option<u32>;
+
+/// The steps that are left, in their order: add, replace, remove.
+pub(super) struct OneByOne {
+    action: Action,
+    phase: Phase,
+    /// True if replicas are missing. They come first, so that there is one to spare.
+    adds: bool,
+    outdated: BTreeSet<Number>,
+    surplus: BTreeSet<Number>,
+    /// The error message of the latest compose; empty after a success.
+    pub complaint: String,
+}
+
+/// The part of the current step that is due.
+enum Phase {
+    Change,
+    Verify(Watch),
+    Soak(Watch),
+}
+
+impl OneByOne {
+    /// Plans the steps of an action. Returns `None` if compose is to do it all at once: by the
+    /// configuration, because no replica could keep running, or because of a shared namespace.
+    pub fn plan(work: &StackWork<'_>, action: &Action) -> Option<OneByOne> {
+        let (name, key) = (&action.compose_service, action.key());
+        let wanted = work.services.get(name)?.replicas as usize;
+        let all = work.apply.observation.containers.iter();
+        let own: Vec<&Container> = all.filter(|container| container.belongs_to(&key)).collect();
+        let numbers: BTreeSet<Number> = own.iter().map(|container| container.number).collect();
+        if action.step != Step::Recreate
+            || work.apply.service.for_compose_service(name).update_order != UpdateOrder::OneByOne
+            || numbers.len().max(wanted) < 2
+            || !own.iter().any(|container| is_working(container))
+            || work.is_created_together(name)
+        {
+            return None;
+        }
+        let surplus: BTreeSet<Number> = numbers.iter().skip(wanted).copied().collect();
+        let changed = own.iter().filter(|container| !is_spared(work, action, container));
+        let changed: BTreeSet<Number> = changed.map(|container| container.number).collect();
+        let adds = numbers.len() < wanted;
+        let outdated = if changed.is_empty() { &numbers - &surplus } else { &changed - &surplus };
+        let (action, phase, complaint) = (action.clone(), Phase::Change, String::new());
+        Some(OneByOne { action, phase, adds, outdated, surplus, complaint })
+    }
+
+    /// Takes the steps for as long as all replicas behind them are good. The soak after the last
+    /// one is left to the run.
+    ///
+    /// # Errors
+    /// When compose or the engine does not carry out a step, or renew is asked to stop.
+    pub fn advance(&mut self, work: &StackWork<'_>) -> Resumable<Verdict> {
+        let (clients, limits) = (work.apply.clients, work.apply.service.verify);
+        loop {
+            let watch = match &mut self.phase {
+                Phase::Change => {
+                    self.change(work)?;
+                    self.phase = Phase::Verify(self.watch(work)?);
+                    continue;
+                }
+                Phase::Verify(watch) => watch.verify(clients, limits.timeout).map(|()| watch)?,
+                Phase::Soak(watch) => watch.soak(clients, limits.soak).map(|()| watch)?,
+            };
+            let verdict = watch.verdicts().next().map_or(Verdict::Good, |(_, verdict)| verdict);
+            self.phase = match verdict {
+                _ if self.outdated.is_empty() && self.surplus.is_empty() => return Ok(verdict),
+                Verdict::Bad(_) => return Ok(verdict),
+                // The run would record a change that is still starting as carried out.
+                Verdict::Starting => {
+                    return Ok(Verdict::Bad(stalled(&self.action.compose_service)));
+                }
+                Verdict::Good if matches!(self.phase, Phase::Soak(_)) => Phase::Change,
+                Verdict::Good => Phase::Soak(self.watch(work)?),
+            };
+        }
+    }
+
+    fn watch(&self, work: &StackWork<'_>) -> Result<Watch, Problem> {
+        let name = &self.action.compose_service;
+        let mut containers = list(work, name)?;
+        containers.retain(|container| self.is_final(container));
+        let subject = subject(work, name, Some(&self.action), &containers_of(&containers, name));
+        Ok(Watch::new(work.apply.clients, subject.into_iter().collect()))
+    }
+
+    /// Returns true if no further step touches a container, so that it has to be good.
+    fn is_final(&self, container: &Container) -> bool {
+        !self.outdated.contains(&container.number) && !self.surplus.contains(&container.number)
+    }
+
+    /// Makes the change of the next step, and checks that it took place.
+    fn change(&mut self, work: &StackWork<'_>) -> Result<(), Problem> {
+        let name = self.action.compose_service.as_str();
+        let before = list(work, name)?;
+        let scope = from_worktree::scope(work, &[name])?;
+        // A replica that does not work goes first, or two would be down at once.
+        let outdated = before.iter().filter(|container| self.outdated.contains(&container.number));
+        let next = outdated.min_by_key(|container| (is_working(container), container.number));
+        let mut replaced = None;
+        if std::mem::take(&mut self.adds) {
+            self.complaint = up(work, &[name], &scope, Existing::Keep)?;
+        } else if let Some(old) = next {
+            self.outdated.remove(&old.number);
+            self.complaint = replace(work, scope, old, &before)?;
+            replaced = Some(old.number);
+        } else {
+            let surplus = before.iter().filter(|container| !self.is_final(container));
+            let containers = surplus.map(|container| container.id.0.clone()).collect();
+            remove::remove(work.apply, &Action { containers, ..self.action.clone() })?;
+            self.outdated.clear();
+            self.surplus.clear();
+        }
+        let after = list(work, name)?;
+        let has_old = after
+            .iter()
+            .any(|now| Some(now.number) == replaced && before.iter().any(|old| old.id == now.id));
+        let mut finished = containers_of(&after, name);
+        finished.retain(|container| self.is_final(container));
+        let expected = work.services.get(name).map_or(1, |declared| declared.replicas as usize);
+        let expected = expected.saturating_sub(self.outdated.len());
+        check_containers(work, name, has_old, expected, &finished).map_or(Ok(()), Err)
+    }
+}
+
+fn stalled(name: &str) -> Problem {
+    Problem::engine(
+        Cause::NotReached,
+        format!("a new replica of {name} is still starting, so the others were not replaced"),
+        "look at its logs, or raise verify.timeout; a later run tries again",
+    )
+}
+
+/// Lets compose recreate the replica `old` and none of the others. Returns compose's complaint.
+fn replace(
+    work: &StackWork<'_>,
+    scope: Scope,
+    old: &Container,
+    all: &[Container],
+) -> Result<String, Problem> {
+    log::info!("{}: replacing {}", work.apply.service.name.as_str(), old.name);
+    let others = all.iter().filter(|other| other.number != old.number);
+    let hidden = others.map(|other| other.id.clone()).collect();
+    let timeout = work.apply.service.timeouts.up + work.apply.stop_grace(&old.key());
+    let view =
+        EngineView::open(work.apply.clients.engine()?, hidden, timeout).map_err(|cause| {
+            let message = format!("cannot open a socket to replace {} alone: {cause}", old.name);
+            Problem::setup(Cause::TempDir, message, "make the temporary directory writable")
+        })?;
+    let scope = Scope { one_replica_host: Some(view.host.clone()), ..scope };
+    up(work, &[&old.compose_service], &scope, Existing::Replace)
+}
+
+/// Returns true if a rollback can leave a container alone: the failed change never reached it.
+fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bool {
+    let name = &action.compose_service;
+    let mut ties = work.services.get(name).into_iter().flat_map(|declared| &declared.ties);
+    let recorded = work.apply.observation.record.service(&action.key());
+    work.stack.recorded.contains(name)
+        && matches!(action.reason, Reason::Image | Reason::Config)
+        && ties.all(|tie| tie.shared == Shared::Restarts)
+        && is_working(container)
+        && !work.apply.observation.unproven.contains(&action.key())
+        && recorded.is_some_and(|recorded| recorded.containers.contains(&container.id.0))
+}
+
+fn is_working(container: &Container) -> bool {
+    container.state == State::Running
+        && !StatusText::Unhealthy.is_in(&container.status)
+        && !StatusText::HealthStarting.is_in(&container.status)
+}
+
+/// Lists the containers of a compose service, with unfinished replacements.
+fn list(work: &StackWork<'_>, name: &str) -> Result<Vec<Container>, Problem> {
+    let mut containers = work.apply.clients.engine()?.containers(work.stack.project())?;
+    containers.retain(|container| container.compose_service == name);
+    Ok(containers)
+}
