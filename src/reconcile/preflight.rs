@@ -95,21 +95,20 @@ impl Preflight<'_> {
         found.ok().flatten().unwrap_or(refused)
     }
 
-    /// Returns another service of the pass that has to run first, because it creates something
-    /// that this service needs.
+    /// Lists the other services that create something which this service lacks, each with true if
+    /// it can run first in this pass.
     ///
     /// # Errors
     /// When the engine does not answer.
-    pub fn comes_after(&self) -> Result<Option<String>, Problem> {
-        let Some((cx, own)) = self.among else { return Ok(None) };
+    pub fn providers(&self) -> Result<Vec<(String, bool)>, Problem> {
+        let mut providers = Vec::new();
+        let Some((cx, own)) = self.among else { return Ok(providers) };
         for candidate in self.candidates() {
             for resource in self.missing_resources(&candidate)? {
-                if let Some((other, true)) = cx.provider(own, &resource) {
-                    return Ok(Some(other));
-                }
+                providers.extend(cx.provider(own, &resource));
             }
         }
-        Ok(None)
+        Ok(providers)
     }
 
     /// Lists the missing external resources, as `network NAME`, `volume NAME` or `container NAME`.

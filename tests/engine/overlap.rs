@@ -25,6 +25,10 @@ fn push(sandbox: &Sandbox, name: &str, fields: &str, rest: &str) {
     sandbox.commit(&[(&format!("{name}/compose.yaml"), &text)], name);
 }
 
+fn network_of(name: &str) -> String {
+    format!("networks: {{default: {{external: true, name: SANDBOX-{name}_default}}}}\n")
+}
+
 fn service(name: &str) -> Value {
     json!({ "name": name, "compose_files": [format!("{name}/compose.yaml")], "schedule": "@every 1s" })
 }
@@ -91,12 +95,15 @@ fn neither_a_pull_nor_the_repository_lock_holds_the_only_worker() {
     });
     // The images share a layer, which must not be among the withheld ones.
     sandbox.docker(["pull", &sandbox.fill("IMAGES/web:1")]);
-    let far = format!("far: {{image: \"{}/SANDBOX/far:1\", {PLAIN}}}", front.address);
+    let far = format!("far: {{image: \"{}/SANDBOX/far:1\"}}", front.address);
     let far = format!("name: SANDBOX-far\nservices:\n  {far}\n");
     sandbox.commit(&[("far/compose.yaml", &far)], "A slow registry");
     push(&sandbox, "a", HELD, "");
     push(&sandbox, "b", PLAIN, "");
-    let mut services = ["far", "a", "b"].map(service);
+    push(&sandbox, "guest", "init: false", &network_of("far"));
+    let mut services = ["far", "a", "b", "guest"].map(service);
+    services[3]["schedule"] = json!("@yearly");
+    services[3]["verify"] = json!({ "timeout": "1h" });
     services[0]["timeouts"] = json!({ "pull": "1h" });
     services[2]["timeouts"] = json!({ "git": "1h" });
     one_worker(&sandbox, "0s", &services);
@@ -112,7 +119,8 @@ fn neither_a_pull_nor_the_repository_lock_holds_the_only_worker() {
     release(&sandbox, "a");
     wait_for("the verdict on a", 300, || live(&sandbox, 1)["last"].is_object().then_some(()));
     drop((lock, withheld));
-    sandbox.come_up(&["far"]);
+    // Its only run has waited for the network.
+    sandbox.come_up(&["far", "guest"]);
     daemon.terminate();
     daemon.finish().expect(0);
     sandbox.settled();
@@ -125,8 +133,7 @@ fn a_sync_rolls_one_service_back_while_another_is_watched_and_keeps_a_related_on
     one_worker(&sandbox, "0s", &[service("c")]);
     sandbox.renew(["sync"]).expect(0);
     push(&sandbox, "a", HELD, "");
-    let network = "networks: {default: {external: true, name: SANDBOX-a_default}}\n";
-    push(&sandbox, "b", "init: false", network);
+    push(&sandbox, "b", "init: false", &network_of("a"));
     push(&sandbox, "c", "network_mode: none, command: [\"false\"]", "");
     one_worker(&sandbox, "0s", &["a", "b", "c"].map(service));
     let sync = sandbox.start_renew(["sync", "--json"]);

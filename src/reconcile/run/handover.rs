@@ -36,12 +36,42 @@ pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), 
     if footprint::follows_another_run(scope, plan) {
         return Err(postpone(scope));
     }
-    let (cx, name, stacks) = (scope.cx, scope.name(), plan.target.effective_stacks());
-    let preflight =
-        Preflight::new(cx.clients, stacks, &plan.observation, &plan.actions, scope.top());
-    let Some(provider) = preflight.among(cx, name).comes_after()? else { return Ok(()) };
+    let (name, mut providers) = (scope.name(), providers(scope, plan)?.into_iter());
+    let Some((provider, _)) = providers.find(|(_, can_go_first)| *can_go_first) else {
+        return Ok(());
+    };
     log::debug!("{name} comes after {provider}, which creates a resource that it needs");
     Err(postpone(scope))
+}
+
+/// Waits while another pass works on a service that creates something which this plan lacks. Only
+/// services that are listed earlier count, so that no two wait for each other.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn await_provider(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    wait: &mut LockWait,
+) -> Resumable<()> {
+    if scope.is_rollback {
+        return Ok(());
+    }
+    let RunScope { cx, service, .. } = scope;
+    for (provider, _) in providers(scope, plan)? {
+        let mut earlier = cx.config.services.iter().take_while(|other| other.name != service.name);
+        if earlier.any(|other| other.name.as_str() == provider) && busy(cx, &provider).is_some() {
+            return wait.retry(service.verify.timeout, (cx.clients.clock, &cx.clients.cancel));
+        }
+    }
+    Ok(())
+}
+
+fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Problem> {
+    let (cx, stacks) = (scope.cx, plan.target.effective_stacks());
+    let preflight =
+        Preflight::new(cx.clients, stacks, &plan.observation, &plan.actions, scope.top());
+    preflight.among(cx, scope.name()).providers()
 }
 
 /// Lines up the partners of this run's handovers. Returns the compose services that were not
@@ -156,11 +186,16 @@ pub(super) struct TakerWait {
 impl TakerWait {
     /// Waits for another run of `taker` to end. Returns the problem if it does not.
     fn still_busy(&mut self, cx: &Context<'_>, taker: &str) -> Resumable<Option<Problem>> {
-        let busy = cx.state.lock(taker).err().filter(|problem| problem.trouble == Trouble::Busy);
+        let busy = busy(cx, taker);
         if busy.is_some() {
             self.taker = Some(taker.to_owned());
             self.lock.retry(TAKER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
         }
         Ok(busy)
     }
+}
+
+/// The problem of a service whose lock another run holds.
+fn busy(cx: &Context<'_>, service: &str) -> Option<Problem> {
+    cx.state.lock(service).err().filter(|problem| problem.trouble == Trouble::Busy)
 }

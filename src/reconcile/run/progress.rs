@@ -54,6 +54,8 @@ pub(super) enum Stage {
 /// The waits for locks before a change.
 #[derive(Default)]
 pub(super) struct Locks {
+    /// The wait for a service that creates a network, a volume or a container.
+    provider: LockWait,
     /// The wait for the repository.
     repository: LockWait,
     /// The wait for the other side of a handover.
@@ -71,6 +73,7 @@ impl Locks {
         plan: &Plan,
         tried: &[Action],
     ) -> Resumable<Blocked> {
+        handover::await_provider(scope, plan, &mut self.provider)?;
         files::await_repository(scope, &plan.target, &mut self.repository)?;
         handover::negotiate(scope, plan, tried, &mut self.taker, preview::outlook)
     }
