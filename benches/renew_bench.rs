@@ -1,4 +1,4 @@
-//! The budgets of the README, measured: one table, one row a budget. Run with `cargo bench`.
+//! The budgets of the README, measured: a table for each section. Run with `cargo bench`.
 //!
 //! A section is a function that adds rows; to measure something else, write one and list it.
 
@@ -15,18 +15,24 @@
 mod change;
 #[path = "renew_bench/cpu.rs"]
 mod cpu;
-#[path = "renew_bench/growth.rs"]
-mod growth;
+#[path = "renew_bench/heal.rs"]
+mod heal;
+#[path = "renew_bench/host.rs"]
+mod host;
 #[path = "renew_bench/idle.rs"]
 mod idle;
 #[path = "renew_bench/memory.rs"]
 mod memory;
+#[path = "renew_bench/round.rs"]
+mod round;
 #[path = "renew_bench/schedules.rs"]
 mod schedules;
 #[path = "renew_bench/server.rs"]
 mod server;
 #[path = "renew_bench/settled.rs"]
 mod settled;
+#[path = "renew_bench/start.rs"]
+mod start;
 #[allow(dead_code, unused_imports, reason = "of the tests' sandbox a bench needs little")]
 #[path = "../tests/support/mod.rs"]
 mod support;
@@ -39,26 +45,29 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 6] = [
+const SECTIONS: [Section; 9] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("idle", idle::measure),
     ("settled", settled::measure),
-    ("growth", growth::measure),
+    ("round", round::measure),
     ("change", change::measure),
+    ("start", start::measure),
+    ("heal", heal::measure),
+    ("growth", round::growth),
 ];
 
-/// All sections, or those named: `cargo bench -- settled growth`.
+/// All sections, or those named: `cargo bench -- settled round`.
 fn main() {
     let named: Vec<String> = std::env::args().skip(1).filter(|arg| arg != "--bench").collect();
     let known = SECTIONS.map(|(name, _)| name);
     let unknown = named.iter().find(|name| !known.contains(&name.as_str()));
     assert!(unknown.is_none(), "{unknown:?} is no section: there are {known:?}");
-    let mut table = Table::default();
     for (name, section) in SECTIONS {
         if named.is_empty() || named.iter().any(|wanted| wanted == name) {
+            let mut table = Table::default();
             section(&mut table);
+            table.print(name);
         }
     }
-    table.print();
 }

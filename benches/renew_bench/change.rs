@@ -1,62 +1,84 @@
-//! From a push to the new container started: renew beside what one types by hand, in turn, with the
-//! registry on loopback. The engine says when the container started; what renew does after that
-//! (to see whether it is good) is not counted.
+//! From a push until the new container answers, and the time in which none does: `renew sync` and
+//! what one types by hand, in turn, with the registry on loopback.
 
-use std::process::{Command, Stdio};
-use std::time::{Duration, SystemTime};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
 
-use chrono::{DateTime, Utc};
-
+use crate::host::by_hand;
 use crate::memory;
 use crate::server::Server;
-use crate::support::Sandbox;
-use crate::table::{Figure, Table, middle};
+use crate::support::free_address;
+use crate::table::{Table, middle};
 
 const ROUNDS: usize = 9;
-const BUDGET: f64 = 1.1;
-const BY_HAND: &str = "set -e
-git pull --quiet origin main
-docker compose pull --quiet
-docker compose up --detach --quiet-pull";
+const BY_HAND: &str = "git pull && docker compose up -d";
+const STACK: &str = r#"services:
+  web:
+    image: IMAGES/web:VERSION
+    ports: ["ADDRESS:80"]
+    command:
+      - sh
+      - -c
+      - trap 'exit 0' TERM; echo VERSION >/index.html; busybox httpd -f -h / & wait
+"#;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub fn measure(table: &mut Table) {
     let Some(sandbox) = memory::sandbox() else { return };
-    let push = |round: usize| {
-        sandbox.publish(&format!("web:{round}"));
-        let text = format!("services:\n  web:\n    image: IMAGES/web:{round}\n");
-        sandbox.commit(&[("compose.yaml", &text)], "Another version");
-    };
-    push(0);
+    let address = SocketAddr::from(free_address());
     let _server = Server::start(&sandbox);
-    sandbox.renew(["sync"]).expect(0);
-    let by_hand = || {
-        let mut shell = Command::new("sh");
-        shell
-            .args(["-c", BY_HAND])
-            .current_dir(&sandbox.host)
-            .env("GIT_CONFIG_GLOBAL", "/dev/null");
-        shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        assert!(shell.status().expect("a shell").success());
+    let deploy = |version: usize, change: &dyn Fn()| {
+        sandbox.publish(&format!("web:{version}"));
+        let text = STACK.replace("VERSION", &version.to_string());
+        let text = text.replace("ADDRESS", &address.to_string());
+        sandbox.commit(&[("compose.yaml", &text)], "Another version");
+        let client = thread::spawn(move || until_answered(address, version));
+        change();
+        let times = client.join().expect("an answer");
+        // Both begin from a host that renew knows as settled.
+        sandbox.renew(["sync"]).expect(0);
+        times
     };
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let sync = || drop(sandbox.renew(["sync"]).expect(0));
+    deploy(0, &sync);
+    let (mut ours, mut theirs) = ((Vec::new(), Vec::new()), (Vec::new(), Vec::new()));
     for round in 0..ROUNDS {
-        push(2 * round + 1);
-        ours.push(until_started(&sandbox, || drop(sandbox.renew(["sync"]).expect(0))));
-        push(2 * round + 2);
-        theirs.push(until_started(&sandbox, by_hand));
+        ours.extend([deploy(2 * round + 1, &sync)]);
+        theirs.extend([deploy(2 * round + 2, &|| by_hand(&sandbox.host, BY_HAND))]);
     }
-    let ratio = middle(&ours).as_secs_f64() / middle(&theirs).as_secs_f64();
-    table.row("push to new container started: by hand", theirs, None);
-    table.row("  renew sync", ours, None);
-    table.figure("  times the one by hand", Figure::Ratio(ratio), Some(Figure::Ratio(BUDGET)));
+    for (what, ours, theirs, budget) in [
+        ("push to answering container", ours.0, theirs.0, 1.1),
+        ("time without an answer", ours.1, theirs.1, 1.0),
+    ] {
+        let medians = (middle(&ours), middle(&theirs));
+        table.row(format!("{what}: by hand"), theirs, None);
+        table.row("  renew sync", ours, None);
+        table.ratio("  times by hand", medians.0, medians.1, budget);
+    }
 }
 
-/// From now until the container that `change` made started.
-fn until_started(sandbox: &Sandbox, change: impl FnOnce()) -> Duration {
-    let begin: DateTime<Utc> = SystemTime::now().into();
-    change();
-    let container = sandbox.the("web");
-    let started = container["State"]["StartedAt"].as_str().expect("a time");
-    let started: DateTime<Utc> = started.parse().expect("a time");
-    (started - begin).to_std().expect("a container that was started anew")
+/// The time until `version` answers: from now, and from the last answer of the one before.
+fn until_answered(address: SocketAddr, version: usize) -> (Duration, Duration) {
+    let began = Instant::now();
+    let mut last = began;
+    loop {
+        match ask(address) {
+            Some(answer) if answer == version => return (began.elapsed(), last.elapsed()),
+            Some(_) => last = Instant::now(),
+            None => {}
+        }
+        assert!(began.elapsed().as_secs() < 120, "version {version} does not answer");
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn ask(address: SocketAddr) -> Option<usize> {
+    let mut stream = TcpStream::connect_timeout(&address, 3 * POLL_INTERVAL).ok()?;
+    stream.set_read_timeout(Some(3 * POLL_INTERVAL)).ok()?;
+    stream.write_all(b"GET / HTTP/1.0\r\n\r\n").ok()?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).ok()?;
+    answer.lines().last()?.parse().ok()
 }

@@ -1,6 +1,9 @@
-//! Processor time (user and system) of child processes with all they started and waited for.
+//! Processor time (user and system) of processes, with all that they started and waited for.
 
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
+
+use rustix::process::Pid;
 
 /// Processor time of one run with all it started and waited for.
 pub fn mean(runs: u32, work: &dyn Fn()) -> Duration {
@@ -9,14 +12,32 @@ pub fn mean(runs: u32, work: &dyn Fn()) -> Duration {
     (children() - before) / runs
 }
 
-/// Processor time of all children that have ended: proc_pid_stat(5), fields 16 and 17, in ticks of
-/// 10 ms on every Linux that user space sees.
+/// Processor time of all children that have ended.
 fn children() -> Duration {
-    let stat = std::fs::read_to_string("/proc/self/stat").expect("the process table");
+    sum("self", &[16, 17])
+}
+
+/// Processor time of a running process and of its children that have ended.
+pub fn of(pid: Pid) -> Duration {
+    sum(&pid.as_raw_nonzero().to_string(), &[14, 15, 16, 17])
+}
+
+/// The process of the engine. Under socket activation the socket names systemd instead.
+pub fn engine(socket: &str) -> Pid {
+    let text = std::fs::read_to_string("/var/run/docker.pid").unwrap_or_default();
+    text.trim().parse().ok().and_then(Pid::from_raw).unwrap_or_else(|| {
+        let stream = UnixStream::connect(socket).expect("the engine");
+        rustix::net::sockopt::socket_peercred(stream).expect("its process").pid
+    })
+}
+
+/// Adds up fields of proc_pid_stat(5), which count ticks of 10 ms.
+fn sum(process: &str, wanted: &[usize]) -> Duration {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).expect("the process");
     let (_, fields) = stat.rsplit_once(") ").expect("a command name");
-    let ticks = |field: usize| {
+    let ticks = |field: &usize| {
         let text = fields.split(' ').nth(field - 3).expect("a field");
         text.parse::<u64>().expect("a number")
     };
-    Duration::from_millis(10 * (ticks(16) + ticks(17)))
+    Duration::from_millis(10 * wanted.iter().map(ticks).sum::<u64>())
 }

@@ -37,17 +37,34 @@ pub fn measure(table: &mut Table) {
     fs::write(dir.path().join("renew.json"), config).expect("a file");
     for (name, binary) in binaries() {
         let daemon = Daemon::start(&binary, dir.path());
-        std::thread::sleep(Duration::from_secs(3));
-        let before = daemon.wakes();
-        std::thread::sleep(WATCHED);
-        let wakes = Figure::Count(daemon.wakes() - before);
-        let resident = Figure::Bytes(daemon.resident());
+        let pid = Pid::from_child(&daemon.0);
+        count_wakes(table, &format!("idle daemon, {name}"), pid);
+        let resident = Figure::Bytes(resident(pid));
         let budget = (name == "shipped").then_some(Figure::Bytes(RESIDENT_BUDGET));
         let what = format!("idle daemon, {SERVICES} services: resident, {name}");
         table.figure(what, resident, budget);
-        let what = format!("  wake-ups of all threads in {} s, {name}", WATCHED.as_secs());
-        table.figure(what, wakes, Some(Figure::Count(WAKES_BUDGET)));
     }
+}
+
+/// Adds the wake-ups of a daemon that has just started and has nothing to do.
+pub fn count_wakes(table: &mut Table, what: &str, daemon: Pid) {
+    std::thread::sleep(Duration::from_secs(3));
+    let before = wakes(daemon);
+    std::thread::sleep(WATCHED);
+    let count = Figure::Count(wakes(daemon).saturating_sub(before));
+    let what = format!("{what}: wake-ups in {} s", WATCHED.as_secs());
+    table.figure(what, count, Some(Figure::Count(WAKES_BUDGET)));
+}
+
+/// Voluntary context switches of all threads: the waits that ended.
+pub fn wakes(pid: Pid) -> u64 {
+    let tasks = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero())).expect("threads");
+    tasks.flatten().map(|task| field(&task.path(), "voluntary_ctxt_switches:")).sum()
+}
+
+/// The resident memory in bytes.
+pub fn resident(pid: Pid) -> u64 {
+    field(Path::new(&format!("/proc/{}", pid.as_raw_nonzero())), "VmRSS:") << 10
 }
 
 fn git(dir: &Path) {
@@ -63,16 +80,6 @@ impl Daemon {
         renew.args(["--config", "renew.json", "run"]).current_dir(dir);
         renew.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         Daemon(renew.spawn().expect("renew"))
-    }
-
-    /// Voluntary context switches of all threads: a wait that ended.
-    fn wakes(&self) -> u64 {
-        let tasks = fs::read_dir(format!("/proc/{}/task", self.0.id())).expect("threads");
-        tasks.flatten().map(|task| field(&task.path(), "voluntary_ctxt_switches:")).sum()
-    }
-
-    fn resident(&self) -> u64 {
-        field(Path::new(&format!("/proc/{}", self.0.id())), "VmRSS:") << 10
     }
 }
 

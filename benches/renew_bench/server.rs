@@ -1,15 +1,21 @@
 //! A git server for a sandbox's remote, so that what the server does is not counted.
 
+use std::fs::{self, File};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::support::Sandbox;
 
 /// Ends when dropped.
-pub struct Server(Child);
+pub struct Server {
+    child: Child,
+    log: PathBuf,
+}
 
 impl Server {
     /// Serves the remote over loopback, and makes the host's checkout follow it there.
@@ -19,17 +25,18 @@ impl Server {
             probe.local_addr().expect("an address").port()
         };
         let base: &Path = sandbox.root();
+        let log = base.join("git-daemon.log");
         let child = Command::new("git")
-            .args(["daemon", "--export-all", "--reuseaddr", "--listen=127.0.0.1"])
+            .args(["daemon", "--verbose", "--export-all", "--reuseaddr", "--listen=127.0.0.1"])
             .arg(format!("--port={port}"))
             .arg(format!("--base-path={}", base.display()))
             .arg(base)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
+            .stderr(File::create(&log).expect("a log"))
             .spawn()
             .expect("git daemon");
-        let server = Server(child);
+        let server = Server { child, log };
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
             sleep(Duration::from_millis(20));
         }
@@ -37,12 +44,18 @@ impl Server {
         sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
         server
     }
+
+    /// The number of requests so far.
+    pub fn requests(&self) -> u32 {
+        let log = fs::read_to_string(&self.log).expect("the log");
+        log.matches("Request upload-pack").count().try_into().expect("a small number")
+    }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It ends with its work: what is left to do is only to wait for it.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        // `git` passes TERM on to the server, which is its child.
+        let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+        let _ = self.child.wait();
     }
 }

@@ -3,10 +3,10 @@
 //! `git fetch` in it and that of a shell script which does the same with git and docker commands.
 //! Needs an engine; without one it says so and adds nothing.
 
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Stdio;
 
 use crate::cpu::mean;
+use crate::host::{by_hand, fetch_time};
 use crate::memory;
 use crate::server::Server;
 use crate::table::{Figure, Table, middle};
@@ -22,7 +22,7 @@ const OF_SCRIPT: f64 = 1.0 / 40.0;
 
 const STACK: &str =
     "services:\n  web:\n    image: IMAGES/web:1\n  worker:\n    image: IMAGES/web:1\n";
-const SCRIPT: &str = "set -e
+const SCRIPT: &str = "
 git fetch --quiet origin main
 git merge --quiet --ff-only origin/main
 docker compose pull --quiet
@@ -38,16 +38,11 @@ pub fn measure(table: &mut Table) {
         assert_eq!(report["services"][0]["result"], expected, "{report}");
     }
     let sync = || drop(sandbox.renew(["sync"]).expect(0));
-    let refspec = "+refs/heads/main:refs/remotes/origin/main";
-    let fetch = || {
-        let how = ["fetch", "--quiet", "--no-write-fetch-head", "--no-tags", "origin", refspec];
-        run(Command::new("git").args(how).current_dir(&sandbox.host));
-    };
-    let script = || run(Command::new("sh").args(["-c", SCRIPT]).current_dir(&sandbox.host));
+    let script = || by_hand(&sandbox.host, SCRIPT);
 
     let (mut syncs, mut fetches, mut scripts) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..SAMPLES {
-        fetches.push(mean(RUNS, &fetch));
+        fetches.push(fetch_time(&sandbox));
         syncs.push(mean(RUNS, &sync));
         scripts.push(mean(SCRIPT_RUNS, &script));
     }
@@ -55,9 +50,8 @@ pub fn measure(table: &mut Table) {
     table.row("settled sync, CPU: git fetch alone", fetches, None);
     table.row("  renew sync, with its git processes", syncs, None);
     table.row("  the same in a shell script", scripts, None);
-    let budget = |budget| Some(Figure::Ratio(budget));
-    table.figure("  renew, times the fetch", ratio(synced, fetched), budget(OF_FETCH));
-    table.figure("  renew, times the script", ratio(synced, scripted), budget(OF_SCRIPT));
+    table.ratio("  renew, times the fetch", synced, fetched, OF_FETCH);
+    table.ratio("  renew, times the script", synced, scripted, OF_SCRIPT);
     sandbox.forget_started();
     sync();
     let started = Figure::Count(sandbox.started().len() as u64);
@@ -91,15 +85,4 @@ fn written(work: &dyn Fn()) -> Figure {
     let before = so_far();
     work();
     Figure::Bytes(so_far() - before)
-}
-
-fn ratio(one: Duration, other: Duration) -> Figure {
-    Figure::Ratio(one.as_secs_f64() / other.as_secs_f64())
-}
-
-fn run(command: &mut Command) {
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    command.env("GIT_CONFIG_GLOBAL", "/dev/null");
-    let status = command.status().expect("a process");
-    assert!(status.success(), "{command:?} ended with {status}");
 }

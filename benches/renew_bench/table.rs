@@ -51,8 +51,19 @@ impl Table {
         self.rows.push(Row { what: what.into(), typical: figure, worst: None, budget });
     }
 
-    pub fn print(&self) {
-        println!("{:<58} {:>10} {:>10} {:>10}", "what", "median", "worst", "budget");
+    /// Adds a single time.
+    pub fn time(&mut self, what: impl Into<String>, time: Duration) {
+        self.figure(what, Figure::Time(time), None);
+    }
+
+    /// Adds one time as a multiple of another.
+    pub fn ratio(&mut self, what: &str, one: Duration, other: Duration, budget: f64) {
+        let ratio = Figure::Ratio(one.as_secs_f64() / other.as_secs_f64());
+        self.figure(what, ratio, Some(Figure::Ratio(budget)));
+    }
+
+    pub fn print(&self, title: &str) {
+        println!("\n{title:<58} {:>10} {:>10} {:>10}", "median", "worst", "budget");
         for row in &self.rows {
             let cell = |figure: &Option<Figure>| figure.map_or(String::new(), |f| f.to_string());
             let missed = row.budget.is_some_and(|budget| row.typical > budget);
