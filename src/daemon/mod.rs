@@ -5,6 +5,7 @@ mod config_watch;
 mod handlers;
 mod healing;
 mod log_lines;
+mod pace;
 mod pool;
 mod reload;
 mod requests;
@@ -33,6 +34,7 @@ use crate::reconcile::{Outcome, Restart};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
 use crate::sys::stop::Stop;
+use pace::Pace;
 use pool::WorkerPool;
 use reload::Reloader;
 use run_ids::RunTracker;
@@ -118,17 +120,21 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         finished: false,
     };
     daemon.begin()?;
+    let mut pace = Pace::default();
     while !daemon.finished {
         let Daemon { config, shared, sender, .. } = &daemon;
         healing::ensure(&mut supervisor, config, setup.listen_to_engine, shared, sender);
+        let wait = pace.limit(daemon.idle_time(), daemon.clock.monotonic());
         // The daemon holds a sender itself, so the only error is the timeout.
-        if let Ok(message) = inbox.recv_timeout(daemon.idle_time()) {
+        if let Ok(message) = inbox.recv_timeout(wait) {
             daemon.handle(message);
         }
         daemon.poll_config();
         daemon.on(Event::Woken);
         daemon.enforce_deadline();
-        daemon.publish();
+        if pace.is_due(daemon.scheduler.waiting(), daemon.clock.monotonic()) {
+            daemon.publish();
+        }
     }
     daemon.systemd.stopped();
     daemon.note("daemon_stopped", "stopped");
