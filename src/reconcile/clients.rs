@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
 use crate::config::Config;
+use crate::decide::scheduler::Trigger;
 use crate::docker::compose::Compose;
 use crate::docker::context::DockerContext;
 use crate::docker::digest::Digest;
@@ -28,6 +28,7 @@ use crate::problem::Problem;
 use crate::state::{Silences, StateDir};
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Cancel, Exec};
+use crate::sys::overlap::overlap;
 use crate::sys::stop::Stop;
 use process_cache::{LastFetch, ProcessCache};
 use sharing::{Freshness, Sharing};
@@ -133,6 +134,8 @@ pub struct Clients<'a> {
     /// The registries that timed out. Unused if there is a process cache, which has its own list.
     silences: RefCell<Silences>,
     digests: RefCell<BTreeMap<Named, Result<Digest, LookupFailure>>>,
+    /// The tags that were pulled without a request for their digest, and not observed since.
+    just_pulled: RefCell<Vec<Named>>,
     sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
 }
 
@@ -161,6 +164,7 @@ impl<'a> Clients<'a> {
             registry: OnceCell::new(),
             silences: RefCell::default(),
             digests: RefCell::default(),
+            just_pulled: RefCell::default(),
             sizes: RefCell::default(),
         }
     }
@@ -233,14 +237,9 @@ impl<'a> Clients<'a> {
         else {
             return work();
         };
-        thread::scope(|threads| {
-            let asked = thread::Builder::new().spawn_scoped(threads, || engine.info().ok());
-            let done = work();
-            if let Some(Ok(info)) = asked.ok().map(thread::ScopedJoinHandle::join) {
-                let _ = self.info.set(info);
-            }
-            done
-        })
+        let (done, info) = overlap(work, || engine.info().ok());
+        self.info.get_or_init(|| info);
+        done
     }
 
     /// Sets the name of the trigger.
@@ -265,6 +264,10 @@ impl<'a> Clients<'a> {
     pub fn fetched_meanwhile(&self, config: &Config) -> Option<Result<(), Problem>> {
         let wanted = self.round.freshness.replace(Freshness::Own);
         let (began, last) = (self.shared.as_ref()?.1, self.last_fetch(config)?);
+        // A container is down, and healing it needs no news from the remote.
+        if self.trigger == Trigger::Engine.name() {
+            return Some(last.outcome);
+        }
         if last.ended + self.round.age_max.get() < began {
             return None;
         }

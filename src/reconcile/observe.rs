@@ -307,7 +307,7 @@ fn compare_with_registry(
     let Some(named) = reference.named().filter(|_| reference.is_moving()) else {
         return (Registry::NotAsked, None);
     };
-    if image.is_some_and(|image| image.repo_digests.is_empty()) {
+    if image.is_some_and(|image| image.repo_digests.is_empty()) || clients.take_just_pulled(named) {
         return (Registry::NotAsked, None);
     }
     let name = named.familiar_name();

@@ -33,6 +33,7 @@ use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir};
 use crate::sys::mutex::locked;
+use crate::sys::overlap::overlap;
 use crate::sys::sha256::sha256;
 use env_file::Env;
 use export::selection::Selection;
@@ -261,12 +262,7 @@ impl<'a> Resolver<'a> {
         if let Some(version) = self.memory.version.get().or(asked.as_ref()) {
             return (Ok(version.clone()), compose.config(scope, DEADLINE));
         }
-        let (version, output) = std::thread::scope(|threads| {
-            let version = threads.spawn(|| compose.version());
-            let output = compose.config(scope, DEADLINE);
-            // If the thread panicked, ask again on this one.
-            (version.join().unwrap_or_else(|_| compose.version()), output)
-        });
+        let (output, version) = overlap(|| compose.config(scope, DEADLINE), || compose.version());
         let version = version.map(|version| self.memory.version.get_or_init(|| version).clone());
         locked(&ASKED).extend(version.clone().map(|version| (compose.executable(), version)));
         (version, output)

@@ -19,6 +19,7 @@ pub mod marks;
 pub mod mutex;
 pub mod notify;
 pub mod open_watch;
+pub mod overlap;
 pub mod path;
 pub mod pipes;
 pub mod ports;

@@ -57,12 +57,20 @@ impl Clients<'_> {
 
     /// Forgets the digest of a tag that was pulled. One from the process cache may be much older.
     pub fn note_pull(&self, image: &str) {
-        if let (Ok(Reference::Named(named)), Some((shared, _))) =
-            (Reference::parse(image), &self.shared)
-        {
+        let Ok(Reference::Named(named)) = Reference::parse(image) else { return };
+        if !self.digests.borrow().contains_key(&named) {
+            self.just_pulled.borrow_mut().push(named.clone());
+        }
+        if let Some((shared, _)) = &self.shared {
             shared.forget_digest(&named.to_string());
             self.digests.borrow_mut().remove(&named);
         }
+    }
+
+    /// Returns true once after the pull of a missing image. Asking the registry about it can wait
+    /// until its containers run.
+    pub fn take_just_pulled(&self, image: &Named) -> bool {
+        self.just_pulled.borrow_mut().extract_if(.., |pulled| pulled == image).count() > 0
     }
 
     /// Asks a registry and its mirrors, and shares the answer.

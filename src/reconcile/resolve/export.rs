@@ -20,6 +20,7 @@ use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
 use crate::sys::open_watch::OpenWatch;
+use crate::sys::overlap::overlap;
 use crate::sys::temp::TempDir;
 use filtered::Filters;
 use links::Links;
@@ -91,11 +92,16 @@ impl Export {
             untracked: Vec::new(),
             _space: space,
         };
-        let written =
-            export.write_folders_and_links(git).and_then(|()| export.write_files(git, selection));
+        let (written, tracked) = overlap(
+            || {
+                export
+                    .write_folders_and_links(git)
+                    .and_then(|()| export.write_files(git, selection))
+            },
+            || git::tracked::list(git),
+        );
         written.map_err(|error| error.into_problem(parent))?;
-        let tracked = git::tracked::list(git)?;
-        export.link_untracked(&tracked, state_dir).map_err(fail)?;
+        export.link_untracked(&tracked?, state_dir).map_err(fail)?;
         Ok(export)
     }
 
