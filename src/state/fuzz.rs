@@ -1,7 +1,6 @@
 //! Fuzz target for the state files: no content that bad storage leaves in them may end a run.
 
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,8 +9,8 @@ use chrono::{DateTime, Utc};
 use super::{ComposeFilesByService, Record, StateDir};
 use crate::fuzz::{Parser, folder, seen};
 use crate::state::{
-    History, anchors, commits, known_services, local_work, pass_problems, pause, releases,
-    reported, silent_registries, skipped,
+    History, anchors, clean_tree, commits, known_services, local_work, pass_problems, pause,
+    releases, reported, silent_registries, skipped,
 };
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
@@ -19,6 +18,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
     sources: &[
         "state/anchors.rs",
         "state/known_services.rs",
+        "state/clean_tree.rs",
         "state/commits.rs",
         "state/history.rs",
         "decide/named.rs",
@@ -43,9 +43,10 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
 }];
 
 /// The files of a state directory, with one service.
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "accepted",
     "anchors/shop.json",
+    "cache/clean-tree",
     "cache/head",
     "cache/shop.0.json",
     "entries.json",
@@ -64,13 +65,14 @@ const FILES: [&str; 15] = [
 /// Reads `input` as every state file, and checks that a record survives a round trip.
 fn state_file(input: &[u8]) -> Option<u64> {
     let (root, file) = (folder().join("state"), folder().join("file"));
+    fs::write(&file, input).unwrap();
     if !root.exists() {
         for name in FILES.map(|name| root.join(name)) {
             fs::create_dir_all(name.parent().unwrap()).unwrap();
-            symlink(&file, name).unwrap();
+            // State files are never read through a symbolic link.
+            fs::hard_link(&file, name).unwrap();
         }
     }
-    fs::write(&file, input).unwrap();
     let (state, now) = (StateDir::at(&root), DateTime::<Utc>::UNIX_EPOCH);
     let record = state.record("shop").ok();
     if let Some(record) = &record {
@@ -93,6 +95,7 @@ fn state_file(input: &[u8]) -> Option<u64> {
     let others = (
         pass_problems::load(&state).ok(),
         reported::load(&state),
+        clean_tree::load(&state, ""),
         known_services::former(&state, Path::new("/srv/renew.json"), &ComposeFilesByService::new()),
         (commits::head(&state), commits::accepted(&state), commits::first_head(&state)),
     );
