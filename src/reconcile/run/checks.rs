@@ -152,6 +152,9 @@ pub(super) fn unset_variables(
     record: &Record,
     actions: &[Action],
 ) -> Option<Unset> {
+    if target.stacks.unset_variables().is_empty() {
+        return None;
+    }
     let following: Vec<Action> =
         actions.iter().filter(|a| target.follows_git(&a.key())).cloned().collect();
     refuse(&target.stacks, &target.desired, &target.stacks.memory(record), &following)
