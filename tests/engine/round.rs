@@ -57,7 +57,8 @@ struct Trace(PathBuf);
 
 impl Trace {
     fn of(sandbox: &Sandbox, verb: &str) -> (Command, Trace) {
-        let (renew, log) = (sandbox.renew_command(&[verb], &[]), sandbox.root().join(format!("{verb}.trace")));
+        let (renew, log) =
+            (sandbox.renew_command(&[verb], &[]), sandbox.root().join(format!("{verb}.trace")));
         let mut strace = Command::new("strace");
         strace.args(["-D", "-f", "-qq", "-b", "execve", "-s", "300", "-e", "signal=none"]);
         strace.args(["-e", "trace=execve,openat,sendto,flock", "-o"]).arg(&log);
