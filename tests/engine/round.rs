@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -83,10 +83,16 @@ impl Trace {
         for call in self.with(&format!("openat(AT_FDCWD, \"{}/", sandbox.state().display())) {
             *opened.entry(call.split('"').nth(1).unwrap().to_owned()).or_default() += 1;
         }
-        opened.retain(|path, _| Path::new(path).is_file());
+        // Locks have no content, and the start and the stop of a daemon change its event log.
+        let synced = sandbox.root().join("synced").metadata().unwrap().modified().unwrap();
+        opened.retain(|path, _| {
+            fs::metadata(path).is_ok_and(|meta| {
+                meta.is_file() && meta.len() > 0 && meta.modified().unwrap() <= synced
+            })
+        });
         assert!(opened.len() > STACKS, "the trace shows the state files: {opened:#?}");
         opened.retain(|_, times| *times > 1);
-        assert!(opened.is_empty(), "no state file is opened twice: {opened:#?}");
+        assert!(opened.is_empty(), "no unchanged state file is opened twice: {opened:#?}");
     }
 }
 

@@ -110,12 +110,12 @@ fn without_a_place_to_write_nothing_is_changed_but_what_stopped_is_started() {
 }
 
 #[test]
-fn a_settled_sync_writes_nothing_and_starts_two_gits() {
+fn a_settled_sync_writes_nothing_and_starts_one_git() {
     let Some(sandbox) = three_running() else { return };
     let log = sandbox.writes_down_gits();
     sandbox.writes_nothing(|| sandbox.settled());
     let gits = fs::read_to_string(&log).expect("a log");
-    assert_eq!(gits.lines().count(), 2, "{gits}");
+    assert_eq!(gits.lines().count(), 1, "{gits}");
 }
 
 #[test]
