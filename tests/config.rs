@@ -279,7 +279,7 @@ fn values() {
             top("\"listen\": {\"address\": \"x:1\"}"),
             &[
                 "2:23 listen.address: \"x:1\" is not an IP address with a port",
-                "2:23 listen.address: needs \"secret_file\"",
+                "2:23 listen.address: needs \"secret_file\", \"metrics\" or \"page\"",
             ],
         ),
         (top("\"heartbeat\": {\"url\": \"http://\"}"), &["2:22 heartbeat.url: names no host"]),
@@ -532,8 +532,8 @@ fn a_file_for_another_version_says_so_and_nothing_else() {
 fn fields_without_an_effect_are_warned_about() {
     for (text, expected) in [
         (
-            top("\"heartbeat\": {\"interval\": \"6m\"}"),
-            vec!["2:27 heartbeat.interval: \"heartbeat.interval\" is not acted on in this version"],
+            top("\"listen\": {\"page\": true}"),
+            vec!["2:20 listen.page: has no effect without \"address\""],
         ),
         (service("\"image_check_every\": \"5m\""), vec![]),
         (service("\"verify\": {\"soak\": \"10000ms\"}"), vec![]),

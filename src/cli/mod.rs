@@ -11,7 +11,6 @@ mod compose;
 mod doctor;
 mod follow;
 mod help;
-mod hints;
 mod history;
 mod init;
 mod last_output;
@@ -19,6 +18,7 @@ mod leave;
 mod load;
 mod logging;
 mod man;
+mod metrics;
 mod notices;
 mod output;
 mod pause;
@@ -51,6 +51,7 @@ use logging::FinalTable;
 use output::{EXIT_USAGE, exit_after};
 
 use crate::config::ConfigFile;
+use crate::status::hints;
 use crate::sys;
 
 /// All commands, in the order of `renew --help`. The first one is the default.
@@ -61,6 +62,7 @@ const COMMANDS: &[Command] = &[
     status::COMMAND,
     why::COMMAND,
     history::COMMAND,
+    metrics::COMMAND,
     pause::COMMAND,
     resume::COMMAND,
     rollback::COMMAND,

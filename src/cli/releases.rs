@@ -2,7 +2,7 @@
 
 use crate::reconcile::short;
 use crate::status::time::minute;
-use crate::status::{KeptImage, KeptRelease};
+use crate::status::{KeptImage, KeptRelease, short_id};
 
 /// Lists the releases, the newest first, each with the command that returns to it.
 pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> {
@@ -23,9 +23,4 @@ pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> 
         lines.push(format!("    -> `renew rollback {name} --to {id}`"));
     }
     lines
-}
-
-/// Shortens the id or the digest of an image, as `docker images` does.
-pub fn short_id(id: &str) -> &str {
-    short(id.strip_prefix("sha256:").unwrap_or(id))
 }

@@ -4,13 +4,14 @@ use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 
+use super::last_output;
 use super::table::{Table, WIDTH};
 use super::untrusted_text::{self, one_line};
-use super::{hints, last_output};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, ContainerEvidence};
+use crate::status::hints;
 use crate::status::time;
 
 /// Services with the same problem are named up to this number, and counted above it.

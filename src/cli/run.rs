@@ -14,7 +14,7 @@ use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{
-    self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Round, Synced,
+    self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Report, Round, Synced,
 };
 use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
@@ -52,8 +52,9 @@ Under systemd (Type=notify) it reports readiness and a status line, and with
 WatchdogSec= it pings the watchdog. `renew status` shows more, and `renew sync`
 may be used while the daemon runs.
 
-Control socket (`control.socket`): GET /health, GET /status,
-POST /services/NAME/sync, POST /reload; see docs/daemon.md.
+The control socket (`control.socket`) serves health, status, metrics and events,
+and takes commands like POST /services/NAME/sync. `listen` adds a webhook,
+metrics and a status page over TCP. See docs/daemon.md and docs/monitoring.md.
 
 Exit codes: 0 after a stop; 1 when there is no usable configuration, or another
 daemon is running.
@@ -122,6 +123,12 @@ fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
 /// Begins a run of one service.
 fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobResult {
     starter::note_run(&job.config.state_dir, &job.service, Runner::Daemon);
+    if let Some(order) = job.order
+        && let Err(problem) =
+            daemon::carry_out(order, job, &clients(&CLOCK, &job.config, job.stop.clone()))
+    {
+        return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
+    }
     let mut clients = clients(&CLOCK, &job.config, job.stop.clone());
     clients.run.clone_from(&job.run);
     let clients = clients.triggered_by(job.trigger.name()).sharing(cache);

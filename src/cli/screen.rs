@@ -1,9 +1,8 @@
 //! Fits text to standard output: its width, its height and its colours.
 
-use super::hints;
 use super::table::{WIDTH, wrap};
 use super::untrusted_text::{lines, one_line};
-use crate::status::time;
+use crate::status::{hints, time};
 use crate::sys::env;
 
 /// The properties of standard output.

@@ -1,7 +1,6 @@
 //! The parts of the configuration that belong to the host as a whole: repository, engine, control,
 //! retention.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -43,15 +42,6 @@ pub struct Docker {
     pub host: Option<String>,
     /// Directory of docker's `config.json`; by default `DOCKER_CONFIG` or root's.
     pub config_dir: Option<PathBuf>,
-}
-
-/// The push-webhook listener.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listen {
-    /// The address to listen on.
-    pub address: SocketAddr,
-    /// The shared secret.
-    pub secret_file: PathBuf,
 }
 
 /// The dead man's switch.
@@ -140,30 +130,6 @@ pub fn read_socket(reader: &mut Reader, dir: &Path, state_dir: &Path) -> PathBuf
         }
     });
     socket.unwrap_or_else(|| state_dir.join("renew.sock"))
-}
-
-/// Reads `listen.*`: both or neither.
-pub fn read_listen(reader: &mut Reader, dir: &Path) -> Option<Listen> {
-    let address = reader.optional("listen.address", |text| {
-        text.parse::<SocketAddr>().map_err(|_| {
-            let message = format!("{text:?} is not an IP address with a port");
-            ValueError::new(message, "write it like 127.0.0.1:9000 or [::1]:9000")
-        })
-    });
-    let secret_file = reader.optional("listen.secret_file", |text| path::on_host(dir, text));
-    let (has_address, has_secret) =
-        (reader.find("listen.address"), reader.find("listen.secret_file"));
-    match (has_address, has_secret) {
-        (Some(found), None) => {
-            let problem = ValueError::new("needs \"secret_file\"", "anyone could push without one");
-            reader.sink.error(found.node.offset, found.path, problem);
-        }
-        (None, Some(found)) => {
-            reader.sink.warning(found.node.offset, found.path, "has no effect without \"address\"");
-        }
-        _ => {}
-    }
-    Some(Listen { address: address?, secret_file: secret_file? })
 }
 
 /// Reads `heartbeat.*`.

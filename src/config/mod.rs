@@ -15,8 +15,9 @@ use stack::Mark;
 use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
-pub use host::{Docker, Heartbeat, Listen, Repo, Retention};
+pub use host::{Docker, Heartbeat, Repo, Retention};
 pub use lease::Lease;
+pub use listen::Listen;
 pub use load::{ConfigFile, LoadError, LoadResult, load, load_or_last_good};
 pub use lookup::tree_top;
 pub use notify::{Notify, NotifyTarget};
@@ -50,6 +51,7 @@ mod cross_checks;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod host;
+mod listen;
 pub mod notify;
 mod peers;
 mod place;
@@ -84,7 +86,7 @@ pub struct Config {
     pub docker: Docker,
     /// The socket on which the daemon listens.
     pub control_socket: PathBuf,
-    /// The webhook listener.
+    /// The listener for the webhook, the metrics and the page.
     pub listen: Option<Listen>,
     /// Receivers of notifications.
     pub notify: Vec<Notify>,
@@ -208,7 +210,7 @@ fn read_document(
         workers: workers.unwrap_or_else(|| services.as_ref().map_or(1, Vec::len).clamp(1, 4)),
         docker: host::read_docker(&mut reader, &dir),
         control_socket: host::read_socket(&mut reader, &dir, &state_dir),
-        listen: host::read_listen(&mut reader, &dir),
+        listen: listen::read(&mut reader, &dir),
         notify: notify::read(&mut reader, &dir),
         heartbeat: host::read_heartbeat(&mut reader),
         retention: host::read_retention(&mut reader),

@@ -29,6 +29,18 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
     for path in env_files {
         risks.extend(open_env_file(path).map(|risk| ("env_file", risk)));
     }
+    if let Some(listen) = &config.listen {
+        // A missing file is no risk: the listener does not start, and reports that itself.
+        if listen.secret_file.as_deref().is_some_and(Path::exists) {
+            risks.extend(listen.secret().err().map(|risk| ("listen.secret_file", risk)));
+        }
+        if listen.page && !listen.address.ip().is_loopback() {
+            let message = "the page has no login: anyone who reaches listen.address sees the \
+                           status and the output of failed containers";
+            let way_out = "listen on 127.0.0.1, behind an ssh tunnel or a proxy with a login";
+            risks.push(("listen.page", Problem::setup(Cause::Listen, message, way_out)));
+        }
+    }
     risks
 }
 

@@ -1,45 +1,77 @@
-//! The request parser of the control socket, for `tests/fuzz`.
+//! The request parsers of the control socket and the webhook, for `tests/fuzz`.
+
+use std::io;
 
 use chrono::DateTime;
 use serde_json::Value;
 
 use super::ControlCommand;
 use super::http::read_head;
-use super::wire::command;
+use super::webhook::HookProof;
+use super::wire::{check_origin, command};
 use crate::fuzz::{Parser, seen};
 
-pub(crate) const PARSERS: &[Parser] = &[Parser {
-    name: "control-request",
-    sources: &["control/http.rs", "control/wire.rs"],
-    words: &[
-        "GET ",
-        "POST ",
-        " HTTP/1.1\r\n",
-        "/services/",
-        "/sync",
-        "Content-Length: ",
-        "Transfer-Encoding: chunked\r\n",
-    ],
-    pace_us: 5,
-    read: request,
-}];
+pub(crate) const PARSERS: &[Parser] = &[
+    Parser {
+        name: "control-request",
+        sources: &["control/http.rs", "control/wire.rs"],
+        words: &[
+            "GET ",
+            "POST ",
+            " HTTP/1.1\r\n",
+            "/services/",
+            "/sync",
+            "/resume",
+            "/retry",
+            "/follow",
+            "/accept",
+            "/metrics",
+            "Content-Length: ",
+            "Transfer-Encoding: chunked\r\n",
+        ],
+        pace_us: 5,
+        read: request,
+    },
+    Parser {
+        name: "webhook",
+        sources: &["control/webhook.rs"],
+        words: &["X-Gitlab-Token: ", "X-Forgejo-Signature: ", "sha256=", " v1,", "\r\n"],
+        pace_us: 10,
+        read: delivery,
+    },
+];
 
-/// Checks that a partial head never parses, and that an unknown request gets a JSON error.
+/// Checks that a part of a request never means something else, that only a POST changes anything,
+/// and that an unknown request gets a JSON error.
 fn request(input: &[u8]) -> Option<u64> {
-    let request = read_head(&mut &*input).ok()?;
+    let head = read_head(&mut &*input).ok()?;
     if let Ok(half) = read_head(&mut &input[..input.len() / 2]) {
-        assert_eq!((&half.path, half.length), (&request.path, request.length));
+        assert_eq!((&half.path, half.length), (&head.path, head.length));
     }
-    let answer = command(&request, DateTime::UNIX_EPOCH);
+    let body = head.whole_body(&mut io::empty(), u64::MAX).ok()?;
+    assert_eq!(body.len() as u64, head.length);
+    let answer = command(&head, &body, DateTime::UNIX_EPOCH);
     match &answer {
-        Ok(ControlCommand::Sync(name)) => {
-            assert!(!name.is_empty() && !name.contains('/'), "{name}")
+        Ok(ControlCommand::Service(name, command)) => {
+            assert!(head.method == "POST" && !name.is_empty() && !name.contains('/'), "{head:?}");
+            assert_eq!(head.path, format!("/services/{name}/{}", command.words().0));
         }
-        Ok(ControlCommand::Health | ControlCommand::Status | ControlCommand::Reload) => {}
+        Ok(ControlCommand::Reload) => assert_eq!(head.method, "POST"),
+        Ok(_) => assert_eq!(head.method, "GET"),
         Err(answer) => {
             assert!((400..500).contains(&answer.status), "{answer:?}");
             serde_json::from_str::<Value>(&answer.body).expect("JSON");
         }
     }
-    seen(&(request, answer))
+    seen(&(check_origin(&head), head, answer))
+}
+
+/// Checks that nothing passes for a secret that is in no example.
+fn delivery(input: &[u8]) -> Option<u64> {
+    let head = read_head(&mut &*input).ok()?;
+    if let Some(mut proof) = HookProof::find(&head, b"whsec_aW4gbm8gZXhhbXBsZSBhdCBhbGwh") {
+        proof.read_body(&mut &*input).ok()?;
+        assert_eq!(proof.verify(DateTime::UNIX_EPOCH), Err(super::webhook::HookRefusal::Forged));
+    }
+    seen(&head)
 }

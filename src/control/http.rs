@@ -21,7 +21,8 @@ pub struct RequestHead {
     pub path: String,
     /// The announced length of the body, in bytes.
     pub length: u64,
-    query: String,
+    /// The query, without its question mark.
+    pub query: String,
     fields: Vec<(String, String)>,
     /// The bytes that arrived together with the head.
     rest: Vec<u8>,

@@ -1,5 +1,7 @@
 //! The control socket: HTTP/1.1 with JSON on a Unix socket. A request becomes a [`ControlCommand`],
 //! and the daemon's handler returns a [`Reply`]. This module knows nothing about runs.
+//!
+//! The TCP listeners share its framing and limits: [`server`], [`connection`] and [`http`].
 
 mod client;
 pub mod connection;
@@ -9,6 +11,7 @@ pub mod http;
 mod protocol;
 pub mod server;
 mod socket;
+pub mod webhook;
 pub mod wire;
 
 use std::io;
@@ -27,7 +30,10 @@ use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stoppable_wait::StoppableWait;
 
 pub use client::live;
-pub use protocol::{Caller, ControlCommand, ControlHandler, Refused, Reply};
+pub use protocol::{
+    Caller, ControlCommand, ControlHandler, PauseTerms, Refused, Reply, ServiceCommand,
+    ServiceOrder,
+};
 
 const LIMITS: Limits = Limits {
     name: "control",
@@ -35,8 +41,8 @@ const LIMITS: Limits = Limits {
     timeout: Duration::from_secs(5),
     patience: Duration::from_secs(1),
 };
-/// The longest body of a request.
-const BODY_BYTES_MAX: u64 = 64 * 1024;
+/// The longest body of a request, and so the longest reason for a pause.
+const BODY_BYTES_MAX: u64 = 4096;
 
 /// Listens at `path` and answers until `ending`; `listening` is called once it listens.
 ///
@@ -66,11 +72,10 @@ fn answer(connection: &mut Connection, handler: &ControlHandler) -> io::Result<(
     let caller = Caller { uid: socket_peercred(&*connection)?.uid.as_raw() };
     let request = http::read_head(connection).and_then(|head| {
         wire::check_origin(&head)?;
-        head.whole_body(connection, BODY_BYTES_MAX)?;
-        Ok(head)
+        Ok((head.whole_body(connection, BODY_BYTES_MAX)?, head))
     });
     let now = SystemClock::default().now();
-    let response = match request.map(|head| wire::command(&head, now)) {
+    let response = match request.map(|(body, head)| wire::command(&head, &body, now)) {
         Err(RequestError::Gone) => return Ok(()),
         Err(RequestError::Bad(status, why)) => wire::bad(status, why, now),
         Ok(Ok(command)) => wire::answer(handler(command, caller), now),

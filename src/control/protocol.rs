@@ -1,6 +1,7 @@
 //! The commands and replies of the control socket, independent of HTTP.
 
 use chrono::{DateTime, Utc};
+use serde::Deserialize;
 
 use crate::problem::Problem;
 
@@ -11,10 +12,83 @@ pub enum ControlCommand {
     Health,
     /// Report the status of all services.
     Status,
+    /// Report the metrics.
+    Metrics,
+    /// Report the events after this sequence number, or else the newest ones.
+    Events(Option<u64>),
     /// Load the configuration now.
     Reload,
-    /// Run this service now.
-    Sync(String),
+    /// Apply a command to this service, and run it now.
+    Service(String, ServiceCommand),
+}
+
+/// A command for one service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ServiceCommand {
+    /// Nothing but the run.
+    Sync,
+    /// Begin a pause.
+    Pause(PauseTerms),
+    /// End the pause.
+    Resume,
+    /// Change the record of the service before the run.
+    Order(ServiceOrder),
+}
+
+impl ServiceCommand {
+    /// The name of the command, and its arguments in words.
+    #[must_use]
+    pub fn words(&self) -> (&'static str, Vec<String>) {
+        match self {
+            Self::Sync => ("sync", Vec::new()),
+            Self::Resume => ("resume", Vec::new()),
+            Self::Pause(PauseTerms { duration, reason }) => {
+                let duration = duration.iter().map(|duration| format!("for {duration}"));
+                ("pause", duration.chain(reason.clone()).collect())
+            }
+            Self::Order(order @ ServiceOrder::Rollback(Some(id))) => {
+                (order.verb(), vec![format!("to release {id}")])
+            }
+            Self::Order(order) => (order.verb(), Vec::new()),
+        }
+    }
+}
+
+/// The arguments of a pause.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PauseTerms {
+    /// Its length, like `2h`; without one it lasts until it is ended.
+    #[serde(rename = "for")]
+    pub duration: Option<String>,
+    /// The operator's note.
+    pub reason: Option<String>,
+}
+
+/// A command that needs the lock of its service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServiceOrder {
+    /// Try again what has failed.
+    Retry,
+    /// End the hold of a rollback.
+    Follow,
+    /// Hold the service on this release, by default the previous one.
+    Rollback(Option<u64>),
+    /// Allow the changes that are refused.
+    Accept,
+}
+
+impl ServiceOrder {
+    /// The name of the command.
+    #[must_use]
+    pub fn verb(self) -> &'static str {
+        match self {
+            Self::Retry => "retry",
+            Self::Follow => "follow",
+            Self::Rollback(_) => "rollback",
+            Self::Accept => "accept",
+        }
+    }
 }
 
 /// The sender of a command, as the kernel reports it (`SO_PEERCRED`, unix(7)).
@@ -36,6 +110,8 @@ pub enum Reply {
     },
     /// A JSON document.
     Document(String),
+    /// Metrics in the text format of Prometheus.
+    Metrics(String),
     /// A run will begin.
     Accepted {
         /// The service.
@@ -57,10 +133,20 @@ pub enum Reply {
 pub enum Refused {
     /// The service does not exist.
     Unknown,
-    /// The configuration file does not load.
+    /// The configuration file does not load, or an argument is wrong.
     Invalid,
+    /// Another order waits for the service.
+    Conflict,
     /// The daemon is busy or stopping.
     Unavailable,
+}
+
+impl Refused {
+    /// The reply that refuses a command because of one problem.
+    #[must_use]
+    pub fn because(self, problem: Problem) -> Reply {
+        Reply::Refused(self, vec![problem])
+    }
 }
 
 /// Answers commands. Called from several threads at once.

@@ -1,13 +1,15 @@
 //! Maps HTTP requests to commands, and replies to JSON responses.
 
 use chrono::{DateTime, Utc};
-use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::http::{RequestError, RequestHead, ServerResponse};
-use super::protocol::{ControlCommand, Refused, Reply};
+use super::protocol::{ControlCommand, Refused, Reply, ServiceCommand, ServiceOrder};
 use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
+use crate::status::metrics;
 
 #[derive(Serialize)]
 struct Health {
@@ -27,7 +29,14 @@ struct Errors {
     errors: Vec<ProblemSince>,
 }
 
-const ROUTES: &str = "GET /health, GET /status, POST /services/NAME/sync, POST /reload";
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RollbackTerms {
+    to: Option<u64>,
+}
+
+const ROUTES: &str = "GET /health, /status, /metrics, /events?after=SEQ; POST /reload, \
+                      /services/NAME/sync (or pause, resume, retry, follow, rollback, accept)";
 
 /// Refuses requests of browsers: if a proxy exposes the socket, a web page must not get to use it.
 pub(super) fn check_origin(head: &RequestHead) -> Result<(), RequestError> {
@@ -44,30 +53,70 @@ pub(super) fn check_origin(head: &RequestHead) -> Result<(), RequestError> {
 /// Maps a request to its command.
 ///
 /// # Errors
-/// The response for an unknown path or a wrong method.
+/// The response for an unknown path, a wrong method or wrong arguments.
 pub fn command(
     request: &RequestHead,
+    body: &[u8],
     now: DateTime<Utc>,
 ) -> Result<ControlCommand, ServerResponse> {
-    let parts: Vec<&str> = request.path.split('/').skip(1).collect();
-    let (method, command) = match parts.as_slice() {
-        ["health"] => ("GET", ControlCommand::Health),
-        ["status"] => ("GET", ControlCommand::Status),
-        ["reload"] => ("POST", ControlCommand::Reload),
-        ["services", name, "sync"] if !name.is_empty() => {
-            ("POST", ControlCommand::Sync((*name).into()))
-        }
-        _ => {
-            let message = format!("there is nothing at {}", request.path);
-            return Err(refusal(404, &Problem::setup(Cause::NotFound, message, ROUTES), now));
-        }
+    let Some((method, command)) = route(request, body) else {
+        let message = format!("there is nothing at {}", request.path);
+        return Err(refusal(404, &Problem::setup(Cause::NotFound, message, ROUTES), now));
     };
     if request.method != method {
         let message = format!("{} is not for {}", request.path, request.method);
         let problem = Problem::setup(Cause::Method, message, format!("use {method}"));
         return Err(refusal(405, &problem, now).with("Allow", method));
     }
-    Ok(command)
+    // Ignoring `?to=3` would go back to another release than the caller means.
+    if method == "POST" && !request.query.is_empty() {
+        return Err(bad(400, "the arguments of a POST belong in a JSON body", now));
+    }
+    command.map_err(|why| bad(400, &why, now))
+}
+
+/// The method of a path, with its command or the flaw of its arguments.
+fn route(
+    request: &RequestHead,
+    body: &[u8],
+) -> Option<(&'static str, Result<ControlCommand, String>)> {
+    let parts: Vec<&str> = request.path.strip_prefix('/')?.split('/').collect();
+    Some(match parts[..] {
+        ["health"] => ("GET", Ok(ControlCommand::Health)),
+        ["status"] => ("GET", Ok(ControlCommand::Status)),
+        ["metrics"] => ("GET", Ok(ControlCommand::Metrics)),
+        ["events"] => {
+            let after = request.query("after").map(str::parse).transpose();
+            let after = after.map_err(|_| "`after` is not the `seq` of an event".to_owned());
+            ("GET", after.map(ControlCommand::Events))
+        }
+        ["reload"] => ("POST", Ok(ControlCommand::Reload)),
+        ["services", name, verb] if !name.is_empty() => {
+            let command = service_command(verb, body)?;
+            ("POST", command.map(|command| ControlCommand::Service(name.to_owned(), command)))
+        }
+        _ => return None,
+    })
+}
+
+fn service_command(verb: &str, body: &[u8]) -> Option<Result<ServiceCommand, String>> {
+    use ServiceCommand::Order;
+    Some(match verb {
+        "sync" => Ok(ServiceCommand::Sync),
+        "pause" => arguments(body).map(ServiceCommand::Pause),
+        "resume" => Ok(ServiceCommand::Resume),
+        "retry" => Ok(Order(ServiceOrder::Retry)),
+        "follow" => Ok(Order(ServiceOrder::Follow)),
+        "rollback" => arguments(body).map(|RollbackTerms { to }| Order(ServiceOrder::Rollback(to))),
+        "accept" => Ok(Order(ServiceOrder::Accept)),
+        _ => return None,
+    })
+}
+
+/// Reads a JSON body. An empty one has no arguments.
+fn arguments<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    let body = if body.trim_ascii().is_empty() { b"{}" } else { body };
+    serde_json::from_slice(body).map_err(|cause| format!("cannot read the JSON body: {cause}"))
 }
 
 /// The response to a malformed request.
@@ -88,11 +137,13 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> ServerResponse {
             ServerResponse::json(status, &Health { ok: why.is_none(), since, why })
         }
         Reply::Document(body) => ServerResponse::new(200, "application/json", body),
+        Reply::Metrics(text) => ServerResponse::new(200, metrics::CONTENT_TYPE, text),
         Reply::Accepted { service, run } => ServerResponse::json(202, &Accepted { service, run }),
         Reply::Loaded { services } => ServerResponse::json(200, &json!({ "services": services })),
         Reply::Refused(why, problems) => {
             let status = match why {
                 Refused::Unknown => 404,
+                Refused::Conflict => 409,
                 Refused::Invalid => 422,
                 Refused::Unavailable => 503,
             };
@@ -113,22 +164,29 @@ mod tests {
 
     use super::{ServerResponse, answer, command};
     use crate::control::http::read_head;
-    use crate::control::{ControlCommand, Refused, Reply};
+    use crate::control::{ControlCommand, Refused, Reply, ServiceCommand, ServiceOrder};
     use crate::problem::{Cause, Problem};
 
-    fn asked(method: &str, path: &str) -> Result<ControlCommand, ServerResponse> {
+    fn asked(method: &str, rest: &str) -> Result<ControlCommand, ServerResponse> {
+        let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
         let request =
             read_head(&mut format!("{method} {path} HTTP/1.1\r\n\r\n").as_bytes()).unwrap();
-        command(&request, DateTime::UNIX_EPOCH)
+        command(&request, body.as_bytes(), DateTime::UNIX_EPOCH)
     }
 
     #[test]
     fn requests_are_commands() {
+        let app = |command| ControlCommand::Service("app".to_owned(), command);
+        let back = |to| app(ServiceCommand::Order(ServiceOrder::Rollback(to)));
         for (method, path, expected) in [
             ("GET", "/health", ControlCommand::Health),
             ("GET", "/status", ControlCommand::Status),
             ("POST", "/reload", ControlCommand::Reload),
-            ("POST", "/services/app/sync", ControlCommand::Sync("app".to_owned())),
+            ("POST", "/services/app/sync", app(ServiceCommand::Sync)),
+            ("POST", "/services/app/rollback", back(None)),
+            ("POST", r#"/services/app/rollback {"to": 3}"#, back(Some(3))),
+            ("GET", "/events", ControlCommand::Events(None)),
+            ("GET", "/events?after=7", ControlCommand::Events(Some(7))),
         ] {
             assert_eq!(asked(method, path), Ok(expected), "{method} {path}");
         }
@@ -141,6 +199,11 @@ mod tests {
             ("GET", "http://x/health", 404),
             ("POST", "/services/../../x/sync", 404),
             ("POST", "/services/../reload", 404),
+            ("GET", "x/health", 404),
+            ("GET", "/events?after=-1", 400),
+            ("POST", "/services/app/rollback?to=3", 400),
+            ("POST", "/services/app/rollback to=3", 400),
+            ("POST", r#"/services/app/pause {"fro": "2h"}"#, 400),
             ("DELETE", "/health", 405),
             ("GET", "/services/app/sync", 405),
         ] {

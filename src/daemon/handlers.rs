@@ -11,11 +11,12 @@ use super::requests::{ControlRequest, unavailable};
 use super::shutdown::{Shutdown, ShutdownPhase};
 use super::systemd::count_services;
 use crate::config::Loaded;
-use crate::control::{Caller, ControlCommand, Refused, Reply};
+use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
 use crate::decide::scheduler::{Event, First, Task};
 use crate::events;
 use crate::problem::{Cause, Problem};
 use crate::state::{StateDir, anchors};
+use crate::sys::mutex::locked;
 
 impl Daemon<'_> {
     /// Adapts the schedules and the number of workers to the current configuration.
@@ -35,6 +36,8 @@ impl Daemon<'_> {
             tasks.push(Task { service: name.to_owned(), schedule, anchor });
         }
         self.runs.keep(tasks.iter().map(|task| task.service.as_str()));
+        self.orders.retain(|service, _| tasks.iter().any(|task| task.service == *service));
+        locked(&self.shared.counters).configure(&self.config, now);
         let workers = self.config.workers;
         if let Err(cause) = self.pool.grow(workers, &self.sender) {
             log::error!("{} of {workers} workers: {cause}", self.pool.size());
@@ -87,7 +90,9 @@ impl Daemon<'_> {
             _ if self.stopping.is_some() => {
                 unavailable(Cause::Stopping, "renew is stopping", "try again after its next start")
             }
-            ControlCommand::Sync(service) => self.request_run(service, caller),
+            ControlCommand::Service(service, command) => {
+                self.request_run(service, &command, caller)
+            }
             ControlCommand::Reload => {
                 let (action, uid) = ("reload", caller.uid);
                 self.announce(
@@ -99,7 +104,10 @@ impl Daemon<'_> {
                     Err(problems) => Reply::Refused(Refused::Invalid, problems),
                 }
             }
-            ControlCommand::Health | ControlCommand::Status => {
+            ControlCommand::Health
+            | ControlCommand::Status
+            | ControlCommand::Metrics
+            | ControlCommand::Events(_) => {
                 unavailable(Cause::Busy, "the main thread does not answer queries", "")
             }
         };
@@ -109,12 +117,22 @@ impl Daemon<'_> {
         let _ = reply.send(answer);
     }
 
-    fn request_run(&mut self, service: String, caller: Caller) -> Reply {
+    fn request_run(&mut self, service: String, command: &ServiceCommand, caller: Caller) -> Reply {
         if let Err(problem) = self.config.service_here(&service) {
-            return Reply::Refused(Refused::Unknown, vec![problem]);
+            return Refused::Unknown.because(problem);
+        }
+        if let ServiceCommand::Order(order) = command {
+            let waiting = self.orders.entry(service.clone()).or_insert(*order);
+            if waiting != order {
+                let message = format!("{service}: `{}` still waits for its run", waiting.verb());
+                let resolution = "ask again when that run has begun; GET /status shows it";
+                return Refused::Conflict.because(Problem::setup(Cause::Busy, message, resolution));
+            }
         }
         let run = self.runs.wanted(&service);
-        let (action, uid, detail) = ("sync", caller.uid, &format!("run {run} is queued"));
+        let (action, mut details) = command.words();
+        details.push(format!("run {run} is queued"));
+        let (uid, detail) = (caller.uid, &details.join("; "));
         self.announce(
             Some(&run),
             events::Event::Operator { action, service: Some(&service), uid, detail },
@@ -123,11 +141,24 @@ impl Daemon<'_> {
         Reply::Accepted { service, run }
     }
 
+    /// Queues the runs that a webhook asks for.
+    pub(super) fn handle_webhook(&mut self, services: Vec<String>) {
+        log::info!("webhook: checking {} now", services.join(", "));
+        for service in services {
+            self.on(Event::Wanted(service));
+        }
+    }
+
     /// Stops the runs that have changed nothing yet. A second call cancels all runs.
     pub(super) fn stop(&mut self) {
         let shutdown = Shutdown::after(self.stopping, self.clock.monotonic());
         self.stopping = Some(shutdown);
         self.systemd.stopping();
+        for (service, order) in std::mem::take(&mut self.orders) {
+            let message = &format!("no {}: renew is stopping", order.verb());
+            let (reason, service) = ("stopping", Some(service.as_str()));
+            self.announce(None, events::Event::Note { reason, service, message });
+        }
         for job in self.jobs.values() {
             shutdown.apply_to(&job.stop);
         }

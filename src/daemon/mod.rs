@@ -4,9 +4,13 @@
 mod config_watch;
 mod handlers;
 mod healing;
+mod heartbeat;
+mod listener;
 mod log_lines;
+mod orders;
 mod pace;
 mod pool;
+mod queries;
 mod reload;
 mod requests;
 mod run_ids;
@@ -25,7 +29,7 @@ use std::time::Duration;
 use chrono::{DateTime, Local, Utc};
 
 use crate::config::Config;
-use crate::control::{self, ControlHandler};
+use crate::control::{self, ControlHandler, ServiceOrder};
 use crate::decide::scheduler::{Event, First, Now, Scheduler, SchedulerAction, Trigger};
 use crate::decide::supervisor::Pauses;
 use crate::events::{self, RunEvent};
@@ -33,9 +37,12 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::{Outcome, Restart};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
+use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
+use listener::WebListener;
 use pace::Pace;
 use pool::WorkerPool;
+use queries::Queries;
 use reload::Reloader;
 use run_ids::RunTracker;
 use shutdown::Shutdown;
@@ -45,6 +52,7 @@ use systemd::{Systemd, count_services};
 
 pub use healing::ListenToEngine;
 pub use log_lines::log_events;
+pub use orders::carry_out;
 pub use pool::{Ended, JobResult, JobRunner, ParkedRun, RunJob};
 pub use reload::LoadConfig;
 pub use requests::Message;
@@ -97,7 +105,9 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
     let first = Snapshot::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-    let handler = requests::handler(Arc::clone(&shared), Arc::clone(&clock), sender.clone());
+    let queries = Queries::new(&shared, &clock);
+    let listener = WebListener::new(&queries, &sender);
+    let handler = requests::handler(Arc::clone(&queries), sender.clone());
     listen(&mut supervisor, &config, handler)?;
     let rejected_since = setup.rejected.then_some(since);
     let mut daemon = Daemon {
@@ -111,6 +121,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         scheduler: Scheduler::new(Local),
         jobs: BTreeMap::new(),
         parked: BTreeMap::new(),
+        orders: BTreeMap::new(),
         runs: RunTracker::begin(since),
         shared,
         systemd: Systemd::find(),
@@ -122,6 +133,9 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     daemon.begin()?;
     let mut pace = Pace::default();
     while !daemon.finished {
+        listener.follow(&mut supervisor, &daemon.config);
+        heartbeat::follow(&mut supervisor, &daemon.config, &queries);
+        let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;
         healing::ensure(&mut supervisor, config, setup.listen_to_engine, shared, sender);
         let wait = pace.limit(daemon.idle_time(), daemon.clock.monotonic());
@@ -135,6 +149,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         if pace.is_due(daemon.scheduler.waiting(), daemon.clock.monotonic()) {
             daemon.publish();
         }
+        daemon.count_tick(due);
     }
     daemon.systemd.stopped();
     daemon.note("daemon_stopped", "stopped");
@@ -174,6 +189,8 @@ struct Daemon<'a> {
     jobs: BTreeMap<String, ActiveRun>,
     /// The state of those that wait.
     parked: BTreeMap<String, Box<dyn ParkedRun>>,
+    /// The order that waits for the next run of each service.
+    orders: BTreeMap<String, ServiceOrder>,
     runs: RunTracker,
     shared: Arc<SharedStatus>,
     systemd: Systemd,
@@ -218,6 +235,14 @@ impl Daemon<'_> {
         times.into_iter().flatten().fold(self.reloader.poll_interval(), Duration::min)
     }
 
+    /// Counts the lag of the tick that was `due`, if this turn has handled it.
+    fn count_tick(&self, due: Option<DateTime<Utc>>) {
+        let handled = due.filter(|_| self.scheduler.wake_at() != due);
+        if let Some(Ok(lag)) = handled.map(|due| (self.clock.now() - due).to_std()) {
+            locked(&self.shared.counters).count_tick(lag);
+        }
+    }
+
     fn handle(&mut self, message: Message) {
         match message {
             Message::Ended(ended) => self.ended(ended),
@@ -225,6 +250,7 @@ impl Daemon<'_> {
             Message::Reload => drop(self.reload()),
             Message::Stop => self.stop(),
             Message::Control(request) => self.handle_request(request),
+            Message::Webhook(services) => self.handle_webhook(services),
         }
     }
 
@@ -260,7 +286,8 @@ impl Daemon<'_> {
         self.jobs.insert(service.clone(), active);
         let config = Arc::clone(&self.config);
         let moved = Arc::clone(&self.moved);
-        self.pool.run(RunJob { service, run: id, config, trigger, restart, moved, stop });
+        let order = self.orders.remove(&service);
+        self.pool.run(RunJob { service, run: id, order, config, trigger, restart, moved, stop });
     }
 
     fn resume(&mut self, service: String) {
@@ -307,6 +334,8 @@ impl Daemon<'_> {
         if let Some(id) = run.filter(|id| self.runs.take_request(id)) {
             self.announce(Some(&id), events::Event::RunEnded { service: &service, result });
         }
+        let duration = self.runs.age(&service, self.clock.now());
+        locked(&self.shared.counters).count_run(&service, result, duration);
         self.runs.ended(&service, result, error.as_ref(), self.clock.now());
         self.on(Event::Ended(service));
     }

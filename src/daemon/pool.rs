@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use crate::config::Config;
+use crate::control::ServiceOrder;
 use crate::decide::scheduler::{Trigger, Wakeup};
 use crate::reconcile::{Report, Restart};
 use crate::sys::mutex::locked;
@@ -21,6 +22,8 @@ pub struct RunJob {
     pub service: String,
     /// The id of the run.
     pub run: String,
+    /// An operator's order that is carried out first.
+    pub order: Option<ServiceOrder>,
     /// The configuration of the run.
     pub config: Arc<Config>,
     /// The event that caused the run.

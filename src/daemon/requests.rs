@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
+use serde_json::json;
 
+use super::orders::set_pause;
 use super::pool::Ended;
-use super::snapshot::SharedStatus;
-use crate::config::Config;
-use crate::control::{Caller, ControlCommand, ControlHandler, Refused, Reply};
+use super::queries::Queries;
+use crate::control::{Caller, ControlCommand, ControlHandler, Refused, Reply, ServiceCommand};
+use crate::events;
 use crate::problem::{Cause, Problem};
-use crate::state::history::ProblemSince;
-use crate::state::{StateDir, skipped};
-use crate::status::HostStatus;
-use crate::sys::clock::Clock;
+use crate::state::StateDir;
 
+/// The most events in one answer.
+const EVENTS_MAX: usize = 200;
 /// Time that the main thread gets to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -33,6 +33,8 @@ pub enum Message {
     Reload,
     /// A command from the control socket.
     Control(ControlRequest),
+    /// A webhook asks for a run of these services.
+    Webhook(Vec<String>),
 }
 
 impl From<Ended> for Message {
@@ -53,52 +55,52 @@ pub struct ControlRequest {
 }
 
 /// Creates the handler of the control socket.
-pub fn handler(
-    shared: Arc<SharedStatus>,
-    clock: Arc<dyn Clock>,
-    inbox: SyncSender<Message>,
-) -> Arc<ControlHandler> {
-    Arc::new(move |command, caller| match command {
+pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<ControlHandler> {
+    Arc::new(move |command, caller| match &command {
         ControlCommand::Health => {
-            let (since, why) = shared.health();
-            if why.is_none()
-                && let Some(late) = longest_overdue(&shared.read().config, clock.now())
-            {
-                return Reply::Health { since: late.since, why: Some(late.problem.message) };
-            }
+            let (since, why) = queries.health();
             Reply::Health { since, why }
         }
-        ControlCommand::Status => {
-            let config = shared.read().config;
-            let status = HostStatus::read(&config, clock.now(), Some(shared.live()));
-            Reply::Document(serde_json::to_string(&status.document()).unwrap_or_default() + "\n")
+        ControlCommand::Status => Reply::Document(queries.status()),
+        ControlCommand::Metrics => Reply::Metrics(queries.metrics()),
+        ControlCommand::Events(after) => {
+            let state = StateDir::at(&queries.shared.config().state_dir);
+            match events::read_after(&state, *after, EVENTS_MAX) {
+                Ok(lines) => Reply::Document(format!("{}\n", json!({ "events": lines }))),
+                Err(problem) => Refused::Unavailable.because(problem),
+            }
         }
-        ControlCommand::Reload | ControlCommand::Sync(_) => {
-            let (reply, answer) = sync_channel(1);
-            let request = ControlRequest { command, caller, reply };
-            let sent = inbox.try_send(Message::Control(request));
-            let answer = sent.ok().and_then(|()| answer.recv_timeout(REPLY_TIMEOUT).ok());
-            answer.unwrap_or_else(|| {
-                let message = "the main thread does not answer";
-                unavailable(Cause::Busy, message, "ask GET /health")
-            })
+        ControlCommand::Reload => forward(&inbox, command, caller),
+        ControlCommand::Service(name, wanted) => {
+            let (snapshot, clock) = (queries.shared.read(), queries.clock.as_ref());
+            let stored = match wanted {
+                // The main thread refuses the command, so it must have no effect.
+                _ if snapshot.live.stopping => Ok(()),
+                ServiceCommand::Pause(terms) => {
+                    set_pause(&snapshot.config, name, Some(terms), clock)
+                }
+                ServiceCommand::Resume => set_pause(&snapshot.config, name, None, clock),
+                ServiceCommand::Sync | ServiceCommand::Order(_) => Ok(()),
+            };
+            stored.err().unwrap_or_else(|| forward(&inbox, command, caller))
         }
     })
 }
 
-/// The problem of the service that has been overdue the longest. It is not part of the snapshot,
-/// which steers the watchdog: a restart would not end the process that holds the lock.
-fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<ProblemSince> {
-    let state = StateDir::at(&config.state_dir);
-    let overdue = config.here().filter_map(|service| {
-        skipped::overdue(&state, service.name.as_str(), service.longest_wait(), now)
-    });
-    overdue.min_by_key(|problem| problem.since)
+/// Hands a command to the main thread and waits for its reply.
+fn forward(inbox: &SyncSender<Message>, command: ControlCommand, caller: Caller) -> Reply {
+    let (reply, answer) = sync_channel(1);
+    let sent = inbox.try_send(Message::Control(ControlRequest { command, caller, reply }));
+    let answer = sent.ok().and_then(|()| answer.recv_timeout(REPLY_TIMEOUT).ok());
+    answer.unwrap_or_else(|| {
+        let resolution = "ask GET /health; the command may still take effect";
+        unavailable(Cause::Busy, "the main thread does not answer", resolution)
+    })
 }
 
 /// The reply to a command that cannot be carried out now.
 pub fn unavailable(reason: Cause, message: &str, resolution: &str) -> Reply {
-    Reply::Refused(Refused::Unavailable, vec![Problem::setup(reason, message, resolution)])
+    Refused::Unavailable.because(Problem::setup(reason, message, resolution))
 }
 
 #[cfg(test)]
@@ -111,6 +113,7 @@ mod tests {
 
     use crate::config;
     use crate::control::{Caller, ControlCommand, Reply};
+    use crate::daemon::heartbeat;
     use crate::daemon::snapshot::{SharedStatus, Snapshot};
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::supervisor::Pauses;
@@ -121,8 +124,8 @@ mod tests {
     fn a_service_skipped_for_too_long_is_unhealthy_and_no_reason_to_restart() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("renew.json");
-        let text =
-            br#"{"state_dir": "s", "services": [{"name": "a", "compose_files": ["a.yaml"]}]}"#;
+        let text = br#"{"state_dir": "s", "heartbeat": {"url": "http://127.0.0.1:0/"},
+            "services": [{"name": "a", "compose_files": ["a.yaml"]}]}"#;
         let config = Arc::new(config::parse(text, &path).unwrap().config);
         let state = StateDir::at(&config.state_dir);
         state.prepare().unwrap();
@@ -132,7 +135,13 @@ mod tests {
         let first = Snapshot::initial(&config, &path, start);
         let shared =
             Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-        let handler = super::handler(Arc::clone(&shared), clock, sync_channel(1).0);
+        let queries = super::Queries::new(&shared, &clock);
+        let heartbeats_tried = || {
+            let (_, ended) = crate::sys::stoppable_wait::ending().unwrap();
+            heartbeat::beat(config.heartbeat.as_ref().unwrap(), &queries, &ended).unwrap();
+            queries.counters().heartbeat_failures
+        };
+        let handler = super::handler(Arc::clone(&queries), sync_channel(1).0);
         let health = || match handler(ControlCommand::Health, Caller { uid: 0 }) {
             Reply::Health { since, why } => (since, why),
             other => panic!("{other:?}"),
@@ -147,7 +156,9 @@ mod tests {
         assert_eq!(since, long_ago);
         assert!(why.unwrap().contains("runs of a have been skipped"));
         assert!(!shared.all_stuck(), "the watchdog is told that we live");
+        assert_eq!(heartbeats_tried(), 0);
         skipped::clear(&state, &lock);
+        assert_eq!(heartbeats_tried(), 1);
         assert_eq!(health(), (start, None));
         skip(start);
         assert_eq!(health(), (start, None), "for a while it is as it should be");

@@ -1,6 +1,7 @@
 //! Assigns ids to runs, and tracks the requested, current and last run of each service.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
@@ -59,6 +60,12 @@ impl RunTracker {
     /// The id of the run of a service that is in progress.
     pub fn current(&self, service: &str) -> Option<String> {
         Some(self.services.get(service)?.running.as_ref()?.run.clone())
+    }
+
+    /// The time for which the current run of a service has been in progress.
+    pub fn age(&self, service: &str, now: DateTime<Utc>) -> Duration {
+        let running = self.services.get(service).and_then(|runs| runs.running.as_ref());
+        running.and_then(|run| (now - run.since).to_std().ok()).unwrap_or_default()
     }
 
     /// Returns true, once, if a caller was given this id.

@@ -14,6 +14,7 @@ use crate::decide::supervisor::SupervisedState;
 use crate::problem::{Cause, Problem};
 use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
+use crate::status::metrics::DaemonCounters;
 use crate::status::{Live, LiveComponent};
 use crate::sys::clock::Clock;
 use crate::sys::mutex::locked;
@@ -73,9 +74,11 @@ pub fn silence_max(service: &Service) -> Duration {
 
 /// The latest snapshot and heartbeat, shared between threads.
 pub struct SharedStatus {
+    /// The counters for the metrics.
+    pub counters: Mutex<DaemonCounters>,
     clock: Arc<dyn Clock>,
     components: Components,
-    latest: Mutex<Snapshot>,
+    latest: Mutex<Arc<Snapshot>>,
     /// The time of the last heartbeat, on the monotonic clock.
     beat_at: Mutex<Duration>,
     healthy_since: Mutex<DateTime<Utc>>,
@@ -86,8 +89,9 @@ impl SharedStatus {
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, components: Components, first: Snapshot) -> SharedStatus {
         let healthy_since = Mutex::new(first.live.since);
-        let (latest, beat_at) = (Mutex::new(first), Mutex::default());
-        let shared = SharedStatus { clock, components, latest, beat_at, healthy_since };
+        let (latest, beat_at) = (Mutex::new(Arc::new(first)), Mutex::default());
+        let counters = Mutex::default();
+        let shared = SharedStatus { counters, clock, components, latest, beat_at, healthy_since };
         shared.beat();
         shared
     }
@@ -102,13 +106,21 @@ impl SharedStatus {
 
     /// Replaces the snapshot.
     pub fn publish(&self, snapshot: Snapshot) {
-        *locked(&self.latest) = snapshot;
+        *locked(&self.latest) = Arc::new(snapshot);
     }
 
     /// A copy of the latest snapshot.
     #[must_use]
     pub fn read(&self) -> Snapshot {
-        locked(&self.latest).clone()
+        // The copy is made outside the lock, for which the main thread would wait.
+        let latest = Arc::clone(&locked(&self.latest));
+        Snapshot::clone(&latest)
+    }
+
+    /// The configuration in use.
+    #[must_use]
+    pub fn config(&self) -> Arc<Config> {
+        Arc::clone(&locked(&self.latest).config)
     }
 
     /// The live status, including the components.

@@ -1,6 +1,6 @@
 //! Enums whose variants have public names, which are printed and stored.
 
-/// Declares an enum from `Variant = "name"` pairs, with `name`, `Display` and `FromStr`.
+/// Declares an enum from `Variant = "name"` pairs, with `ALL`, `name`, `Display` and `FromStr`.
 macro_rules! named_enum {
     ($(#[$doc:meta])* pub enum $type:ident {
         $($(#[$variant_doc:meta])* $variant:ident = $name:literal,)+
@@ -10,6 +10,10 @@ macro_rules! named_enum {
         pub enum $type { $($(#[$variant_doc])* $variant,)+ }
 
         impl $type {
+            /// All variants, in the order of their discriminants.
+            #[allow(dead_code, reason = "not every enum is listed")]
+            pub const ALL: &[Self] = &[$(Self::$variant,)+];
+
             /// The public name.
             #[must_use]
             pub fn name(self) -> &'static str {

@@ -179,6 +179,8 @@ causes! {
         BusyTooLong = "busy_too_long", Busy = "busy", ProjectBusy = "project_busy", Panic = "panic",
         WorkerStuck = "worker_stuck", AlreadyRunning = "already_running",
         ControlSocket = "control_socket", DaemonSilent = "daemon_silent", Threads = "threads",
+        Listen = "listen", Heartbeat = "heartbeat", WebhookSecret = "webhook_secret",
+        WebhookSignature = "webhook_signature", WebhookReplayed = "webhook_replayed",
         NotFound = "not_found", Method = "method", BadRequest = "bad_request",
         Stopping = "stopping", Interrupted = "interrupted",
     }

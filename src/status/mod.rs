@@ -1,9 +1,12 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
 //! from stored state: no request, no lock, no write.
 
+pub mod hints;
 pub mod leases;
 mod live;
+pub mod metrics;
 mod needs_human;
+pub mod page;
 mod releases;
 mod runner;
 mod service;
@@ -21,7 +24,7 @@ use crate::sys::{marks, zone};
 
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use needs_human::Attention;
-pub use releases::{KeptImage, KeptRelease};
+pub use releases::{KeptImage, KeptRelease, short_id};
 pub use service::{ImagePart, PausePart, ServicePart, ServiceStatus};
 
 /// The status of this host.

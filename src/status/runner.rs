@@ -52,11 +52,9 @@ pub(super) fn overdue_since(
     booted_at: DateTime<Utc>,
     now: DateTime<Utc>,
 ) -> Option<DateTime<Utc>> {
-    let (since, silence_max) = match status.last_run {
-        Some(run) if run.by == Runner::Daemon => (run.at, DAEMON_SILENCE_MAX),
-        Some(run) => (run.at, SILENCE_MAX),
-        None => (status.history.last.as_ref()?.since.max(booted_at), SILENCE_MAX),
-    };
+    let since = status.silent_since(booted_at)?;
+    let by_daemon = status.last_run.is_some_and(|run| run.by == Runner::Daemon);
+    let silence_max = if by_daemon { DAEMON_SILENCE_MAX } else { SILENCE_MAX };
     let first = service.schedule.next_after(since, &Local, since)?;
     let second = service.schedule.next_after(first, &Local, since)?;
     (now > second && now - since > silence_max).then_some(since)

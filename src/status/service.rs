@@ -164,6 +164,14 @@ impl ServiceStatus {
         self.history.last.as_ref().filter(|_| self.paused.is_none())?.error.as_ref()
     }
 
+    /// The time since which it has had no run, as far as is known; `None` if it never ran.
+    pub(super) fn silent_since(&self, booted_at: DateTime<Utc>) -> Option<DateTime<Utc>> {
+        match self.last_run {
+            Some(run) => Some(run.at),
+            None => Some(self.history.last.as_ref()?.since.max(booted_at)),
+        }
+    }
+
     /// Its last change.
     #[must_use]
     pub fn last_change(&self) -> Option<&HistoryEntry> {

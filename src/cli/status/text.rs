@@ -3,7 +3,6 @@
 use chrono::{DateTime, Utc};
 
 use super::headline;
-use crate::cli::releases::short_id;
 use crate::cli::screen::{Screen, Tone};
 use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
@@ -12,6 +11,7 @@ use crate::decide::plan::Reason;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
+use crate::status::short_id;
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, ServiceStatus};
 

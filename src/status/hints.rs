@@ -20,6 +20,12 @@ pub fn with_config(text: &str) -> String {
     CONFIG_OPTION.get().map_or_else(|| text.to_owned(), |option| with_option(text, option))
 }
 
+/// Adds `--config path` to each command of renew in backquotes, for a reader in any directory.
+#[must_use]
+pub fn with_path(text: &str, path: &Path) -> String {
+    with_option(text, &option(&path.to_string_lossy()))
+}
+
 fn option(path: &str) -> String {
     format!(" --config {}", shell_word(path))
 }

@@ -1,0 +1,69 @@
+//! The operator's commands that arrive on the control socket. Like their counterparts on the
+//! command line they only write state; the run that follows changes the containers.
+
+use super::pool::RunJob;
+use crate::config::Config;
+use crate::config::value::duration;
+use crate::control::{PauseTerms, Refused, Reply, ServiceOrder};
+use crate::events::{self, Event};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::{self, Clients, PassRequest};
+use crate::state::{Pause, StateDir, pause};
+use crate::sys::clock::Clock;
+
+/// Begins a pause, or ends it if there are no `terms`. It needs neither a worker nor the lock of
+/// the service, so it is done before the caller gets its answer.
+pub fn set_pause(
+    config: &Config,
+    service: &str,
+    terms: Option<&PauseTerms>,
+    clock: &dyn Clock,
+) -> Result<(), Reply> {
+    config.service_here(service).map_err(|problem| Refused::Unknown.because(problem))?;
+    let now = clock.now();
+    let until = match terms.and_then(|terms| terms.duration.as_deref()).map(duration::parse) {
+        None => None,
+        Some(Ok(duration)) if !duration.is_zero() => Some(now + duration),
+        Some(Ok(_) | Err(_)) => {
+            let (message, hint) = ("\"for\" is not a positive duration", "write it like \"2h\"");
+            return Err(Refused::Invalid.because(Problem::setup(Cause::BadRequest, message, hint)));
+        }
+    };
+    let state = StateDir::at(&config.state_dir);
+    let stored = state.prepare().and_then(|()| match terms {
+        Some(terms) => {
+            pause::begin(&state, service, &Pause::new(now, until, terms.reason.clone()), clock)
+        }
+        None => pause::end(&state, service, clock).map(drop),
+    });
+    stored.map_err(|problem| Refused::Unavailable.because(problem))
+}
+
+/// Carries out an order before the run of `job`, when no other run of the daemon has the service.
+///
+/// # Errors
+/// Fails like the command of the same name. The problem is also published, with the run's id.
+pub fn carry_out(order: ServiceOrder, job: &RunJob, clients: &Clients<'_>) -> Result<(), Problem> {
+    let (config, name, now) = (&*job.config, job.service.as_str(), clients.clock.now());
+    let note = |reason: &str, message: &str| {
+        let event = Event::Note { reason, service: Some(name), message };
+        events::publish(config, clients.clock.now(), Some(&job.run), event);
+    };
+    let result = match order {
+        ServiceOrder::Retry => reconcile::retry(config, name).map(drop),
+        ServiceOrder::Follow => reconcile::follow(config, name).map(drop),
+        ServiceOrder::Rollback(to) => reconcile::rollback(config, name, to, now).map(drop),
+        ServiceOrder::Accept => {
+            let service = config.service_here(name)?;
+            let request = PassRequest { services: vec![service], ..PassRequest::for_all(config) };
+            reconcile::accept(clients, &request, service).map(|accepted| {
+                for danger in accepted.now {
+                    note("accepted", &format!("accepted: {}", danger.description));
+                }
+            })
+        }
+    };
+    result.inspect_err(|problem| {
+        note(problem.cause.key(), &format!("no {}: {problem}", order.verb()))
+    })
+}

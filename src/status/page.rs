@@ -1,0 +1,257 @@
+//! The status as one read-only HTML document. It is complete without its script, and refers to no
+//! other resource. Every text passes through [`escape`].
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use chrono::{DateTime, Local, Utc};
+use sha2::{Digest, Sha256};
+
+use super::time::{ago, ahead, localize, minute};
+use super::{Attention, HostStatus, ServiceStatus, hints, short_id};
+use crate::config::{Config, Service};
+use crate::decide::outcome::Outcome;
+use crate::decide::window::{Opening, opening};
+use crate::harmless::one_line;
+use crate::secrets::hide;
+use crate::state::history::{HistoryEntry, PastAction};
+use crate::sys::env::hostname;
+
+/// The media type of the page.
+pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
+
+const TEMPLATE: &str = include_str!("page/page.html");
+
+/// The content security policy, which allows exactly the style and the script of the template.
+#[must_use]
+pub fn security_policy() -> String {
+    let [style, script] = ["style", "script"].map(|tag| {
+        let (_, rest) = TEMPLATE.split_once(&format!("<{tag}>")).unwrap_or_default();
+        let (content, _) = rest.split_once(&format!("</{tag}>")).unwrap_or_default();
+        STANDARD.encode(Sha256::digest(content))
+    });
+    format!(
+        "default-src 'none'; style-src 'sha256-{style}'; script-src 'sha256-{script}'; \
+         connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; \
+         frame-ancestors 'none'"
+    )
+}
+
+/// Renders the page.
+#[must_use]
+pub fn html(config: &Config, status: &HostStatus) -> String {
+    let unreadable: Vec<Attention> = status.problems.iter().cloned().map(Attention::from).collect();
+    let urgent: Vec<&Attention> = unreadable.iter().chain(&status.needs_human).collect();
+    let (host, headline) = (escape(&hostname()), headline(config, status, urgent.len()));
+    let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
+    main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
+    main += "<h2>Services</h2>\n<div class=\"columns\"><span>Service</span><span>State</span>\
+             <span>Commit</span><span>Last change</span><span>Next run</span></div>\n";
+    for stored in &status.services {
+        let Some(service) = config.service(&stored.name) else { continue };
+        let (name, row) = (escape(&stored.name), row(status, stored));
+        let details = details(service, stored, status.at);
+        main += &format!("<details id=\"service-{name}\">{row}\n<dl>{details}</dl></details>\n");
+    }
+    main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
+    main += &footer(status);
+    TEMPLATE.replacen("{main}", &main, 1).replacen("{title}", &format!("{host}: {headline}"), 1)
+}
+
+fn headline(config: &Config, status: &HostStatus, urgent: usize) -> String {
+    let good = status.services.iter().filter(|stored| tone(&stored.state()) == "good").count();
+    let all = config.here().count();
+    let services = if all == 1 { "service" } else { "services" };
+    let needs = match urgent {
+        0 => "nothing needs you".to_owned(),
+        1 => "1 thing needs you".to_owned(),
+        count => format!("{count} things need you"),
+    };
+    format!("{good} of {all} {services} as declared, {needs}")
+}
+
+/// The CSS class for a state.
+fn tone(state: &str) -> &'static str {
+    use Outcome::{Changed, Deferred, Failed, Held, Observed, Panicked, Paused};
+    use Outcome::{Quarantined, Refused, RolledBack, Skipped, Unverified};
+    match state.parse() {
+        Ok(Outcome::Ok | Changed) => "good",
+        Ok(Failed | Refused | RolledBack | Quarantined | Panicked) => "bad",
+        Ok(Unverified | Deferred | Observed | Paused | Held | Skipped) | Err(()) => "wait",
+    }
+}
+
+fn conditions(
+    config: &Config,
+    heading: &str,
+    class: &str,
+    items: &[&Attention],
+    now: DateTime<Utc>,
+) -> String {
+    if items.is_empty() {
+        return String::new();
+    }
+    let mut html = format!("<h2>{heading}</h2>\n");
+    for item in items {
+        let subject = escape(item.service.as_deref().unwrap_or("renew"));
+        let since = item.since.map(|at| format!(", {}", ago(at, now))).unwrap_or_default();
+        html += &format!(
+            "<article class=\"{class}\"><p><b>{subject}</b> <small>{}{since}</small></p>",
+            escape(&item.reason)
+        );
+        for text in [&item.message].into_iter().chain(&item.meanwhile).chain([&item.resolution]) {
+            html += &format!("<p>{}</p>", with_code(&hints::with_path(text, &config.path)));
+        }
+        html += "</article>\n";
+    }
+    html
+}
+
+fn row(status: &HostStatus, stored: &ServiceStatus) -> String {
+    let (state, commit) = (stored.state(), &stored.record.commit);
+    let entry = stored.history.entries.iter().rfind(|entry| entry.commit == *commit);
+    let author = escape(entry.and_then(|entry| entry.author.as_deref()).unwrap_or_default());
+    let commit = match commit.is_empty() {
+        true => "none".to_owned(),
+        false => format!("<code>{}</code> <small>{author}</small>", escape(short_id(commit))),
+    };
+    let changed = stored.last_change().map_or("none".into(), |entry| ago(entry.last_at, status.at));
+    let next = match status.live_of(&stored.name).is_some_and(|live| live.running.is_some()) {
+        true => "running now".to_owned(),
+        false => status.next_of(stored).map_or("none".into(), |at| ahead(at, status.at)),
+    };
+    format!(
+        "<summary><b>{}</b><strong class=\"{}\">{}</strong>\
+         <span data-label=\"Commit\">{commit}</span>\
+         <span data-label=\"Last change\">{changed}</span>\
+         <span data-label=\"Next run\">{next}</span></summary>",
+        escape(&stored.name),
+        tone(&state),
+        escape(&state.replace('_', " ")),
+    )
+}
+
+/// The description list that an opened row shows.
+fn details(service: &Service, stored: &ServiceStatus, now: DateTime<Utc>) -> String {
+    let mut html = term("Reason", stored.error().map(|error| with_code(&error.message)));
+    if let Some(pause) = &stored.paused {
+        let until = pause.until.map_or("it is resumed".to_owned(), minute);
+        let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+        html += &term("Paused", [escape(&format!("until {until}{why}"))]);
+    }
+    let waits = stored.history.last.iter().flat_map(|last| &last.waits);
+    let waits = waits.map(|wait| with_code(&format!("{}: {}", wait.compose_service, wait.detail)));
+    html += &term("Pending", waits);
+    let images = stored.images().into_iter().map(|part| {
+        format!("{}: {}", escape(part.compose_service), image(&part.declared, Some(part.running)))
+    });
+    html += &term("Images", images);
+    if let Some(entry) = stored.last_change() {
+        html += &last_change(entry);
+        html += &term("History", [stored.history.entries.iter().map(tick).collect::<String>()]);
+    }
+    if !service.windows.is_empty() {
+        let window = match opening(&service.windows, now, &Local) {
+            Opening::Open => "open".to_owned(),
+            Opening::Closed { opens: Some(at) } => format!("closed until {}", minute(at)),
+            Opening::Closed { opens: None } => "closed".to_owned(),
+        };
+        html += &term("Window", [window]);
+    }
+    html + &term("Schedule", [escape(&service.schedule_text)])
+}
+
+fn last_change(entry: &HistoryEntry) -> String {
+    let actions = entry.actions.iter().map(action);
+    let mut html = term("Last change", [summary(entry)].into_iter().chain(actions));
+    for evidence in &entry.evidence {
+        for (name, lines) in [("Output", &evidence.output), ("Health check", &evidence.health)] {
+            let text = lines.iter().map(|line| escape(line)).collect::<Vec<_>>().join("\n");
+            let name = format!("{name} of {}", escape(&evidence.compose_service));
+            html += &term(&name, (!text.is_empty()).then(|| format!("<pre>{text}</pre>")));
+        }
+    }
+    html
+}
+
+/// The time, result and causes of a change.
+fn summary(entry: &HistoryEntry) -> String {
+    let mut causes = entry.causes.clone();
+    if !entry.beside_git {
+        let subject = entry.subject.as_deref().unwrap_or_default();
+        causes.insert(0, format!("{} {subject}", short_id(&entry.commit)));
+    }
+    let result = entry.result.to_string().replace('_', " ");
+    escape(&format!("{}, {result}: {}", minute(entry.last_at), causes.join("; ")))
+}
+
+fn tick(entry: &HistoryEntry) -> String {
+    let class = tone(&entry.result.to_string());
+    format!("<span class=\"tick {class}\" role=\"img\" title=\"{}\"></span>", summary(entry))
+}
+
+fn action(action: &PastAction) -> String {
+    let change = &action.image;
+    let new_id = change.tried.as_deref().or(change.now.as_deref());
+    let detail = match (&change.before, &change.declared) {
+        (Some(old), Some(new)) if old != new || change.running.as_deref() != new_id => {
+            format!("{} &rarr; {}", image(old, change.running.as_deref()), image(new, new_id))
+        }
+        _ => with_code(&action.detail),
+    };
+    escape(&format!("{} {}: ", action.action, action.compose_service)) + &detail
+}
+
+fn image(reference: &str, id: Option<&str>) -> String {
+    format!("{} <small>{}</small>", escape(reference), escape(short_id(id.unwrap_or_default())))
+}
+
+/// A term with its descriptions, which are HTML already; nothing if there are none.
+fn term(name: &str, descriptions: impl IntoIterator<Item = String>) -> String {
+    let list: String = descriptions.into_iter().map(|html| format!("<dd>{html}</dd>")).collect();
+    if list.is_empty() { list } else { format!("<dt>{name}</dt>{list}\n") }
+}
+
+fn footer(status: &HostStatus) -> String {
+    let mut lines = Vec::new();
+    if let Some(live) = &status.live {
+        let state =
+            if live.config.rejected_since.is_some() { "does not load" } else { "is loaded" };
+        let (version, since, path) = (&live.version, minute(live.since), &live.config.path);
+        lines.push(format!("renew {version}, running since {since}; {path} {state}"));
+        let parts = live.components.iter().map(|part| format!("{}: {}", part.name, part.state));
+        lines.push(parts.collect::<Vec<_>>().join(", "));
+    }
+    lines.push(status.at.with_timezone(&Local).format("As of %Y-%m-%d %H:%M:%S %:z").to_string());
+    let lines: String = lines.iter().map(|line| format!("<p>{}</p>", escape(line))).collect();
+    format!("<footer>{lines}</footer>\n")
+}
+
+/// Escapes a message, and marks the commands between its backticks.
+fn with_code(text: &str) -> String {
+    let (escaped, mut html) = (escape(&localize(text)), String::new());
+    let mut rest = escaped.as_str();
+    while let Some((before, tail)) = rest.split_once('`')
+        && let Some((code, after)) = tail.split_once('`')
+    {
+        html += &format!("{before}<code>{code}</code>");
+        rest = after;
+    }
+    html + rest
+}
+
+/// Makes a text safe as element content and inside double quotes, and hides secrets.
+fn escape(text: &str) -> String {
+    let text = one_line(&hide(text));
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_pairs_of_backticks_become_markup() {
+        assert_eq!(
+            super::with_code("<b a=\"&\"> `x <y>` and ` more"),
+            "&lt;b a=&quot;&amp;&quot;&gt; <code>x &lt;y&gt;</code> and ` more"
+        );
+    }
+}
