@@ -13,6 +13,8 @@
 
 #[path = "renew_bench/change.rs"]
 mod change;
+#[path = "renew_bench/control.rs"]
+mod control;
 #[path = "renew_bench/cpu.rs"]
 mod cpu;
 #[path = "renew_bench/heal.rs"]
@@ -45,9 +47,10 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 9] = [
+const SECTIONS: [Section; 10] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
+    ("control", control::measure),
     ("idle", idle::measure),
     ("settled", settled::measure),
     ("round", round::measure),

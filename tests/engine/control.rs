@@ -1,7 +1,6 @@
 //! The control socket of a running daemon: asked by hand, by `renew status`, by a second daemon, and
 //! after the first was killed.
 
-use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
@@ -26,13 +25,8 @@ fn socket(sandbox: &Sandbox) -> PathBuf {
 
 /// The status line and the document that one request is answered with.
 fn ask(sandbox: &Sandbox, request: &str) -> (String, Value) {
-    let mut stream = UnixStream::connect(socket(sandbox)).expect("a daemon that listens");
-    write!(stream, "{request} HTTP/1.1\r\nHost: renew\r\n\r\n").expect("to ask");
-    let mut said = String::new();
-    stream.read_to_string(&mut said).expect("an answer");
-    let (head, body) = said.split_once("\r\n\r\n").expect("a head");
-    let line = head.lines().next().expect("a status line").to_owned();
-    (line, serde_json::from_str(body).unwrap_or_else(|cause| panic!("{cause}: {said}")))
+    let answer = sandbox.control(request, "");
+    (answer.head.lines().next().expect("a status line").to_owned(), answer.json())
 }
 
 fn daemon(sandbox: &Sandbox) -> Running {

@@ -45,6 +45,7 @@ mod trust;
 mod undo;
 mod unsaid;
 mod upgrade;
+mod webhook;
 
 #[allow(unused_imports, reason = "as above")]
 use stage::{SLOW, THREE, slow_running, three_pushed, three_running};

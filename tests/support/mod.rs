@@ -9,6 +9,7 @@ mod endpoint;
 mod engine;
 mod etcd;
 mod front;
+pub mod http;
 pub mod image;
 mod likeness;
 mod machine;

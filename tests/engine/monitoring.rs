@@ -1,0 +1,134 @@
+//! Metrics under the real promtool and Prometheus, the shipped rules and dashboard, and the heartbeat.
+
+use std::collections::BTreeSet;
+use std::net::{SocketAddrV4, TcpStream};
+use std::process::Command;
+
+use renew::sys::http::escape;
+use serde_json::{Value, json};
+
+use crate::support::http::{ask, sample};
+use crate::support::{Endpoint, Running, Sandbox, free_address, run, wait_for};
+
+const ALERTS: &str = include_str!("../../docs/monitoring/alerts.yml");
+const DASHBOARD: &str = include_str!("../../docs/monitoring/dashboard.json");
+const PAGE: &str = include_str!("../../docs/monitoring.md");
+
+/// The metric families that a text names.
+fn families(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let names = words.filter(|word| word.starts_with("renew_"));
+    names.map(|name| name.trim_end_matches("_sum").trim_end_matches("_count")).collect()
+}
+
+#[track_caller]
+fn lint(sandbox: &Sandbox, metrics: &str) {
+    sandbox.write("renew.prom", metrics);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "promtool check metrics < renew.prom"]).current_dir(sandbox.root());
+    assert_eq!(run(shell).expect(0).stderr.trim(), "");
+}
+
+/// Starts a Prometheus that scrapes `target` and evaluates the shipped rules.
+fn prometheus(sandbox: &Sandbox, target: SocketAddrV4) -> (Running, SocketAddrV4) {
+    let config = json!({
+        "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
+        "rule_files": ["alerts.yml"],
+        "scrape_configs": [{ "job_name": "renew", "static_configs": [{ "targets": [target] }] }],
+    });
+    sandbox.write("alerts.yml", ALERTS);
+    sandbox.write("prometheus.yml", &config.to_string());
+    let (address, mut command) = (free_address(), Command::new("prometheus"));
+    command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb"]);
+    command.arg(format!("--web.listen-address={address}")).current_dir(sandbox.root());
+    let server = Running::start(command);
+    wait_for("Prometheus", 300, || {
+        TcpStream::connect(address)
+            .ok()
+            .filter(|_| ask(address, "GET /-/ready", "", "").status == 200)
+    });
+    (server, address)
+}
+
+fn query(prometheus: SocketAddrV4, expression: &str) -> Vec<Value> {
+    let answer =
+        ask(prometheus, &format!("GET /api/v1/query?query={}", escape(expression)), "", "");
+    answer.json()["data"]["result"].as_array().unwrap_or_else(|| panic!("{answer:?}")).clone()
+}
+
+fn wait_for_alerts(prometheus: SocketAddrV4, expected: &[&str]) {
+    wait_for(&format!("exactly {expected:?}"), 120, || {
+        let alerts = query(prometheus, "ALERTS");
+        let names = alerts.iter().filter_map(|alert| alert["metric"]["alertname"].as_str());
+        names.collect::<BTreeSet<_>>().iter().eq(expected).then_some(())
+    });
+}
+
+#[test]
+fn prometheus_scrapes_a_bad_night_and_the_shipped_rules_and_panels_show_it() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    lint(&sandbox, &sandbox.renew(["metrics"]).expect(0).stdout);
+    assert!(!sandbox.state().exists(), "it only reads");
+    sandbox.publish("web:1");
+    let good = "services:\n  web:\n    image: IMAGES/web:1\n";
+    sandbox.commit(&[("compose.yaml", good)], "Good");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(&[("compose.yaml", &format!("{good}    command: [/missing]\n"))], "Bad");
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.renew(["sync"]).expect(2);
+    let stored = sandbox.renew(["metrics"]).expect(0).stdout;
+    lint(&sandbox, &stored);
+    let of_app = |name| sample(&stored, &format!("renew_{name}{{service=\"app\"}}"));
+    assert_eq!(["changes_total", "rollbacks_total", "quarantined"].map(of_app), [1.0; 3]);
+    let allowed =
+        of_app("service_overdue_timestamp_seconds") - of_app("service_last_run_timestamp_seconds");
+    assert!((360.0..=540.0).contains(&allowed), "three ticks, three minutes apart: {allowed}");
+    assert_eq!(sample(&stored, "renew_up"), 0.0);
+
+    let (daemon, address) = sandbox.start_listening();
+    let served = ask(address, "GET /metrics", "", "").body;
+    lint(&sandbox, &served);
+    assert_eq!(families(PAGE), families(&served));
+    for shipped in [ALERTS, DASHBOARD].map(families) {
+        assert!(shipped.len() > 5 && shipped.is_subset(&families(&served)), "{shipped:?}");
+    }
+    let (_server, prometheus) = prometheus(&sandbox, address);
+    wait_for_alerts(prometheus, &["RenewQuarantined"]);
+    let dashboard: Value = serde_json::from_str(DASHBOARD).expect("JSON");
+    for panel in dashboard["panels"].as_array().expect("panels") {
+        for target in panel["targets"].as_array().expect("targets") {
+            let expression = target["expr"].as_str().expect("a query").replace("$instance", ".*");
+            wait_for(&expression, 60, || query(prometheus, &expression).pop());
+        }
+    }
+
+    sandbox.remote_down();
+    sandbox.control("POST /services/app/sync", "");
+    sandbox.write("renew.json", "{");
+    wait_for_alerts(prometheus, &["RenewConfigRejected", "RenewFetchFailing", "RenewQuarantined"]);
+    daemon.terminate();
+    wait_for_alerts(prometheus, &["RenewDown"]);
+    assert_eq!(sample(&sandbox.renew(["metrics"]).expect(0).stdout, "renew_config_ok"), 0.0);
+}
+
+#[test]
+fn a_failing_heartbeat_is_reported_once_and_without_its_token() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let (daemon, _) = sandbox.start_listening();
+    let receiver = Endpoint::at("127.0.0.1");
+    receiver.says(500);
+    let url = receiver.url() + "/5f1c0e7a-token";
+    sandbox.amend_config(|config| config["heartbeat"] = json!({ "url": url, "interval": "1s" }));
+    wait_for("four failures", 120, || {
+        (sandbox.metric("renew_heartbeat_failures_total") >= 4.0).then_some(())
+    });
+    receiver.says(200);
+    let events = wait_for("the recovery", 120, || {
+        Some(sandbox.control("GET /events", "").body).filter(|text| text.contains("\"recovered\""))
+    });
+    assert_eq!(events.matches(r#""event":"failed""#).count(), 1, "{events}");
+    let status = sandbox.control("GET /status", "").body;
+    daemon.terminate();
+    let all = daemon.finish().expect(0).stderr + &events + &status;
+    assert!(all.contains("fails: status 500") && !all.contains("5f1c0e7a"), "{all}");
+}

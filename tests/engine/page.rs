@@ -1,0 +1,74 @@
+//! The status page after a bad night. With `RENEW_CHROMIUM=chromium-headless-shell` a real browser
+//! also opens it.
+
+use std::process::Command;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use crate::support::http::ask;
+use crate::support::{Sandbox, run};
+
+const GOOD: &str = "services:\n  web:\n    image: IMAGES/web:1\n";
+const BAD: &str = r#"services:
+  web:
+    image: IMAGES/web:2
+    restart: always
+    command: [/bin/sh, -c, "echo '<script>alert(1)</script> cannot log in with ${PASSWORD}'; exit 3"]
+"#;
+
+#[test]
+fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.write("app.env", "PASSWORD=c4nary-9f27d1e6\n");
+    sandbox.config(
+        json!([{ "name": "app", "compose_files": ["compose.yaml"], "env_file": "app.env" }]),
+    );
+    sandbox.publish("web:1");
+    sandbox.publish("web:2");
+    sandbox.commit(&[("compose.yaml", GOOD)], "Good");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("5s"));
+    sandbox.commit(&[("compose.yaml", BAD)], "\"><img src=x> {title}");
+    sandbox.renew(["sync"]).expect(2);
+    let (_daemon, address) = sandbox.start_listening();
+    let answer = ask(address, "GET /", "", "");
+    let html = &answer.body;
+
+    let mut rest = html.as_str();
+    for next in [
+        "<h1>0 of 1 service as declared, 1 thing needs you",
+        "Needs a human",
+        "<code>renew retry app --config /",
+        "<h2>Services",
+        "rolled back",
+        "&quot;&gt;&lt;img src=x&gt; {title}",
+        "&rarr;",
+        "&lt;script&gt;alert(1)&lt;/script&gt; cannot log in with ***",
+        "listener: running",
+    ] {
+        rest = rest.split_once(next).unwrap_or_else(|| panic!("no {next} in {rest}")).1;
+    }
+    for absent in ["c4nary", "<img", "<form", "<button", " style=", "src=\"", "url(", "@import"] {
+        assert!(!html.contains(absent), "{absent}");
+    }
+    assert!(answer.head.contains("Content-Security-Policy: default-src 'none';"));
+    for tag in ["style", "script"] {
+        let parts: Vec<&str> = html.split(&format!("{tag}>\n")).collect();
+        let hash =
+            STANDARD.encode(Sha256::digest(format!("\n{}", parts[1].trim_end_matches("</"))));
+        assert!(answer.head.contains(&format!("{tag}-src 'sha256-{hash}';")), "{}", answer.head);
+    }
+    assert_eq!(ask(address, "GET /", "Host: rebound.example\r\n", "").status, 403);
+
+    let Some(chromium) = std::env::var_os("RENEW_CHROMIUM") else { return };
+    let mut browser = Command::new(chromium);
+    browser.args(["--headless", "--no-sandbox", "--no-proxy-server", "--enable-logging=stderr"]);
+    browser.args(["--virtual-time-budget=25000", "--dump-dom", &format!("http://{address}/")]);
+    browser.env("HOME", sandbox.root());
+    let shown = run(browser).expect(0);
+    assert!(!shown.stderr.contains("CONSOLE"), "the policy or the script complains: {shown}");
+    assert!(shown.stdout.contains(r#"role="alert" hidden"#), "the refresh failed: {shown}");
+}
