@@ -90,7 +90,7 @@ const SHELLS: [(&str, &str); 3] = [
     (
         "zsh",
         r#"renew completions zsh >_renew
-        echo 'fpath=($PWD $fpath); autoload compinit; compinit -uD
+        echo 'fpath=($PWD $fpath); autoload compinit; compinit -u -D
         zle-line-init() {
             for typed in ${(f)"$(<typed)"}; do
                 BUFFER=$typed; zle end-of-line; zle complete-word
@@ -100,7 +100,7 @@ const SHELLS: [(&str, &str); 3] = [
             BUFFER=exit; zle accept-line
         }
         unsetopt auto_menu auto_list; zle -N zle-line-init' >.zshrc
-        zmodload zsh/zpty; zpty editor TERM=xterm timeout --foreground 300 zsh -di
+        zmodload zsh/zpty; zpty editor TERM=xterm timeout -s HUP --foreground 120 zsh -di
         zpty -r editor >/dev/null; cat offers"#,
     ),
 ];
