@@ -491,11 +491,11 @@ fn a_story_is_told_although_docker_does_not_answer() {
         "Last change: 2026-11-21 03:00 +00:00, by sync: rolled_back",
         "  web exited with code 3",
         "  -> look at `docker logs shop-web-1`",
-        "  web is quarantined: not tried again before its target changes, or",
+        "  web is quarantined: not tried again before a new version comes, or",
         "    `renew retry shop`",
         "  commit d2a63e1c8722 by Ada: A newer web",
         "  the previous release was at commit 9ccd61476638",
-        "  gate open",
+        "  gate open: the other hosts could spare this one",
         "  recreate web (image), down for 2.1 s",
         "    registry.example/web:1 -> registry.example/web:2 (aa -> bb)",
     ] {

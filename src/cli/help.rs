@@ -12,8 +12,7 @@ pub const SYNOPSIS: &str = "renew [--config PATH] COMMAND [OPTIONS]";
 pub const ENVIRONMENT: &str = "RUST_LOG filters logs (error, warn, info, debug);
 DOCKER_HOST and DOCKER_CONFIG say where docker is, if renew.json does not.";
 /// Advice for a new user.
-pub const FIRST_STEPS: &str =
-    "Begin with `renew validate`, look at `renew plan`, then `renew sync`.
+pub const FIRST_STEPS: &str = "Begin with `renew init`, look at `renew plan`, then `renew sync`.
 `renew run` starts the daemon. If something is wrong, ask `renew status`.";
 /// The line of a command's help that stands for the list of its options.
 pub const OPTIONS_MARK: &str = "{options}";

@@ -136,11 +136,7 @@ fn table(services: &[ServicePart], screen: Screen) -> String {
 
 /// The causes, the actions and the error of an entry.
 fn details(entry: &HistoryEntry) -> Vec<String> {
-    let mut lines = entry.causes.clone();
-    if let (Some(author), Some(subject), false) = (&entry.author, &entry.subject, entry.beside_git)
-    {
-        lines.push(format!("commit by {author}: {}", truncate(subject)));
-    }
+    let mut lines: Vec<String> = entry.all_causes().iter().map(|cause| truncate(cause)).collect();
     lines.extend(entry.actions.iter().map(action));
     lines.extend(entry.error.as_ref().map(|error| truncate(&error.message)));
     if entry.times > 1 {
@@ -179,7 +175,10 @@ fn action(done: &PastAction) -> String {
 /// Describes the change of image, if there was one.
 pub fn images(done: &PastAction) -> Option<String> {
     let image = &done.image;
+    // A rollback names the image by its id if the tag has moved on.
     let declared = image.declared.as_deref()?;
+    let declared =
+        if declared.starts_with("sha256:") { image.before.as_deref()? } else { declared };
     // After a rollback, `now` is the old image again.
     let new = image.tried.as_ref().or(image.now.as_ref());
     match (&image.before, &image.running, new) {

@@ -100,14 +100,21 @@ impl Screen {
     }
 }
 
-/// Splits a text at the blanks outside of backquotes.
-fn words(text: &str) -> impl Iterator<Item = &str> {
+/// Splits a text at its blanks, except for those in backquotes and those within a time.
+fn words(text: &str) -> Vec<&str> {
     let is_balanced = text.matches('`').count().is_multiple_of(2);
-    let mut is_quoted = false;
-    text.split(move |c| {
-        is_quoted ^= is_balanced && c == '`';
-        c == ' ' && !is_quoted
-    })
+    let (mut words, mut start, mut is_quoted) = (Vec::new(), 0, false);
+    for (at, mark) in text.match_indices([' ', '`']) {
+        is_quoted ^= is_balanced && mark == "`";
+        let next = text[at + 1..].trim_start_matches(['+', '-']).as_bytes();
+        let is_time = matches!(next, [b'0'..=b'2', b'0'..=b'9', b':', ..]);
+        if mark == " " && !is_quoted && !is_time {
+            words.push(&text[start..at]);
+            start = at + 1;
+        }
+    }
+    words.push(&text[start..]);
+    words
 }
 
 #[cfg(test)]
@@ -121,6 +128,7 @@ mod tests {
             ("  one two three four", "  one two\n    three four\n"),
             ("run `renew retry a-long-name` now", "run\n  `renew retry a-long-name`\n  now\n"),
             ("a ` alone is no command", "a ` alone is\n  no command\n"),
+            ("since 3 10:32 +01:00", "since\n  3 10:32 +01:00\n"),
             ("0123456789abcdefgh", "0123456789abcd\n  efgh\n"),
         ] {
             assert_eq!(narrow.fold(line), expected);

@@ -48,6 +48,10 @@ pub struct History {
     /// The build time of each image of the current release that has one, by image id.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub built: BTreeMap<String, DateTime<Utc>>,
+    /// The time at which each of the latest releases first ran. The time in a record also moves
+    /// when a container is healed or rolled back.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub released: BTreeMap<u64, DateTime<Utc>>,
     /// Runs that changed something or tried to, the newest last.
     #[serde(default)]
     pub entries: VecDeque<HistoryEntry>,
@@ -233,6 +237,14 @@ pub struct ImageChange {
 }
 
 impl HistoryEntry {
+    /// Lists the causes of the change. The commit is among them only if it asked for it.
+    #[must_use]
+    pub fn all_causes(&self) -> Vec<String> {
+        let commit = self.author.as_ref().zip(self.subject.as_ref()).filter(|_| !self.beside_git);
+        let commit = commit.map(|(author, subject)| format!("commit by {author}: {subject}"));
+        commit.into_iter().chain(self.causes.iter().cloned()).collect()
+    }
+
     /// Returns true if two runs did the same for the same reason, and had the same result.
     fn same(&self, other: &HistoryEntry) -> bool {
         self.comparable() == other.comparable()
@@ -296,6 +308,16 @@ impl History {
             found.extend(own.map(|done| (entry, done)));
         }
         found
+    }
+
+    /// Records that a release runs at `now`, unless an earlier run has seen it.
+    pub fn record_release(&mut self, id: u64, now: DateTime<Utc>) {
+        if id > 0 && !self.entries.iter().any(|entry| entry.id == id && entry.at < now) {
+            self.released.entry(id).or_insert(now);
+        }
+        while self.released.len() > ENTRIES_MAX {
+            self.released.pop_first();
+        }
     }
 
     /// Records the images that a pass could not check. An image is reported from its second

@@ -144,16 +144,15 @@ fn reassurance(status: &ServiceStatus, now: DateTime<Utc>) -> Option<String> {
     if !matches!(last.result, Known(Outcome::RolledBack | Outcome::Quarantined)) {
         return None;
     }
-    let day = status.record.at?.with_timezone(&Local).date_naive();
-    let when = match (now.with_timezone(&Local).date_naive() - day).num_days() {
-        0 => "earlier today".to_owned(),
-        1 => "yesterday".to_owned(),
-        _ => day.to_string(),
+    let (release, today) = (status.record.release, now.with_timezone(&Local).date_naive());
+    let day = status.history.released.get(&release).map(|at| at.with_timezone(&Local).date_naive());
+    let version = match day {
+        Some(day) if day == today => "version of earlier today".to_owned(),
+        Some(day) if day.succ_opt() == Some(today) => "version of yesterday".to_owned(),
+        Some(day) => format!("version of {day}"),
+        None => "last good version".to_owned(),
     };
-    Some(format!(
-        "you need do nothing: the version of {when} runs (release {})",
-        status.record.release
-    ))
+    Some(format!("you need do nothing: the {version} runs (release {release})"))
 }
 
 /// Describes the images whose tags could not be checked, grouped by cause.
@@ -183,7 +182,18 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
 /// Describes the failure or refusal of the last run.
 fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
     if let Some(error) = &last.error {
-        return Some(Attention::new(Some(name), &error.reason, &error.message, &error.resolution));
+        // The message is about a container that is gone by now.
+        let lead = if last.result == Known(Outcome::RolledBack) {
+            "a change was rolled back: "
+        } else {
+            ""
+        };
+        return Some(Attention::new(
+            Some(name),
+            &error.reason,
+            format!("{lead}{}", error.message),
+            &error.resolution,
+        ));
     }
     if last.result != Known(Outcome::Refused) {
         return None;

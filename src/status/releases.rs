@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::decide::plan::ServiceKey;
+use crate::state::history::HistoryEntry;
 use crate::state::{History, Record, StateDir, releases};
 
 /// A kept release other than the current one.
@@ -11,10 +12,12 @@ use crate::state::{History, Record, StateDir, releases};
 pub struct KeptRelease {
     /// Its number.
     pub id: u64,
-    /// Time at which it became the current release.
+    /// Time at which it first ran.
     pub at: Option<DateTime<Utc>>,
     /// The commit it came with.
     pub commit: String,
+    /// The causes of the change that made it; none if it was taken over.
+    pub causes: Vec<String>,
     /// Its images that differ from those of the current release.
     pub other_images: Vec<KeptImage>,
 }
@@ -52,9 +55,12 @@ impl KeptRelease {
                     }
                 }
             }
+            let at = history.released.get(&release.id).copied().or(release.at);
+            let origin = history.entries.iter().find(|entry| Some(entry.at) == at);
             kept.push(KeptRelease {
                 id: release.id,
-                at: release.at,
+                at,
+                causes: origin.map(HistoryEntry::all_causes).unwrap_or_default(),
                 commit: release.commit,
                 other_images,
             });

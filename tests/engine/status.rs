@@ -74,11 +74,19 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
     let first = text(&sandbox.the("web"), "/Image").to_owned();
     sandbox.publish("web:latest");
     sandbox.renew(["sync"]).expect(0);
+    let file = sandbox.state().join("history/app.json");
+    let mut history: Value =
+        serde_json::from_slice(&fs::read(&file).expect("a file")).expect("JSON");
+    *history.pointer_mut("/released/2").expect("its time") = "2020-02-03T12:00:00Z".into();
+    fs::write(&file, history.to_string()).expect("an older release");
     let bad = web("command: [sh, -c, 'echo no table; exit 3']");
     sandbox.commit(&[("compose.yaml", &bad)], "A bad web");
     sandbox.renew(["sync"]).expect(2);
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
-    sandbox.renew(["sync"]).expect(2);
+    // One run heals it, and the next finds only the quarantine.
+    for _ in 0..2 {
+        sandbox.renew(["sync"]).expect(2);
+    }
 
     let india = &[("TZ", "IST-5:30")];
     let version =
@@ -90,8 +98,8 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
     for output in [
         sandbox.renew_with(["status", "--check"], india).expect(2).shows(&[
             &version,
-            "app/web (quarantined)",
-            "you need do nothing: the version of",
+            "app/web (quarantined): commit by Ada: A bad web",
+            "you need do nothing: the version of 2020-02-03 runs",
             retry,
         ]),
         sandbox.renew_with(["why", "app"], india).shows(&[
@@ -136,8 +144,8 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
 #[test]
 fn the_screen_is_not_overfilled_and_watch_redraws_it() {
     let Some(sandbox) = web_running() else { return };
-    let low = sandbox.on_terminal((80, 8), "status", PLAIN).shows(&["1 of 1 services are ok"]);
-    assert!(low.stdout.lines().count() < 8, "{low}");
+    let low = sandbox.on_terminal((80, 9), "status", PLAIN).shows(&["1 of 1 services are ok"]);
+    assert!(low.stdout.lines().count() < 9, "{low}");
     sandbox.on_terminal((80, 8), "status --all", PLAIN).shows(&["app/web"]);
     sandbox.on_terminal((80, 24), "", PLAIN).expect(0).shows(&["Commands:", "`renew run`"]);
     let twice = "status --watch & until [ $(grep -c '^Last run' screen) -ge 2 ]; do sleep 0.2; done; kill $!; wait $!";

@@ -254,7 +254,7 @@ fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
     });
     // A plan says the same; what restarts all the time is no ground for comparing more.
     let planned = sandbox.renew(["plan"]).expect(0).stdout;
-    assert!(planned.contains("back to the running version"), "{planned}");
+    assert!(planned.contains("back to a good release"), "{planned}");
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(sandbox.essence("web"), was);
     let after = sandbox.ids();

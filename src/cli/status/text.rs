@@ -7,7 +7,7 @@ use crate::cli::screen::{Screen, Tone};
 use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
 use crate::decide::outcome::Outcome;
-use crate::decide::plan::Reason;
+use crate::decide::plan::{DetailKind, Reason};
 use crate::reconcile::{pause_in_words, short};
 use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
@@ -144,7 +144,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
             // A hold and a quarantine are explained among the problems.
             let detail = match wait.reason {
                 Known(Reason::Held) if record.hold.is_some() => continue,
-                Known(Reason::Quarantined) => "its change was rolled back",
+                Known(Reason::Quarantined) => &failed_change(service, &wait.compose_service),
                 _ => &wait.detail,
             };
             lines.push(format!("  {name}/{} ({}): {detail}", wait.compose_service, wait.reason));
@@ -157,6 +157,18 @@ fn pending(status: &HostStatus) -> Vec<String> {
         }
     }
     if lines.len() == 1 { Vec::new() } else { lines }
+}
+
+/// Names the causes of the change for which a compose service is quarantined.
+fn failed_change(service: &ServiceStatus, compose_service: &str) -> String {
+    let mut entries = service.history.entries.iter();
+    let failed = entries
+        .rfind(|entry| entry.quarantined.iter().any(|one| one.compose_service == compose_service));
+    // A change that failed in its probation is quarantined by a later run, which only rolls back.
+    let failed = failed.filter(|entry| {
+        entry.actions.iter().any(|done| DetailKind::from_text(&done.detail) != DetailKind::WentBack)
+    });
+    failed.map_or_else(|| "a change that failed".to_owned(), |entry| entry.all_causes().join("; "))
 }
 
 /// Lists the compose services that run although their profile is off.

@@ -76,7 +76,13 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
             push_error(last.error.as_ref(), lines);
             let delays = record.delays.notes(name, now);
             lines.extend(delays.iter().map(|note| format!("  {}", record.hide_secrets(note))));
-            for item in &last.waits {
+            // The error and the failed change explain a quarantine.
+            let is_explained = last.result == Known(Outcome::Quarantined);
+            for item in last
+                .waits
+                .iter()
+                .filter(|item| !is_explained || item.reason != Known(Reason::Quarantined))
+            {
                 let what = format!("  {} ({}): {}", item.compose_service, item.reason, item.detail);
                 lines.push(what.trim_end_matches([' ', ':']).to_owned());
             }
@@ -102,11 +108,20 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
     if let Some(from) = from {
         lines.push(format!("  the previous release was at commit {}", short(from)));
     }
-    if entry.gate != Known(Gate::Unasked) {
-        lines.push(format!("  gate {}", entry.gate));
+    if let Known(gate) = entry.gate {
+        lines.extend(meaning(gate).map(|meaning| format!("  gate {gate}: {meaning}")));
     }
     for done in &entry.actions {
         push_action(done, lines);
+    }
+}
+
+fn meaning(gate: Gate) -> Option<&'static str> {
+    match gate {
+        Gate::Unasked => None,
+        Gate::Open => Some("the other hosts could spare this one"),
+        Gate::Bypassed => Some("the service was down here already"),
+        Gate::Refused => Some("the other hosts could not spare this one"),
     }
 }
 
@@ -118,7 +133,7 @@ fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
             (Some(with), _) => format!("  {member} went back with {with} and is retried with it"),
             (None, Some(until)) => format!("  {member} is tried again from {} on", minute(until)),
             (None, None) => format!(
-                "  {member} is quarantined: not tried again before its target changes, or \
+                "  {member} is quarantined: not tried again before a new version comes, or \
                  `renew retry {name}`"
             ),
         });

@@ -18,7 +18,7 @@ impl DetailKind<'_> {
     /// Classifies the detail of an action.
     #[must_use]
     pub fn from_text(detail: &str) -> DetailKind<'_> {
-        if detail.starts_with(BACK) || detail.starts_with(FORMER_BACK) {
+        if detail.starts_with(BACK) || FORMER_BACK.iter().any(|words| detail.starts_with(words)) {
             return DetailKind::WentBack;
         }
         if detail.starts_with(RECREATED_OUTSIDE) {
@@ -35,9 +35,9 @@ pub fn changed_keys_in(detail: &str) -> Option<&str> {
 }
 
 /// The start of a detail of kind [`DetailKind::WentBack`].
-pub const BACK: &str = "back to the running version";
-/// The wording of [`BACK`] in histories that earlier versions of renew stored.
-const FORMER_BACK: &str = "back to what is in force";
+pub const BACK: &str = "back to a good release";
+/// The wordings of [`BACK`] in histories that earlier versions of renew stored.
+const FORMER_BACK: &[&str] = &["back to what is in force", "back to the running version"];
 /// The start of a detail of kind [`DetailKind::RecreatedOutside`].
 pub const RECREATED_OUTSIDE: &str = "recreated outside renew";
 /// The start of a detail of kind [`DetailKind::Disconnected`].

@@ -58,7 +58,9 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     if !report.tried.is_empty()
         || report.actions.iter().any(|action| action.reason == Reason::Adopted)
     {
-        history.built = build_times(cx, &report.name, &history.built);
+        let record = cx.state.record(&report.name).unwrap_or_default();
+        history.record_release(record.release, now);
+        history.built = build_times(cx, &record, &history.built);
     }
     if let Some(remarks) = &report.remarks {
         let unasked = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
@@ -96,10 +98,9 @@ pub fn write_pass_problems(clients: &Clients<'_>, config: &Config, problems: &[P
 /// The build times of the images of the current release. The engine is asked only for new ones.
 fn build_times(
     cx: &Context<'_>,
-    service: &str,
+    record: &Record,
     known: &BTreeMap<String, DateTime<Utc>>,
 ) -> BTreeMap<String, DateTime<Utc>> {
-    let record = cx.state.record(service).unwrap_or_default();
     let mut times = BTreeMap::new();
     for id in record.image_pairs().map(|(_, id)| id).collect::<BTreeSet<_>>() {
         let built = known.get(id).copied().or_else(|| {

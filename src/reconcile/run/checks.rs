@@ -248,7 +248,7 @@ fn missing_rollback_image(plan: &Plan) -> Option<Problem> {
         let problem = plan.unavailable.get(action.image.declared.as_ref()?)?;
         let name = &action.compose_service;
         let message =
-            format!("{name} failed and cannot go back to the running version: {}", problem.message);
+            format!("{name} failed and cannot go back to the version before: {}", problem.message);
         Some(Problem::engine(Cause::RollbackImpossible, message, problem.resolution.clone()))
     })
 }

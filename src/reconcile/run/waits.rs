@@ -61,9 +61,12 @@ pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
     if let Some((key, wait)) =
         waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Quarantine(_)))
     {
-        let message =
-            format!("the target of {} is not tried again: it {}", key.service, wait.description());
-        let resolution = format!("push a fix; {retry}");
+        let message = format!(
+            "the new version of {} is not tried again: it {}",
+            key.service,
+            wait.description()
+        );
+        let resolution = format!("push a fix; {retry}; `renew why {service}` shows what happened");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
     let (key, wait) = waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Retry(_)))?;
