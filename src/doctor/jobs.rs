@@ -5,15 +5,11 @@ use std::path::{Path, PathBuf};
 
 use super::finding::output_of;
 use crate::reconcile::Clients;
-use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
+use crate::sys::timers::{cron_scripts, crontabs};
 
 /// Larger files are programs, not scripts or tables.
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
-/// The folders of cron's tables on Debian and Red Hat (cron(8)).
-const CRON_TABLES: &[&str] = &["/etc/cron.d", "/var/spool/cron/crontabs", "/var/spool/cron"];
-/// The folders whose scripts cron runs.
-const CRON_SCRIPTS: &[&str] = &["/etc/cron.hourly", "/etc/cron.daily", "/etc/cron.weekly"];
 const PROPERTIES: &str =
     "--property=Id,ExecStart,WorkingDirectory,Restart,ActiveState,UnitFileState,TriggeredBy";
 
@@ -69,22 +65,18 @@ pub fn list(clients: &Clients<'_>) -> Vec<HostJob> {
     // A pattern matches only loaded units, and a disabled one is not loaded.
     let args = ["show", "--all", PROPERTIES, "renew.service", "*.service", "*.timer"];
     let mut jobs = of_systemd(&output_of(clients, "systemctl", &args).unwrap_or_default());
-    for table in files_in(CRON_TABLES).chain(["/etc/crontab".into()]) {
+    for table in crontabs(Path::new("/")) {
         for line in code(&text_or_empty(&table, SCRIPT_BYTES_MAX)) {
             jobs.push(HostJob { starter: Starter::Cron(table.clone()), command: line.to_owned() });
         }
     }
-    for script in files_in(CRON_SCRIPTS) {
+    for script in cron_scripts(Path::new("/")) {
         jobs.push(HostJob {
             command: script.display().to_string(),
             starter: Starter::Cron(script),
         });
     }
     jobs
-}
-
-fn files_in(folders: &[&str]) -> impl Iterator<Item = PathBuf> {
-    folders.iter().flat_map(|dir| Files::OWN.list(Path::new(dir)).unwrap_or_default())
 }
 
 /// Reads the output of `systemctl show`: a block of `NAME=value` lines for each unit.

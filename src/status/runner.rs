@@ -66,7 +66,7 @@ pub(super) fn stopped(timer: Option<&str>, names: &str, since: DateTime<Utc>) ->
         Some(timer) => {
             format!("check {timer}; if it is meant to run so rarely, say so in `schedule`")
         }
-        None => "start the daemon: `systemctl enable --now renew`, or `renew run`".to_owned(),
+        None => "start the daemon (`renew run`); `renew doctor` checks its unit".to_owned(),
     };
     let message = format!("nobody updates or heals {names}");
     Attention { since: Some(since), ..Attention::new(None, "not_running", message, resolution) }

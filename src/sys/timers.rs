@@ -14,14 +14,10 @@ const UNITS: &[&str] = &[
     "usr/lib/systemd/system",
     "lib/systemd/system",
 ];
-/// The folders of crontabs and periodic scripts (cron(8)).
-const CRON: &[&str] = &[
-    "etc/cron.d",
-    "etc/cron.hourly",
-    "etc/cron.daily",
-    "var/spool/cron",
-    "var/spool/cron/crontabs",
-];
+/// The folders of cron's tables on Debian and Red Hat (cron(8)).
+const CRON_TABLES: &[&str] = &["etc/cron.d", "var/spool/cron/crontabs", "var/spool/cron"];
+/// The folders whose scripts cron runs.
+const CRON_SCRIPTS: &[&str] = &["etc/cron.hourly", "etc/cron.daily", "etc/cron.weekly"];
 /// A larger unit or crontab is not read.
 const BYTES_MAX: u64 = 256 << 10;
 
@@ -46,8 +42,7 @@ pub fn commands(root: &Path) -> Vec<TimedCommand> {
             found.push(TimedCommand { timer: timer.clone(), line });
         }
     }
-    let crontabs = CRON.iter().flat_map(|folder| list(&root.join(folder)));
-    for crontab in crontabs.chain([root.join("etc/crontab")]) {
+    for crontab in crontabs(root).chain(cron_scripts(root)) {
         let text = text_or_empty(&crontab, BYTES_MAX);
         for line in text.lines().filter(|line| !line.trim_start().starts_with('#')) {
             found
@@ -55,6 +50,16 @@ pub fn commands(root: &Path) -> Vec<TimedCommand> {
         }
     }
     found
+}
+
+/// Lists the tables of cron below `root`.
+pub fn crontabs(root: &Path) -> impl Iterator<Item = PathBuf> {
+    CRON_TABLES.iter().flat_map(|folder| list(&root.join(folder))).chain([root.join("etc/crontab")])
+}
+
+/// Lists the periodic scripts of cron below `root`.
+pub fn cron_scripts(root: &Path) -> impl Iterator<Item = PathBuf> {
+    CRON_SCRIPTS.iter().flat_map(|folder| list(&root.join(folder)))
 }
 
 /// The values that a unit and its drop-ins give to a setting.
