@@ -13,10 +13,9 @@ pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> 
         return vec![format!("{name} is on release {current}; there is no other to go back to.")];
     }
     let mut lines = vec![format!("{name} is on release {current}, and can go back to:")];
-    for KeptRelease { id, at, commit, causes, other_images } in releases.iter().rev() {
+    for KeptRelease { id, at, commit, other_images } in releases.iter().rev() {
         let when = at.map(|at| format!(" of {}", minute(at))).unwrap_or_default();
         lines.push(format!("  release {id}{when}, commit {}", short(commit)));
-        lines.extend(causes.iter().map(|cause| format!("    {cause}")));
         for KeptImage { compose_service, declared, image_id } in other_images {
             let declared = declared.as_deref().unwrap_or("another image");
             lines.push(format!("    {compose_service}: {declared} ({})", short_id(image_id)));

@@ -111,7 +111,7 @@ pub fn plan(out: &mut impl Write, report: &Report) -> io::Result<()> {
     write!(out, "{}", table(report, |_| true, |_, action| planned_step(action)).render(WIDTH))?;
     let notes = report.services.iter().flat_map(|service| &service.notes);
     for note in notes.chain(&report.notes) {
-        writeln!(out, "note: {}", for_reader(note))?;
+        writeln!(out, "note: {}", one_line(&for_reader(note)))?;
     }
     writeln!(out, "{}", totals(report))
 }
@@ -135,7 +135,7 @@ fn table(
                 &action.compose_service,
                 &step(service, action),
                 action.reason.name(),
-                &for_reader(&action.detail),
+                &one_line(&for_reader(&action.detail)),
             ]);
         }
     }
@@ -197,7 +197,7 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
         writeln!(out, "{}: {result}", service.name)?;
         if service.result == Some(Outcome::Paused) || service.actions.iter().any(is_news) {
             for note in &service.notes {
-                writeln!(out, "  -> {}", for_reader(note))?;
+                writeln!(out, "  -> {}", one_line(&for_reader(note)))?;
             }
         }
     }
@@ -262,21 +262,24 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns a message as one line in local time. On a terminal, its commands can be typed as shown.
+/// On a terminal, puts the times of a message into the local zone and completes its commands. A log
+/// gets the words that the JSON document and the events have.
 fn for_reader(message: &str) -> String {
-    let message = time::localize(message);
-    one_line(&if io::stderr().is_terminal() { hints::with_config(&message) } else { message })
+    if !io::stderr().is_terminal() {
+        return message.to_owned();
+    }
+    hints::with_config(&time::localize(message))
 }
 
 fn write_problem(err: &mut impl Write, subject: &str, problem: &Problem) -> io::Result<()> {
-    let message = time::localize(&problem.message);
+    let message = for_reader(&problem.message);
     let mut lines = untrusted_text::lines(&message);
     writeln!(err, "{subject}: {}", lines.next().unwrap_or_default())?;
     for line in lines {
         writeln!(err, "    {line}")?;
     }
     if !problem.resolution.is_empty() {
-        writeln!(err, "  -> {}", for_reader(&problem.resolution))?;
+        writeln!(err, "  -> {}", one_line(&for_reader(&problem.resolution)))?;
     }
     Ok(())
 }

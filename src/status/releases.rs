@@ -4,7 +4,6 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::decide::plan::ServiceKey;
-use crate::state::history::HistoryEntry;
 use crate::state::{History, Record, StateDir, releases};
 
 /// A kept release other than the current one.
@@ -16,8 +15,6 @@ pub struct KeptRelease {
     pub at: Option<DateTime<Utc>>,
     /// The commit it came with.
     pub commit: String,
-    /// The causes of the change that made it; none if it was taken over.
-    pub causes: Vec<String>,
     /// Its images that differ from those of the current release.
     pub other_images: Vec<KeptImage>,
 }
@@ -56,14 +53,7 @@ impl KeptRelease {
                 }
             }
             let at = history.released.get(&release.id).copied().or(release.at);
-            let origin = history.entries.iter().find(|entry| Some(entry.at) == at);
-            kept.push(KeptRelease {
-                id: release.id,
-                at,
-                causes: origin.map(HistoryEntry::all_causes).unwrap_or_default(),
-                commit: release.commit,
-                other_images,
-            });
+            kept.push(KeptRelease { id: release.id, at, commit: release.commit, other_images });
         }
         kept.retain(|release| release.id != record.release);
         kept.sort_by_key(|release| release.id);
