@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 
 use super::finding::output_of;
 use crate::reconcile::Clients;
-use crate::sys::fs::text_or_empty;
-use crate::sys::timers::{cron_scripts, crontabs};
+use crate::sys::fs::{is_executable, text_or_empty};
+use crate::sys::timers::{self, TimedCommand};
 
-/// Larger files are programs, not scripts or tables.
+/// Larger files are programs, not scripts.
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 const PROPERTIES: &str =
     "--property=Id,ExecStart,WorkingDirectory,Restart,ActiveState,UnitFileState,TriggeredBy";
 
 /// A command that the host starts by itself.
+#[derive(PartialEq, Eq)]
 pub struct HostJob {
     /// Its origin.
     pub starter: Starter,
@@ -22,6 +23,7 @@ pub struct HostJob {
 }
 
 /// The origin of a [`HostJob`].
+#[derive(PartialEq, Eq)]
 pub enum Starter {
     /// A service of systemd that no active timer starts.
     Unit {
@@ -34,7 +36,7 @@ pub enum Starter {
         /// True if it starts at boot.
         is_enabled: bool,
     },
-    /// The active timer of this name.
+    /// The active or enabled timer of this name.
     Timer(String),
     /// This file of cron.
     Cron(PathBuf),
@@ -65,17 +67,18 @@ pub fn list(clients: &Clients<'_>) -> Vec<HostJob> {
     // A pattern matches only loaded units, and a disabled one is not loaded.
     let args = ["show", "--all", PROPERTIES, "renew.service", "*.service", "*.timer"];
     let mut jobs = of_systemd(&output_of(clients, "systemctl", &args).unwrap_or_default());
-    for table in crontabs(Path::new("/")) {
-        for line in code(&text_or_empty(&table, SCRIPT_BYTES_MAX)) {
-            jobs.push(HostJob { starter: Starter::Cron(table.clone()), command: line.to_owned() });
-        }
-    }
-    for script in cron_scripts(Path::new("/")) {
-        jobs.push(HostJob {
-            command: script.display().to_string(),
-            starter: Starter::Cron(script),
+    // The files also show timers that are stopped now, and start again at the next boot.
+    for TimedCommand { timer, line } in timers::commands(Path::new("/")) {
+        let file = PathBuf::from(&timer);
+        jobs.push(match file.is_absolute() {
+            true if is_executable(&file) => {
+                HostJob { starter: Starter::Cron(file), command: timer }
+            }
+            true => HostJob { starter: Starter::Cron(file), command: line },
+            false => HostJob { starter: Starter::Timer(timer), command: line },
         });
     }
+    jobs.dedup();
     jobs
 }
 

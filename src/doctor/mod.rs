@@ -3,6 +3,8 @@
 mod clock;
 mod files;
 mod finding;
+#[cfg(test)]
+pub(crate) mod fuzz;
 mod jobs;
 mod leases;
 mod peers;

@@ -72,6 +72,7 @@ fn deploying(jobs: &[HostJob], config: &Config) -> Vec<Problem> {
             problems.push(Problem::setup(Cause::OldTimer, message, resolution));
         }
     }
+    problems.sort_by_key(Problem::to_string);
     problems.dedup();
     problems
 }

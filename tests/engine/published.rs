@@ -11,6 +11,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
+use crate::init::init;
+use crate::leave::carry_on;
 use crate::networks::subnet;
 use crate::support::Sandbox;
 
@@ -116,13 +118,34 @@ fn configure(sandbox: &Sandbox, name: &str) {
     sandbox.config(json!([service]));
 }
 
-fn play(name: &str) {
-    let Some(sandbox) = Sandbox::open() else { return };
+fn pushed(name: &str) -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
     for image in ["web:1", "web:2", "web:latest"] {
         sandbox.publish(image);
     }
     configure(&sandbox, name);
     push(&sandbox, name, false);
+    Some(sandbox)
+}
+
+/// A person starts the stack; `init` describes it, a sync takes it over, and `leave` gives it back.
+fn take_and_give_back(name: &str) {
+    let Some(sandbox) = pushed(name) else { return };
+    sandbox.host_pull();
+    sandbox.compose(["up", "-d"]);
+    let before = sandbox.ids();
+    let (mut config, said) = init(&sandbox);
+    assert!(!said.contains("only observed") && !said.contains("not as git declares"), "{said}");
+    // For a stack that mounts its whole tree, init chooses a place outside the sandbox.
+    config["state_dir"] = "state".into();
+    sandbox.write("renew.json", &config.to_string());
+    sandbox.renew(["sync"]).expect(0);
+    carry_on(&sandbox, &sandbox.renew(["leave"]).expect(0));
+    sandbox.only_changed(&before, &[]);
+}
+
+fn compare_with_compose(name: &str) {
+    let Some(sandbox) = pushed(name) else { return };
     assert!(sandbox.is_made_alike(), "compose has to take it from a person");
     push(&sandbox, name, true);
     sandbox.is_changed_alike();
@@ -150,6 +173,15 @@ fn chosen() -> Vec<String> {
 
 #[test]
 fn what_is_well_known_comes_out_as_by_hand() {
+    play_chosen(compare_with_compose);
+}
+
+#[test]
+fn init_and_leave_touch_nothing_of_a_well_known_stack() {
+    play_chosen(take_and_give_back);
+}
+
+fn play_chosen(play: fn(&str)) {
     let chosen = chosen();
     eprintln!("STACK={}", chosen.join(","));
     let waiting = Mutex::new(chosen.iter());

@@ -25,6 +25,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
         crate::events::fuzz::PARSERS,
         reconcile::fuzz::PARSERS,
         health::fuzz::PARSERS,
+        crate::doctor::fuzz::PARSERS,
         lease::fuzz::PARSERS,
         SHOWN,
     ];

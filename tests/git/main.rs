@@ -17,6 +17,7 @@ mod fetching;
 mod following;
 mod headers;
 mod in_the_way;
+mod init;
 mod locked;
 mod looking;
 mod owners;

@@ -144,11 +144,17 @@ impl Sandbox {
     /// The same, with this `daemon.json`.
     #[track_caller]
     pub fn on_an_engine_with(&mut self, mebibytes: u64, config: &Value) {
+        self.on_an_engine_from(INIT, mebibytes, config);
+    }
+
+    /// The same, started by the script `init`, which gets the engine's folder and the sandbox's id.
+    #[track_caller]
+    pub fn on_an_engine_from(&mut self, init: &str, mebibytes: u64, config: &Value) {
         let own = self.root().join("engine");
         let log = self.root().join("engine.log");
         let out = File::create(&log).expect("a log");
         let mut holder = Command::new("/bin/sh");
-        holder.args(["-euc", HOLDER, "holder"]).arg(&own).arg(&self.id).arg(INIT);
+        holder.args(["-euc", HOLDER, "holder"]).arg(&own).arg(&self.id).arg(init);
         holder.arg((mebibytes << 20).to_string()).arg(config.to_string()).stdin(Stdio::null());
         holder.stdout(out.try_clone().expect("a second handle")).stderr(out).process_group(0);
         let mut holder = holder.spawn().expect("a shell");

@@ -1,0 +1,198 @@
+//! `renew doctor` on a healthy host, and with each of its checks broken for real.
+
+use std::net::TcpListener;
+
+use serde_json::{Value, json};
+
+use crate::support::{Endpoint, Output, Sandbox, text};
+
+/// A stack of one container that needs no network.
+pub const ONE: &str = "services:\n  web: {image: 'IMAGES/web:1', network_mode: none}\n";
+
+/// A sandbox whose working tree has [`ONE`].
+pub fn one_pulled() -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", ONE)], "One service");
+    sandbox.host_pull();
+    Some(sandbox)
+}
+
+/// Runs a shell script in the sandbox's folder, with renew's environment.
+#[track_caller]
+pub fn shell(sandbox: &Sandbox, script: &str) -> Output {
+    sandbox.renew_by_shell(&sandbox.fill(&format!("set -e; {script}")), []).expect(0)
+}
+
+/// The findings of `doctor --json` as `STATUS NAME REASON`. Checks their form and the exit code.
+#[track_caller]
+fn findings(output: &Output) -> Vec<String> {
+    let (document, mut all) = (output.json(), Vec::new());
+    for check in document["checks"].as_array().expect("checks") {
+        let words = ["/status", "/name", "/reason"].map(|key| text(check, key));
+        for key in ["/reason", "/resolution"] {
+            assert_eq!(text(check, key).is_empty(), words[0] == "ok", "{check}");
+        }
+        all.push(words.join(" ").trim().to_owned());
+    }
+    let fails = all.iter().any(|line| line.starts_with("fail"));
+    assert_eq!((output.code, &document["ok"]), (fails.into(), &Value::Bool(!fails)), "{output}");
+    all
+}
+
+/// Asserts that `doctor --json` has found all of `expected`, separated by commas.
+#[track_caller]
+pub fn finds(output: &Output, expected: &str) {
+    for line in expected.split(", ") {
+        assert!(findings(output).iter().any(|found| found == line), "no `{line}` in {output}");
+    }
+}
+
+/// Runs doctor after `damage`, in a mount namespace of its own.
+fn after(sandbox: &Sandbox, damage: &str) -> Output {
+    sandbox.write("damage", &sandbox.fill(&format!("{damage}\nexec \"$@\"")));
+    sandbox.renew_by_shell("unshare --mount sh -e damage \"$@\"", ["doctor", "--json"])
+}
+
+#[test]
+fn a_healthy_host_passes_in_order_and_stays_as_it_is() {
+    let Some(sandbox) = one_pulled() else { return };
+    let before = shell(&sandbox, "find SANDBOX | sort").stdout;
+    let found = findings(&sandbox.renew(["doctor", "--json"]).expect(0)).join(", ");
+    let first = "ok config, ok git, ok engine, ok compose, ok tree, ok remote, ok clone, ok stack, ok state";
+    assert!(
+        found.starts_with(first) && found.contains("warn unit unit_missing, ok timers"),
+        "{found}"
+    );
+    let shown = sandbox.renew(["doctor"]).expect(0).stdout;
+    assert!(shown.lines().all(|line| line.len() <= 80 || line.contains('`')), "{shown}");
+    assert_eq!(shell(&sandbox, "find SANDBOX | sort").stdout, before);
+    assert!(!sandbox.state().exists());
+}
+
+#[test]
+fn broken_tools_and_disks_are_named() {
+    let Some(sandbox) = one_pulled() else { return };
+    shell(&sandbox, "mkdir -m 700 state");
+    let says = |dir: &str, program: &str, version: &str| {
+        format!(
+            "mount -t tmpfs -o mode=755 none {dir}; printf '#!/bin/sh\\necho {version}' >{dir}/{program}; chmod +x {dir}/*"
+        )
+    };
+    let plugins = "docker/cli-plugins";
+    for (damage, expected) in [
+        ("PATH=/nowhere", "fail git git_missing, ok engine"),
+        (&says("bin", "git", "git version 2.20.1"), "fail git git_too_old"),
+        (&says(plugins, "docker-compose", "1.29.2"), "fail compose compose_too_old, ok remote"),
+        (&says(plugins, "docker-compose", "2.3.3"), "fail compose compose_too_old"),
+        ("export DOCKER_HOST=unix:///nowhere", "fail engine engine_not_running, ok stack"),
+        ("mount -o bind,ro SANDBOX SANDBOX", "fail tree tree_unwritable"),
+        ("mount -t tmpfs -o mode=755 none SANDBOX", "fail tree not_a_repository, ok state"),
+        ("mount -t tmpfs none remote.git", "fail remote git_fetch, ok stack"),
+        ("mount -t tmpfs -o mode=755 none state", "fail state state_dir_open"),
+        ("mount -o bind,ro state state", "fail state state_dir"),
+        ("mount -t tmpfs -o mode=700,size=1m none state", "ok state, fail disk disk_low"),
+        (
+            "mount -t tmpfs -o size=1m none $(docker info -f '{{.DockerRootDir}}')",
+            "fail disk disk_low",
+        ),
+        ("mount -t tmpfs none $(docker info -f '{{.DockerRootDir}}')/..", "warn disk disk_unknown"),
+        ("export TZ=Nowhere/Town", "fail clock time_zone"),
+        (&says("bin", "timedatectl", "NTPSynchronized=no"), "warn clock clock_unsynchronized"),
+        ("chmod o+w SANDBOX/.git/config", "fail tree git_config_open"),
+        ("echo { >renew.json", "fail config config, ok git, ok engine, ok compose"),
+    ] {
+        finds(&after(&sandbox, damage), expected);
+    }
+}
+
+#[test]
+fn env_files_peers_commits_and_a_silent_remote_are_checked() {
+    let Some(sandbox) = one_pulled() else { return };
+    let peers = [Endpoint::at("127.0.0.2"), Endpoint::at("127.0.0.3")];
+    let mut service = json!({
+        "name": "app", "compose_files": ["compose.yaml"], "env_file": "app.env",
+        "health": { "peer_urls": [peers[0].url(), peers[1].url()], "timeout": "20s" },
+    });
+    sandbox.config(json!([service]));
+    finds(&after(&sandbox, ""), "fail env_file env_file_missing, ok peers");
+    peers[0].says(503);
+    sandbox
+        .commit(&[("compose.yaml", &ONE.replace("none", "none, ports: ['${TOKEN}:1']"))], "Broken");
+    let output = after(&sandbox, "echo TOKEN=hunter2x9 >app.env; chmod 644 app.env");
+    finds(&output, "warn env_file env_file_open, warn peers peer_down");
+    finds(&output, "warn clone clone_behind, fail stack compose_config");
+    assert!(!output.to_string().contains("hunter2x9"), "{output}");
+
+    peers[1].says(503);
+    sandbox.commit(&[("compose.yaml", &ONE.replace("none", "none, user: '${WHO}'"))], "Unset");
+    let future = "chmod 600 app.env; GIT_COMMITTER_DATE=2099-01-01T00:00:00Z \
+                  git -C SANDBOX -c user.name=a -c user.email=a@b commit -q --allow-empty -m Later";
+    let output = after(&sandbox, future);
+    finds(
+        &output,
+        "ok env_file, fail peers peer_down, warn clock clock_behind, warn stack unset_variable",
+    );
+
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("git://{}/stacks", silent.local_addr().expect("an address"));
+    sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
+    service["timeouts"] = json!({ "git": "5s" });
+    sandbox.config(json!([service]));
+    finds(&after(&sandbox, ""), "fail remote git_timeout");
+}
+
+#[test]
+fn an_updater_an_override_and_a_mounted_state_are_found() {
+    let Some(sandbox) = one_pulled() else { return };
+    sandbox.publish("watchtower:1");
+    let extra = "services:\n  web: {volumes: ['..:/host:ro']}\n  \
+                 helper: {image: 'IMAGES/watchtower:1', network_mode: none}\n";
+    sandbox.write("extra.yaml", &sandbox.fill(extra));
+    sandbox.compose(["-f", "compose.yaml", "-f", "../extra.yaml", "up", "-d"]);
+    let output = after(&sandbox, "");
+    finds(
+        &output,
+        "warn overrides override_unlisted, warn mounts state_mounted, warn rivals rival_updater",
+    );
+    assert!(output.stdout.contains(&sandbox.fill("docker rm -f SANDBOX-helper-1")), "{output}");
+}
+
+#[test]
+fn units_timers_and_cron_are_checked_under_a_real_systemd() {
+    let Some(mut sandbox) = one_pulled() else { return };
+    sandbox.on_a_small_engine(64);
+    sandbox.kill_engine();
+    let config = json!({
+        "repo": { "dir": "/srv/stacks" }, "state_dir": "/var/lib/renew",
+        "services": [{ "name": "app", "compose_files": ["compose.yaml"], "schedule": "@yearly" }],
+    });
+    let machine =
+        sandbox.boot(&config.to_string(), "[Service]\nPrivateTmp=no\nRestart=on-failure\n");
+    let script = "mkdir -p /srv/stacks /etc/cron.d; \
+                  printf '#!/bin/sh\\ncd /srv/stacks\\ndocker compose up -d\\n' >/srv/sync.sh";
+    for (change, expected) in [
+        (script, "warn unit unit_restart, ok timers"),
+        (
+            "sed -i /Restart/d /etc/systemd/system/renew.service.d/*; systemctl daemon-reload",
+            "ok unit",
+        ),
+        (
+            "systemd-run --unit old --on-calendar 2099-01-01 sh /srv/sync.sh",
+            "warn timers old_timer",
+        ),
+        (
+            "systemctl disable --now renew; systemctl stop old.timer",
+            "warn unit unit_inactive, ok timers",
+        ),
+        ("echo '@yearly root cd /srv && ./sync.sh' >/etc/cron.d/job", "warn timers old_timer"),
+        (
+            "echo '@yearly root renew -c /other.json sync' >/etc/cron.d/job",
+            "warn unit unit_inactive",
+        ),
+        ("echo '@yearly root renew sync' >/etc/cron.d/job", "ok unit, ok timers"),
+    ] {
+        machine.call(&["sh", "-ec", change]).expect(0);
+        finds(&machine.call(&["/usr/local/bin/renew", "doctor", "--json"]), expected);
+    }
+}
