@@ -70,7 +70,10 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
         None => format!("A later sync takes {subject} over again, as long as it is in {path}."),
     };
     if name.is_none() && runner.is_none() && config.state_dir.exists() {
-        end += &format!(" The event log stays in {}.", config.state_dir.display());
+        end += &format!(
+            " {} stays, for the event log and any other files.",
+            config.state_dir.display()
+        );
     }
     Ok(stacks.iter().map(describe).collect::<String>() + &Screen::of_stdout().item("", &end))
 }

@@ -62,7 +62,7 @@ pub fn from_url(
     };
     let cloned = clone(exec, &url, request.branch.clone(), &dir, &access);
     cloned.and_then(|git| fill(&git, &url, &access, draft)).inspect_err(|_| {
-        // Otherwise the next try would refuse to overwrite it, and say so.
+        // Otherwise the next try would refuse to overwrite it.
         let _ = access.known_hosts_file.as_deref().map(|file| Files::OWN.remove(file));
     })
 }

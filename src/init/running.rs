@@ -71,11 +71,15 @@ pub fn usable(
     top: Option<&Path>,
     draft: &mut Draft,
 ) -> Vec<RunningStack> {
+    let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
     stacks.retain(|stack| {
         let Some(why) = obstacle(stack, top) else { return true };
-        draft.notes.push(format!("{} is left out: {why}", stack.project));
+        by_reason.entry(why).or_default().push(stack.project.clone());
         false
     });
+    for (why, projects) in by_reason {
+        draft.notes.push(format!("left out {}: {why}", projects.join(", ")));
+    }
     stacks
 }
 
@@ -95,7 +99,7 @@ fn obstacle(stack: &RunningStack, top: Option<&Path>) -> Option<String> {
     };
     if Some(tree.as_path()) != top {
         let tree = shell_word(tree);
-        return Some(format!("it is in another repository; run `cd {tree} && renew init` too"));
+        return Some(format!("started in another repository; run `cd {tree} && renew init` too"));
     }
     if let Some(outside) =
         files.iter().find(|file| !real(file).starts_with(tree) || !file.starts_with(tree))

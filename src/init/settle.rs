@@ -28,7 +28,10 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
             Some(problem) => return Err(problem),
             None => {}
         }
-        draft.notes.extend(report.notes.iter().map(|note| format!("{name}: {note}")));
+        let lead = format!("{name}: ");
+        draft
+            .notes
+            .extend(report.notes.iter().map(|note| lead.clone() + note.trim_start_matches(&lead)));
         for service in draft.services.iter_mut().filter(|service| service.name == *name) {
             draft
                 .notes

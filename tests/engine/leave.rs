@@ -21,7 +21,9 @@ fn after_leave_nothing_is_held_and_a_plain_up_recreates_nothing() {
     let Some(sandbox) = one_pulled() else { return };
     let two =
         format!("{ONE}  side: {{image: 'IMAGES/web:1', network_mode: none, depends_on: [web]}}\n");
-    sandbox.commit(&[("compose.yaml", &two)], "A dependency");
+    // The shell of `carry_on` has another zone.
+    let two = two.replace("[web]", "[web], environment: [TZ]");
+    sandbox.commit(&[("compose.yaml", &two), (".env", "TZ=Asia/Tokyo\n")], "A dependency");
     sandbox.renew(["sync"]).expect(0);
     sandbox.publish("web:1");
     sandbox.renew(["sync"]).expect(0);
@@ -31,7 +33,7 @@ fn after_leave_nothing_is_held_and_a_plain_up_recreates_nothing() {
     let before = sandbox.ids();
     let left = sandbox.renew(["leave"]).expect(0);
     assert_eq!(carry_on(&sandbox, &left).len(), 1, "{left}");
-    sandbox.compose(["up", "-d"]);
+    shell(&sandbox, "cd SANDBOX; unset TZ; docker compose up -d");
     assert!(sandbox.holders().is_empty());
     assert_eq!(shell(&sandbox, "ls state | grep -v ^events").stdout, "notes.txt\n");
     sandbox.renew(["leave"]).expect(0);

@@ -7,7 +7,7 @@ use crate::support::{Sandbox, wait_for};
 
 const PODMAN: &str = r#"
 own=$1
-for dir in /run /var/lib /dev/shm /etc/cni; do mount -t tmpfs tmpfs "$dir"; done
+for dir in /run /var/lib /dev/shm /etc/cni; do [ ! -d "$dir" ] || mount -t tmpfs tmpfs "$dir"; done
 export CONTAINERS_CONF=$own/containers.conf CONTAINERS_REGISTRIES_CONF=$own/registries.conf
 printf '[containers]\ndefault_ulimits=["nofile=1024:1024","nproc=1024:1024"]\n' >"$CONTAINERS_CONF"
 printf '[[registry]]\nlocation="ADDRESS"\ninsecure=true\n' >"$CONTAINERS_REGISTRIES_CONF"

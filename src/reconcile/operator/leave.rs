@@ -16,13 +16,18 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::images::retain;
 use crate::reconcile::model::Model;
 use crate::reconcile::pass::removed_services;
+use crate::reconcile::resolve::env_file::BYTES_MAX;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::state::{Pause, Record, STACKS_MAX, ServiceLock, StateDir, known_services, pause};
+use crate::sys::env;
 use crate::sys::files::Files;
-use crate::sys::fs::read_own;
+use crate::sys::fs::{read_own, text_or_empty};
 
 /// The shell variable with the path of the output of `env_command`, as it is written in a command.
 const ENV_VARIABLE: &str = "\"$f\"";
+
+/// The variables that compose also gets from renew, and one that every shell sets.
+const KEPT_VARIABLES: &[&str] = &["PATH", "HOME", "PWD", "LANG", "DOCKER_CONFIG", "_"];
 
 /// The way to carry on with one stack by hand.
 pub struct Handback {
@@ -159,7 +164,12 @@ fn as_running(compose: &Compose<'_>, in_tree: &Scope, path: &Path) -> Option<Sco
 
 /// The shell command that brings a stack up. It changes directory, since files may use `${PWD}`.
 fn up_command(clients: &Clients<'_>, scope: &Scope) -> String {
-    let mut words = vec![format!("cd {} && docker", shell_word(&scope.directory))];
+    let mut words = vec![format!("cd {} &&", shell_word(&scope.directory))];
+    let exported = Vec::from_iter(exported_variables(scope));
+    if !exported.is_empty() {
+        words.push(format!("env -u {}", exported.join(" -u ")));
+    }
+    words.push("docker".to_owned());
     if clients.docker_host() != DEFAULT_HOST {
         words.push(format!("-H {}", shell_word(clients.docker_host())));
     }
@@ -168,6 +178,20 @@ fn up_command(clients: &Clients<'_>, scope: &Scope) -> String {
         words.push(if arg == ENV_VARIABLE { ENV_VARIABLE.to_owned() } else { shell_word(arg) });
     }
     words.join(" ") + " up -d"
+}
+
+/// The variables of the caller's shell, such as `TZ`, that the stack's files mention. A plain compose
+/// would prefer them to the env files, whereas renew passes on only a few.
+fn exported_variables(scope: &Scope) -> BTreeSet<String> {
+    let dotenv = scope.directory.join(".env");
+    let mut names = BTreeSet::new();
+    for file in scope.files.iter().chain(&scope.env_files).chain([&dotenv]) {
+        let text = text_or_empty(file, BYTES_MAX);
+        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        names.extend(words.filter(|word| env::var(word).is_some()).map(str::to_owned));
+    }
+    names.retain(|name| !KEPT_VARIABLES.contains(&name.as_str()));
+    names
 }
 
 /// Wraps a shell command, so that it has the output of `env_command` in a private file.
