@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::handle::Git;
+use super::objects::Commit;
 use crate::sys::sha256::sha256;
 
 /// Two writes that are this far apart leave different change times: twice the longest tick of the
@@ -35,11 +36,12 @@ pub fn paths(git: &Git<'_>) -> Option<Vec<String>> {
     Some(paths.into_iter().map(str::to_owned).collect())
 }
 
-/// Hashes the metadata of `paths`, the index, the two branches and git's settings.
+/// Hashes the metadata of `paths`, the index, the two branches, git's settings and the files that
+/// may hold `head`.
 #[must_use]
-pub fn take(git: &Git<'_>, remote: &str, branch: &str, paths: &[String]) -> String {
+pub fn take(git: &Git<'_>, remote: &str, branch: &str, head: &Commit, paths: &[String]) -> String {
     let mut bytes = format!("{}\0{remote}\0{branch}\0", git.top.display()).into_bytes();
-    let own = own_files(git, remote, branch).into_iter().map(|path| (path.metadata(), false));
+    let own = own_files(git, remote, branch, head).into_iter().map(|path| (path.metadata(), false));
     let tracked = paths.iter().map(|path| {
         (git.top.join(path.trim_end_matches('/')).symlink_metadata(), path.ends_with('/'))
     });
@@ -59,7 +61,7 @@ pub fn take(git: &Git<'_>, remote: &str, branch: &str, paths: &[String]) -> Stri
 }
 
 /// The files of git that its answer depends on (gitrepository-layout(5)).
-fn own_files(git: &Git<'_>, remote: &str, branch: &str) -> Vec<PathBuf> {
+fn own_files(git: &Git<'_>, remote: &str, branch: &str, head: &Commit) -> Vec<PathBuf> {
     const REFTABLE: &str = "reftable/tables.list";
     let (common, mut files) = (git.common_dir(), git.config_files().to_vec());
     files.extend(["HEAD", "index", REFTABLE].map(|name| git.git_dir.join(name)));
@@ -67,5 +69,10 @@ fn own_files(git: &Git<'_>, remote: &str, branch: &str) -> Vec<PathBuf> {
         (format!("refs/heads/{branch}"), format!("refs/remotes/{remote}/{branch}"));
     let shared = ["packed-refs", REFTABLE, "info/attributes", &local, &upstream];
     files.extend(shared.map(|name| common.join(name)));
+    // Damage to these objects is repaired at once, and not only when the next commit needs them.
+    for (folder, name) in [&head.id, &head.tree].iter().filter_map(|id| id.split_at_checked(2)) {
+        files.push(common.join("objects").join(folder).join(name));
+    }
+    files.extend(git.files().list(&common.join("objects/pack")).unwrap_or_default());
     files
 }

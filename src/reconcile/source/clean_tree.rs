@@ -13,11 +13,12 @@ pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<Tree
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
     // Read the state first: without it, running `git status` is useless.
     let (id, tree) = commits::head(state)?;
-    let is_untouched = clean_tree::load(state, &id).is_some_and(|clean| {
-        fingerprint::take(git, remote, branch, &clean.paths) == clean.fingerprint
+    let head = Commit { id, tree };
+    let is_untouched = clean_tree::load(state, &head.id).is_some_and(|clean| {
+        fingerprint::take(git, remote, branch, &head, &clean.paths) == clean.fingerprint
     });
-    let is_clean = is_untouched || git::status::settled_commit(git, remote, branch)? == id;
-    is_clean.then(|| at(Commit { id, tree }, branch))
+    let is_clean = is_untouched || git::status::settled_commit(git, remote, branch)? == head.id;
+    is_clean.then(|| at(head, branch))
 }
 
 /// Stores the fingerprint of a tree that has arrived at `commit`. That happens once for a commit,
@@ -33,15 +34,15 @@ pub fn remember(
     if git.distrust().is_some() || clean_tree::load(state, &commit.id).is_some() {
         return;
     }
-    let own_files = fingerprint::take(git, remote, branch, &[]);
+    let own_files = fingerprint::take(git, remote, branch, commit, &[]);
     let Some(paths) = fingerprint::paths(git) else { return };
-    let taken = fingerprint::take(git, remote, branch, &paths);
+    let taken = fingerprint::take(git, remote, branch, commit, &paths);
     // A write during this pause is seen by git, and a later one changes the fingerprint.
     clock.sleep(fingerprint::RESOLUTION);
     let is_clean = git::position::read(git, remote, branch) == Ok(at(commit.clone(), branch))
         && git::differences::list(git, commit).is_ok_and(|moves| moves.is_empty())
         // Otherwise the paths may be those of another index.
-        && fingerprint::take(git, remote, branch, &[]) == own_files;
+        && fingerprint::take(git, remote, branch, commit, &[]) == own_files;
     let clean = CleanTree { commit: commit.id.clone(), paths, fingerprint: taken };
     if is_clean && let Err(problem) = clean_tree::save(state, &clean) {
         log::debug!("{problem}");
