@@ -46,6 +46,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "renew.json on {{ $labels.instance }} does not load; see `renew validate`"
+      - alert: RenewHostProblem
+        expr: >-
+          renew_needs_human{service=""}
+          unless on (job, instance) (renew_fetch_ok == 0 or renew_config_ok == 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.reason }}; see `renew status`"
       - alert: RenewLeaseHeld
         expr: renew_lease_held > 0
         for: 1h

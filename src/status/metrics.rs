@@ -45,6 +45,8 @@ const PER_SERVICE: &[ServiceMetric] = &[
         |facts| Some(facts.stored.error().is_some().into())),
     ("quarantined", "1 if the declared version has failed and is not tried again.",
         |facts| Some(facts.is_quarantined().into())),
+    ("lease_held", "Lease slots that this host holds or may hold.",
+        |facts| Some(facts.lease_slots() as f64)),
     ("service_state_timestamp_seconds", "Time at which the service entered its state.",
         |facts| facts.stored.since().map(seconds)),
     ("service_last_run_timestamp_seconds", "Time of the last run.",
@@ -176,6 +178,10 @@ impl Facts<'_> {
         let result = self.stored.history.last.as_ref().map(|last| &last.result);
         matches!(result, Some(Known(Outcome::Quarantined | Outcome::RolledBack)))
             || self.pending().iter().any(|pending| pending.reason == Known(Reason::Quarantined))
+    }
+
+    fn lease_slots(&self) -> usize {
+        self.host.leases.iter().filter(|slot| slot.service == self.stored.name).count()
     }
 
     fn overdue_at(&self) -> Option<DateTime<Utc>> {
