@@ -104,7 +104,7 @@ fn prometheus_scrapes_a_bad_night_and_the_shipped_rules_and_panels_show_it() {
 
     sandbox.remote_down();
     sandbox.control("POST /services/app/sync", "");
-    sandbox.write("renew.json", "{");
+    sandbox.amend_config(|config| config["workers"] = json!("many"));
     wait_for_alerts(prometheus, &["RenewConfigRejected", "RenewFetchFailing", "RenewQuarantined"]);
     daemon.terminate();
     wait_for_alerts(prometheus, &["RenewDown"]);

@@ -56,9 +56,8 @@ fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() 
     }
     assert!(answer.head.contains("Content-Security-Policy: default-src 'none';"));
     for tag in ["style", "script"] {
-        let parts: Vec<&str> = html.split(&format!("{tag}>\n")).collect();
-        let hash =
-            STANDARD.encode(Sha256::digest(format!("\n{}", parts[1].trim_end_matches("</"))));
+        let (_, rest) = html.split_once(&format!("<{tag}>")).expect("the element");
+        let hash = STANDARD.encode(Sha256::digest(rest.split_once("</").expect("its end").0));
         assert!(answer.head.contains(&format!("{tag}-src 'sha256-{hash}';")), "{}", answer.head);
     }
     assert_eq!(ask(address, "GET /", "Host: rebound.example\r\n", "").status, 403);
