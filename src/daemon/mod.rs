@@ -331,7 +331,7 @@ impl Daemon<'_> {
                 return self.on(Event::Ended(service));
             }
         };
-        if let Some(id) = run.filter(|id| self.runs.take_request(id)) {
+        for id in self.runs.take_requests(&service) {
             self.announce(Some(&id), events::Event::RunEnded { service: &service, result });
         }
         let duration = self.runs.age(&service, self.clock.now());

@@ -19,8 +19,8 @@ pub struct RunTracker {
     count: u64,
     /// The runs of each service. [`RunTracker::live`] adds the name and the next tick.
     services: BTreeMap<String, LiveService>,
-    /// The ids that were given to callers, until those runs end.
-    requested: BTreeSet<String>,
+    /// The ids that were given to callers, by service, until those runs end.
+    requested: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl RunTracker {
@@ -28,7 +28,7 @@ impl RunTracker {
     #[must_use]
     pub fn begin(at: DateTime<Utc>) -> RunTracker {
         let start = at.format("%Y%m%dT%H%M%SZ").to_string();
-        RunTracker { start, count: 0, services: BTreeMap::new(), requested: BTreeSet::new() }
+        RunTracker { start, count: 0, services: BTreeMap::new(), requested: BTreeMap::new() }
     }
 
     /// Tracks these services and forgets all others.
@@ -45,7 +45,7 @@ impl RunTracker {
     pub fn wanted(&mut self, service: &str) -> String {
         let id = self.take_id(service);
         self.services.entry(service.to_owned()).or_default().wanted = Some(id.clone());
-        self.requested.insert(id.clone());
+        self.requested.entry(service.to_owned()).or_default().insert(id.clone());
         id
     }
 
@@ -68,9 +68,16 @@ impl RunTracker {
         running.and_then(|run| (now - run.since).to_std().ok()).unwrap_or_default()
     }
 
-    /// Returns true, once, if a caller was given this id.
-    pub fn take_request(&mut self, id: &str) -> bool {
-        self.requested.remove(id)
+    /// Takes the ids that callers were given for the run in progress. A run that started over may
+    /// serve two.
+    pub fn take_requests(&mut self, service: &str) -> Vec<String> {
+        let next = self.services.get(service).and_then(|entry| entry.wanted.as_ref());
+        let ids = self.requested.remove(service).unwrap_or_default();
+        let (later, served): (BTreeSet<_>, _) = ids.into_iter().partition(|id| Some(id) == next);
+        if !later.is_empty() {
+            self.requested.insert(service.to_owned(), later);
+        }
+        served.into_iter().collect()
     }
 
     /// The services whose last run had a problem, other than being locked out.
@@ -135,6 +142,22 @@ mod tests {
 
     use super::RunTracker;
     use crate::problem::{Cause, Problem};
+
+    #[test]
+    fn every_request_is_answered_once_even_across_a_restart() {
+        let at = chrono::DateTime::UNIX_EPOCH;
+        let mut runs = RunTracker::begin(at);
+        let first = runs.wanted("app");
+        runs.begins("app", "request", at);
+        let second = runs.wanted("app");
+        runs.restarts("app");
+        runs.begins("app", "request", at);
+        let third = runs.wanted("app");
+        assert_eq!(runs.take_requests("app"), [first, second]);
+        runs.begins("app", "request", at);
+        assert_eq!(runs.take_requests("app"), [third]);
+        assert!(runs.take_requests("app").is_empty());
+    }
 
     #[test]
     fn what_goes_on_being_wrong_is_so_since_it_began() {
