@@ -12,7 +12,7 @@ use super::shutdown::{Shutdown, ShutdownPhase};
 use super::systemd::count_services;
 use crate::config::Loaded;
 use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
-use crate::decide::scheduler::{Event, First, Task};
+use crate::decide::scheduler::{First, SchedulerEvent, Task};
 use crate::events;
 use crate::problem::{Cause, Problem};
 use crate::state::{StateDir, anchors};
@@ -44,7 +44,7 @@ impl Daemon<'_> {
         }
         let workers = workers.min(self.pool.size());
         self.restarted.retain(|service, _| tasks.iter().any(|task| task.service == *service));
-        self.on(Event::Configured { tasks, workers, first });
+        self.on(SchedulerEvent::Configured { tasks, workers, first });
     }
 
     /// Reloads the configuration file if it has changed, or retries a rejected one.
@@ -137,7 +137,7 @@ impl Daemon<'_> {
             Some(&run),
             events::Event::Operator { action, service: Some(&service), uid, detail },
         );
-        self.on(Event::Wanted(service.clone()));
+        self.on(SchedulerEvent::Wanted(service.clone()));
         Reply::Accepted { service, run }
     }
 
@@ -145,7 +145,7 @@ impl Daemon<'_> {
     pub(super) fn handle_webhook(&mut self, services: Vec<String>) {
         log::info!("webhook: checking {} now", services.join(", "));
         for service in services {
-            self.on(Event::Wanted(service));
+            self.on(SchedulerEvent::Wanted(service));
         }
     }
 
@@ -165,7 +165,7 @@ impl Daemon<'_> {
         if !self.jobs.is_empty() {
             log::info!("stopping: waiting for {}", self.running_services());
         }
-        self.on(Event::Stop);
+        self.on(SchedulerEvent::Stop);
     }
 
     /// Moves on to the next phase of the shutdown once the deadline of the current one has passed.

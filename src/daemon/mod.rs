@@ -30,7 +30,7 @@ use chrono::{DateTime, Local, Utc};
 
 use crate::config::Config;
 use crate::control::{self, ControlHandler, ServiceOrder};
-use crate::decide::scheduler::{Event, First, Now, Scheduler, SchedulerAction, Trigger};
+use crate::decide::scheduler::{First, Now, Scheduler, SchedulerAction, SchedulerEvent, Trigger};
 use crate::decide::supervisor::Pauses;
 use crate::events::{self, RunEvent};
 use crate::problem::{Cause, Problem};
@@ -144,7 +144,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
             daemon.handle(message);
         }
         daemon.poll_config();
-        daemon.on(Event::Woken);
+        daemon.on(SchedulerEvent::Woken);
         daemon.enforce_deadline();
         if pace.is_due(daemon.scheduler.waiting(), daemon.clock.monotonic()) {
             daemon.publish();
@@ -246,7 +246,7 @@ impl Daemon<'_> {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Ended(ended) => self.ended(ended),
-            Message::Fault(service) => self.on(Event::Fault(service)),
+            Message::Fault(service) => self.on(SchedulerEvent::Fault(service)),
             Message::Reload => drop(self.reload()),
             Message::Stop => self.stop(),
             Message::Control(request) => self.handle_request(request),
@@ -255,7 +255,7 @@ impl Daemon<'_> {
     }
 
     /// Passes an event to the scheduler and carries out its actions.
-    fn on(&mut self, event: Event) {
+    fn on(&mut self, event: SchedulerEvent) {
         for action in self.scheduler.on(self.now(), event) {
             match action {
                 SchedulerAction::Run { service, trigger } => self.start(service, trigger),
@@ -303,7 +303,7 @@ impl Daemon<'_> {
             JobResult::Parked(wakeup, state) => {
                 self.jobs.extend(active.map(|active| (service.clone(), active)));
                 self.parked.insert(service.clone(), state);
-                return self.on(Event::Parked(service, wakeup));
+                return self.on(SchedulerEvent::Parked(service, wakeup));
             }
             JobResult::Done(report) => {
                 let own = report.services.iter().find(|entry| entry.name == service);
@@ -327,8 +327,8 @@ impl Daemon<'_> {
                 self.moved = Arc::default();
                 self.runs.restarts(&service);
                 self.restarted.extend(active.map(|run| (service.clone(), run.trigger)));
-                self.on(Event::Wanted(service.clone()));
-                return self.on(Event::Ended(service));
+                self.on(SchedulerEvent::Wanted(service.clone()));
+                return self.on(SchedulerEvent::Ended(service));
             }
         };
         for id in self.runs.take_requests(&service) {
@@ -337,7 +337,7 @@ impl Daemon<'_> {
         let duration = self.runs.age(&service, self.clock.now());
         locked(&self.shared.counters).count_run(&service, result, duration);
         self.runs.ended(&service, result, error.as_ref(), self.clock.now());
-        self.on(Event::Ended(service));
+        self.on(SchedulerEvent::Ended(service));
     }
 
     /// Publishes an event, which also logs it.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, TimeZone, Utc};
 
-pub use self::SchedulerEvent as Event;
 use super::schedule::agenda::Agenda;
 use super::schedule::{Moment, Schedule};
 
@@ -188,30 +187,30 @@ impl<Z: TimeZone> Scheduler<Z> {
     }
 
     /// Handles the ticks that are due at `now`, then `event`.
-    pub fn on(&mut self, now: Now, event: Event) -> Vec<SchedulerAction> {
+    pub fn on(&mut self, now: Now, event: SchedulerEvent) -> Vec<SchedulerAction> {
         let mut actions = Vec::new();
         self.notice_step(now);
         self.take_due(now, &mut actions);
         match event {
-            Event::Woken => {}
-            Event::Configured { tasks, workers, first } => {
+            SchedulerEvent::Woken => {}
+            SchedulerEvent::Configured { tasks, workers, first } => {
                 self.configure(now, tasks, first);
                 self.workers = workers.max(1);
             }
-            Event::Parked(service, wakeup) => {
+            SchedulerEvent::Parked(service, wakeup) => {
                 if let Some(running) = self.running.get_mut(&service) {
                     running.is_watching |= wakeup.reason == WaitReason::Watch;
                     self.parked.insert((wakeup.at, service));
                 }
             }
-            Event::Ended(service) => {
+            SchedulerEvent::Ended(service) => {
                 if let Some(trigger) = self.running.remove(&service).and_then(|run| run.again) {
                     self.want(&service, trigger);
                 }
             }
-            Event::Wanted(service) => self.want(&service, Trigger::Wanted),
-            Event::Fault(service) => self.want(&service, Trigger::Engine),
-            Event::Stop => {
+            SchedulerEvent::Wanted(service) => self.want(&service, Trigger::Wanted),
+            SchedulerEvent::Fault(service) => self.want(&service, Trigger::Engine),
+            SchedulerEvent::Stop => {
                 self.stopping = true;
                 self.queue.clear();
             }

@@ -9,7 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use chrono_tz::Europe::Berlin;
 use renew::decide::schedule::Schedule;
 use renew::decide::scheduler::{
-    Event, First, Now, STEP, Scheduler, SchedulerAction, Task, Trigger, WaitReason, Wakeup,
+    First, Now, STEP, Scheduler, SchedulerAction, SchedulerEvent, Task, Trigger, WaitReason, Wakeup,
 };
 
 use crate::random::Random;
@@ -93,10 +93,10 @@ impl Life {
         task.schedule.next_after(self.now.wall, &Berlin, task.anchor).expect("a valid value")
     }
 
-    fn some_event(&mut self) -> Event {
+    fn some_event(&mut self) -> SchedulerEvent {
         match self.random.below(12) {
             0 => self.some_configuration(),
-            1 | 2 => Event::Wanted((*self.random.pick(&NAMES)).to_owned()),
+            1 | 2 => SchedulerEvent::Wanted((*self.random.pick(&NAMES)).to_owned()),
             3..=7 if self.working() > 0 => {
                 let mut all: Vec<String> = self.running.iter().cloned().collect();
                 all.retain(|service| !self.parked.contains_key(service));
@@ -105,16 +105,16 @@ impl Life {
                 let at = self.now.monotonic + Duration::from_secs(self.random.below(300));
                 let reason = *self.random.pick(&[WaitReason::Pull, WaitReason::Watch]);
                 match self.random.below(3) {
-                    0 => Event::Parked(all[nth].clone(), Wakeup { at, reason }),
-                    _ => Event::Ended(all[nth].clone()),
+                    0 => SchedulerEvent::Parked(all[nth].clone(), Wakeup { at, reason }),
+                    _ => SchedulerEvent::Ended(all[nth].clone()),
                 }
             }
-            8 if self.random.below(40) == 0 => Event::Stop,
-            _ => Event::Woken,
+            8 if self.random.below(40) == 0 => SchedulerEvent::Stop,
+            _ => SchedulerEvent::Woken,
         }
     }
 
-    fn some_configuration(&mut self) -> Event {
+    fn some_configuration(&mut self) -> SchedulerEvent {
         let mut tasks = Vec::new();
         for name in NAMES {
             if self.random.below(4) == 0 {
@@ -128,7 +128,7 @@ impl Life {
         }
         let workers = usize::try_from(self.random.below(4)).expect("a valid value");
         let first = *self.random.pick(&[First::Now, First::Scheduled]);
-        Event::Configured { tasks, workers, first }
+        SchedulerEvent::Configured { tasks, workers, first }
     }
 
     fn wait(&mut self, service: &str) {
@@ -197,27 +197,27 @@ impl Life {
         assert!(wake.is_none_or(|at| at > self.now.wall), "it would wake at once, for ever");
     }
 
-    fn expect(&mut self, event: &Event) {
+    fn expect(&mut self, event: &SchedulerEvent) {
         match event {
-            Event::Woken => {}
-            Event::Wanted(service) => self.wait(service),
-            Event::Parked(service, wakeup) => {
+            SchedulerEvent::Woken => {}
+            SchedulerEvent::Wanted(service) => self.wait(service),
+            SchedulerEvent::Parked(service, wakeup) => {
                 self.parked.insert(service.clone(), wakeup.at);
                 self.watching.extend((wakeup.reason == WaitReason::Watch).then(|| service.clone()));
             }
-            Event::Ended(service) => {
+            SchedulerEvent::Ended(service) => {
                 self.watching.remove(service);
                 self.running.remove(service);
                 if self.again.remove(service) {
                     self.wait(service);
                 }
             }
-            Event::Stop => {
+            SchedulerEvent::Stop => {
                 self.stopping = true;
                 self.waiting.clear();
                 self.again.clear();
             }
-            Event::Configured { tasks, workers, first } => {
+            SchedulerEvent::Configured { tasks, workers, first } => {
                 let before = std::mem::take(&mut self.tasks);
                 self.tasks = tasks.iter().map(|t| (t.service.clone(), t.clone())).collect();
                 self.next.retain(|service, _| self.tasks.contains_key(service));
@@ -277,14 +277,14 @@ fn a_gap_of_days_is_one_run() {
         anchor: DateTime::UNIX_EPOCH,
     };
     let tasks = vec![task("b"), task("a")];
-    let configured = Event::Configured { tasks, workers: 1, first: First::Scheduled };
+    let configured = SchedulerEvent::Configured { tasks, workers: 1, first: First::Scheduled };
     assert_eq!(scheduler.on(at(0), configured), []);
     let run = |service: &str| SchedulerAction::Run {
         service: service.to_owned(),
         trigger: Trigger::Schedule,
     };
-    assert_eq!(scheduler.on(at(10_000), Event::Woken), [run("a")]);
-    assert_eq!(scheduler.on(at(10_000), Event::Ended("a".to_owned())), [run("b")]);
-    assert_eq!(scheduler.on(at(10_000), Event::Ended("b".to_owned())), []);
-    assert_eq!(scheduler.on(at(10_000), Event::Stop), [SchedulerAction::Stopped]);
+    assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Woken), [run("a")]);
+    assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Ended("a".to_owned())), [run("b")]);
+    assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Ended("b".to_owned())), []);
+    assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Stop), [SchedulerAction::Stopped]);
 }
