@@ -10,7 +10,6 @@ pub(crate) mod fake;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod line;
-mod lines;
 mod message;
 mod names;
 mod polled;
@@ -21,7 +20,6 @@ pub use cidr::Cidr;
 pub use client::{Client, Http, SYSTEM_ROOTS, TlsTrust, Via};
 pub use error::HttpError;
 pub use line::OpenConnection;
-pub use lines::LineStream;
 pub use message::{Head, Method, Request, Response, escape, escape_path};
 pub use polled::PolledResponse;
 

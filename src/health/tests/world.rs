@@ -13,7 +13,7 @@ use crate::health::{GateQuery, GateReport, HealthUrl, HostIdentity, Prober, UrlH
 use crate::sys::clock::Clock;
 use crate::sys::dns::{NameError, NameResolver};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Head, Http, HttpError, LineStream, Request, Response};
+use crate::sys::http::{Head, Http, HttpError, Request, Response};
 use crate::sys::interfaces::OwnAddresses;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -72,9 +72,6 @@ impl Http for Net<'_> {
         };
         let status = (self.script)(request, count)?;
         Ok(Head { status, headers: Vec::new() })
-    }
-    fn open(&self, _: &Request) -> Result<LineStream, HttpError> {
-        panic!("a probe reads no stream");
     }
 }
 

@@ -11,7 +11,6 @@ use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
 use super::error::{CONNECT_MAX, HttpError, error_from};
-use super::lines::LineStream;
 use super::message::{Head, Method, Request, Response};
 use super::names::CachingResolver;
 use super::proxy::proxy_for;
@@ -40,13 +39,6 @@ pub trait Http: Send + Sync {
     /// # Errors
     /// See [`HttpError`].
     fn head(&self, request: &Request) -> Result<Head, HttpError>;
-
-    /// Sends one request and hands the answer out line by line. The timeout of the request bounds
-    /// the silence before each piece, not the whole.
-    ///
-    /// # Errors
-    /// See [`HttpError`].
-    fn open(&self, request: &Request) -> Result<LineStream, HttpError>;
 }
 
 /// The server certificates that a client accepts.
@@ -122,7 +114,7 @@ impl Client {
         Client { agent, via: Via::Direct }
     }
 
-    fn run(&self, request: &Request, span: TimeoutSpan) -> Result<http::Response<Body>, HttpError> {
+    fn run(&self, request: &Request) -> Result<http::Response<Body>, HttpError> {
         let method = match request.method {
             Method::Get => http::Method::GET,
             Method::Head => http::Method::HEAD,
@@ -138,11 +130,11 @@ impl Client {
         let answer = match request.method {
             Method::Post | Method::Put => {
                 let asked = builder.body(request.body.clone()).map_err(malformed)?;
-                self.agent.run(self.bound(asked, request, span)?)
+                self.agent.run(self.bound(asked, request)?)
             }
             Method::Get | Method::Head | Method::Delete => {
                 let asked = builder.body(()).map_err(malformed)?;
-                self.agent.run(self.bound(asked, request, span)?)
+                self.agent.run(self.bound(asked, request)?)
             }
         };
         answer.map_err(|cause| error_from(cause, request.timeout))
@@ -152,22 +144,12 @@ impl Client {
         &self,
         asked: http::Request<S>,
         request: &Request,
-        span: TimeoutSpan,
     ) -> Result<http::Request<S>, HttpError> {
-        let limit = Some(request.timeout);
         let mut config = self
             .agent
             .configure_request(asked)
-            .timeout_connect(Some(request.timeout.min(CONNECT_MAX)));
-        config = match span {
-            TimeoutSpan::Whole => config.timeout_global(limit),
-            TimeoutSpan::Stream => config
-                .timeout_send_request(limit)
-                .timeout_send_body(limit)
-                .timeout_recv_response(limit)
-                .timeout_per_read(limit)
-                .timeout_per_write(limit),
-        };
+            .timeout_connect(Some(request.timeout.min(CONNECT_MAX)))
+            .timeout_global(Some(request.timeout));
         if self.via == Via::Environment
             && let Some(proxy) = proxy_for(&request.url, env::text)
         {
@@ -180,16 +162,9 @@ impl Client {
     }
 }
 
-/// The span that a request's timeout covers: the whole request, or each wait of a stream.
-#[derive(Clone, Copy)]
-enum TimeoutSpan {
-    Whole,
-    Stream,
-}
-
 impl Http for Client {
     fn send(&self, request: &Request) -> Result<Response, HttpError> {
-        let mut answer = self.run(request, TimeoutSpan::Whole)?;
+        let mut answer = self.run(request)?;
         let head = head_of(&answer);
         let limit = request.body_bytes_max;
         // The limit of ureq refuses a body of exactly that size.
@@ -203,15 +178,8 @@ impl Http for Client {
     }
 
     fn head(&self, request: &Request) -> Result<Head, HttpError> {
-        let answer = self.run(request, TimeoutSpan::Whole)?;
+        let answer = self.run(request)?;
         Ok(head_of(&answer))
-    }
-
-    fn open(&self, request: &Request) -> Result<LineStream, HttpError> {
-        let answer = self.run(request, TimeoutSpan::Stream)?;
-        let head = head_of(&answer);
-        let body = answer.into_body().into_reader();
-        Ok(LineStream::new(head, Box::new(body), request.timeout))
     }
 }
 

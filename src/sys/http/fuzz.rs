@@ -15,12 +15,7 @@ use crate::sys::exec::Cancel;
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "http-answer",
-        sources: &[
-            "sys/http/client.rs",
-            "sys/http/lines.rs",
-            "sys/http/polled.rs",
-            "sys/http/unix_transport.rs",
-        ],
+        sources: &["sys/http/client.rs", "sys/http/polled.rs", "sys/http/unix_transport.rs"],
         words: &[
             "HTTP/1.1 200 OK\r\n",
             "HTTP/1.0 204 \r\n",
@@ -52,8 +47,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// What the server says to the next caller.
 static ANSWER: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
-/// Whatever is answered, it comes to an end, is no longer than it may be, and is the same line by
-/// line.
+/// Whatever is answered, it comes to an end and is no longer than it may be.
 fn answer(input: &[u8]) -> Option<u64> {
     let mut decoded = Vec::new();
     drop(Decoder::default().feed(input, &mut decoded));
@@ -68,19 +62,10 @@ fn answer(input: &[u8]) -> Option<u64> {
     ANSWER.lock().unwrap().extend_from_slice(input);
     let request =
         Request::new(Method::Get, "http://engine/x", PATIENCE).body_bytes_max(BODY_BYTES_MAX);
-    let client = || Client::unix(&socket, &Cancel::default());
-    let whole = client().send(&request);
+    let whole = Client::unix(&socket, &Cancel::default()).send(&request);
     assert!(!matches!(whole, Err(HttpError::Timeout(_))), "nothing more was to come");
     let whole = whole.ok()?;
     assert!(whole.body.len() as u64 <= BODY_BYTES_MAX, "the body is within its limit");
-    let mut lines = client().open(&request).expect("it is answered as before");
-    assert_eq!(lines.head, whole.head);
-    for line in whole.body.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii) {
-        if !line.is_empty() {
-            assert_eq!(lines.next_line().expect("a line").as_deref(), Some(line));
-        }
-    }
-    assert_eq!(lines.next_line().expect("the end"), None);
     seen(&whole)
 }
 

@@ -32,8 +32,7 @@ pub struct Request {
     pub headers: Vec<(String, String)>,
     /// The body. Only [`Method::Post`] and [`Method::Put`] send it.
     pub body: Vec<u8>,
-    /// The time limit for look-up, connection and response together. For a stream, the longest time
-    /// without data.
+    /// The time limit for look-up, connection and response together.
     pub timeout: Duration,
     /// A longer answer is an error.
     pub body_bytes_max: u64,

@@ -82,40 +82,6 @@ fn silence_and_dripping_both_end_at_the_deadline() {
 }
 
 #[test]
-fn a_stream_lives_as_long_as_it_moves() {
-    const SILENCE: Duration = Duration::from_secs(2);
-    let (port, _) = fake::tcp(|_, out| {
-        let _ = out.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");
-        for count in 0..8 {
-            let _ = out.write_all(format!("{count}\r\n\r\n").as_bytes());
-            doze(SILENCE / 6);
-        }
-        doze(LONG);
-    });
-    let mut lines = direct().open(&get(port, "/", SILENCE)).unwrap();
-    let mut seen = Vec::new();
-    let error = loop {
-        match lines.next_line() {
-            Ok(line) => seen.extend(line.unwrap()),
-            Err(error) => break error,
-        }
-    };
-    assert_eq!(seen, b"01234567");
-    assert!(matches!(error, HttpError::Timeout(_)), "{error}");
-}
-
-#[test]
-fn a_stream_cut_short_is_an_error() {
-    let (port, _) = fake::tcp(|_, out| {
-        let chunk = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\na\r\n\n\r\n";
-        let _ = out.write_all(chunk);
-    });
-    let mut lines = direct().open(&get(port, "/", LONG)).unwrap();
-    assert_eq!(lines.next_line().unwrap().unwrap(), b"a");
-    assert!(lines.next_line().is_err());
-}
-
-#[test]
 fn over_a_unix_socket() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("s");
@@ -175,7 +141,7 @@ fn a_request_to_stop_ends_a_blocked_read() {
         doze(LONG);
     });
     let request = Request::new(Method::Get, "http://engine/", LONG);
-    let (result, time) = took(|| Client::unix(&path, &cancel).open(&request));
+    let (result, time) = took(|| Client::unix(&path, &cancel).send(&request));
     assert!(matches!(result, Err(HttpError::Cancelled)), "{result:?}");
     assert!(time < LONG / 2, "{time:?}");
 }

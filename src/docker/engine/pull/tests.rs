@@ -98,6 +98,11 @@ fn an_error_inside_a_good_answer_is_an_error() {
 fn a_stream_cut_short_is_an_error() {
     let (_, result) = pull("a", None, |_, out| {
         let _ =
+            out.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n{}\n\r\n");
+    });
+    assert!(matches!(result, Err(PullFailure::Engine(_))), "{result:?}");
+    let (_, result) = pull("a", None, |_, out| {
+        let _ =
             out.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 500\r\n\r\n{\"status\":\"x\"}\r\n");
     });
     assert!(matches!(result, Err(PullFailure::Engine(_))), "{result:?}");
