@@ -69,11 +69,12 @@ fn one_worker_watches_all_services_under_their_locks_and_may_be_killed_meanwhile
     assert!(titles.filter(|title| title.starts_with("worker")).all(|title| title == "worker 1\n"));
     assert_eq!(results(&sandbox.renew(["sync", "--json"]).expect(0).json()), ["skipped"; 3]);
 
-    let before = live(&sandbox, 0);
-    let after = wait_for("a tick in the watch", 300, || {
-        Some(live(&sandbox, 0)).filter(|now| now["next"] != before["next"])
+    let mut last = live(&sandbox, 0);
+    wait_for("a tick that is not skipped", 300, || {
+        let before = std::mem::replace(&mut last, live(&sandbox, 0));
+        assert_eq!(last["running"], before["running"], "the watch goes on");
+        (last["next"] != before["next"] && last["skipped"] == before["skipped"]).then_some(())
     });
-    assert_eq!([&after["skipped"], &after["running"]], [&before["skipped"], &before["running"]]);
 
     let ids = sandbox.ids();
     daemon.kill_alone();

@@ -12,6 +12,7 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::{Exchange, Outlook};
 use crate::reconcile::handover::partners;
+use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::wait::{LockWait, Resumable};
 
@@ -54,7 +55,8 @@ pub(super) fn await_provider(
     plan: &Plan,
     wait: &mut LockWait,
 ) -> Resumable<()> {
-    if scope.is_rollback {
+    // The consent of gate, window and lease to a stop must not grow old.
+    if scope.is_rollback || plan.actions.iter().any(|action| stops(action, &plan.observation)) {
         return Ok(());
     }
     let RunScope { cx, service, .. } = scope;
