@@ -68,7 +68,7 @@ impl RunQueue {
         let order = &mut *self.0.borrow_mut();
         let at = order.queued.iter().position(|name| !order.after.contains_key(name))?;
         let name = order.queued.remove(at)?;
-        if order.n_postponed > order.queued.len() {
+        if order.parked.is_empty() && order.n_postponed > order.queued.len() {
             order.deadlocked.insert(name.clone());
         }
         Some(name)
@@ -275,6 +275,7 @@ mod tests {
             ("a/b// b///", "0 1"),
             ("a/// b/a// c/b// d///", "03 1 2"),
             ("a//1/ b/// c///", "02 1"),
+            ("a///1 b///", "1 0"),
             ("a///2 b/// c/b//", "1 2 0"),
         ] {
             let services: Vec<Vec<&str>> =
