@@ -6,6 +6,7 @@
 //! - [`daemon`]: the scheduler's thread, the workers, hot reload, the stop.
 //! - [`init`]: drafts a first configuration.
 //! - [`doctor`]: checks the host.
+//! - [`push`]: ships commits to hosts over mutual TLS, and takes them in there.
 //! - [`control`]: the socket on which a running daemon answers and is asked.
 //! - [`status`]: how everything stands, as one document.
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
@@ -48,6 +49,7 @@ pub mod lease;
 mod nearest;
 pub mod notices;
 pub mod problem;
+pub mod push;
 pub mod reconcile;
 mod secrets;
 pub mod state;

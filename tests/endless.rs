@@ -88,6 +88,7 @@ fn a_hundred_thousand_ticks_leave_nothing_behind() {
     daemon::run(Setup {
         path: &path,
         config: load().config,
+        pushes: None,
         rejected: false,
         load: &|| {
             loaded.send(()).unwrap();

@@ -8,8 +8,13 @@ use crate::sys::env;
 /// Records that the caller applied `action` to a service. Under sudo the caller is the user who
 /// typed the command; anybody but root could forge that variable.
 pub fn record(config: &Config, action: &str, service: &str, detail: &str) {
+    record_for(config, action, Some(service), detail);
+}
+
+/// Like [`record`]; without a service the action concerns the host.
+pub fn record_for(config: &Config, action: &str, service: Option<&str>, detail: &str) {
     let own = env::effective_uid();
     let uid = env::sudo_user().filter(|_| own == 0).unwrap_or(own);
-    let event = Event::Operator { action, service: Some(service), uid, detail };
+    let event = Event::Operator { action, service, uid, detail };
     events::publish(config, SystemClock::default().now(), None, event);
 }

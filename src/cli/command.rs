@@ -37,8 +37,6 @@ pub enum Operands {
     Services,
     /// At most one word, which no shell can complete.
     Word,
-    /// Any number of such words.
-    Words,
     /// Any number of words. A shell offers these for the first one; the command checks them.
     Keyword(&'static [&'static str]),
     /// The name of a service, then arguments for another program, which are not parsed.
@@ -51,7 +49,7 @@ impl Operands {
         match self {
             Operands::None => 0,
             Operands::Service | Operands::Word | Operands::ServiceAndArguments => 1,
-            Operands::Services | Operands::Words | Operands::Keyword(_) => usize::MAX,
+            Operands::Services | Operands::Keyword(_) => usize::MAX,
         }
     }
 }
@@ -172,6 +170,19 @@ impl Args {
     /// Returns true if the option was given.
     pub fn has(&self, flag: Flag) -> bool {
         self.options.iter().any(|(given, _)| given.name == flag.name)
+    }
+
+    /// Checks the options of a command whose first operand selects among several uses.
+    ///
+    /// # Errors
+    /// Names an option that is not `allowed`.
+    pub fn only(&self, allowed: &[Flag]) -> Usage<()> {
+        for (given, _) in &self.options {
+            if allowed.iter().all(|flag| flag.name != given.name) {
+                return Err(format!("this use of `{}` takes no {}", self.command, given.name));
+            }
+        }
+        Ok(())
     }
 
     /// All values of an option, in their order.

@@ -46,7 +46,7 @@ impl Offer {
 
     fn for_operand(command: &Command) -> Offer {
         match command.operands {
-            Operands::None | Operands::Word | Operands::Words => Offer::Nothing,
+            Operands::None | Operands::Word => Offer::Nothing,
             Operands::Service | Operands::Services | Operands::ServiceAndArguments => {
                 Offer::Services
             }

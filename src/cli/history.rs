@@ -1,6 +1,7 @@
 //! `renew history`: lists the changes that runs made or attempted. Reads stored state only.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::command::{Command, JSON, Operands, SERVICE};
 use super::output::{self, EXIT_SETUP};
@@ -8,7 +9,7 @@ use super::screen::Screen;
 use super::table::Table;
 use super::untrusted_text::one_line;
 use super::{last_output, load, releases};
-use crate::config::ConfigFile;
+use crate::config::{Config, ConfigFile};
 use crate::decide::plan::DetailKind;
 use crate::problem::Problem;
 use crate::reconcile::short;
@@ -51,7 +52,7 @@ struct Document {
     errors: Vec<StoredProblem>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 struct ServicePart {
     name: String,
     release: u64,
@@ -113,6 +114,29 @@ fn text(services: &[ServicePart], screen: Screen) -> String {
         text.push_str(&screen.say(&releases::lines(name, *release, releases)));
     }
     text
+}
+
+/// Returns the document of `history --json` for all services.
+///
+/// # Errors
+/// Fails if the state of a service cannot be read.
+pub fn document(config: &Config) -> Result<Value, Problem> {
+    let state = StateDir::at(&config.state_dir);
+    let services = config.here().map(|service| ServicePart::read(&state, service.name.as_str()));
+    Ok(json!(Document { services: services.collect::<Result<_, _>>()?, errors: Vec::new() }))
+}
+
+/// Renders the [`document`] of the host `host`; `None` if it is not one.
+pub fn text_of_host(host: &str, document: &Value) -> Option<String> {
+    let (screen, mut lines) = (Screen::of_stdout(), Vec::new());
+    let services = Vec::<ServicePart>::deserialize(&document["services"]).ok()?;
+    lines.extend(table(&services, screen).lines().chain([""]).map(str::to_owned));
+    for ServicePart { name, release, releases, .. } in &services {
+        let command = format!("renew push rollback {host}");
+        let local = releases::lines(name, *release, releases);
+        lines.extend(local.iter().map(|line| line.replace("renew rollback", &command)));
+    }
+    Some(screen.quote(&lines))
 }
 
 /// One table for all services, the newest entry last. The details of an entry follow its row.

@@ -9,10 +9,12 @@ mod command;
 mod completions;
 mod compose;
 mod doctor;
+mod fleet;
 mod follow;
 mod help;
 mod history;
 mod init;
+mod invite;
 mod last_output;
 mod leave;
 mod load;
@@ -23,6 +25,8 @@ mod notices;
 mod output;
 mod pause;
 mod plan;
+mod push;
+mod pushed_sync;
 mod quiet;
 mod releases;
 mod render;
@@ -75,6 +79,9 @@ const COMMANDS: &[Command] = &[
     init::COMMAND,
     compose::COMMAND,
     leave::COMMAND,
+    push::COMMAND,
+    fleet::COMMAND,
+    invite::COMMAND,
     completions::COMMAND,
     man::COMMAND,
 ];

@@ -53,6 +53,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     })
 }
 
-fn release_number(text: &str) -> Usage<u64> {
+/// Reads the value of `--to`.
+pub fn release_number(text: &str) -> Usage<u64> {
     text.parse().map_err(|_| format!("--to needs the number of a release, not {}", one_line(text)))
 }

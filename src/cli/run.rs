@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::clients::clients;
 use super::command::{Command, Operands};
+use super::pushed_sync::PushedSync;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 use super::{load, logging, output, starter};
@@ -93,8 +94,10 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
     let round = CurrentRound::default();
     let inbox = Setup::inbox();
     Signals::forward(inbox.0.clone());
+    let passes = Box::new(PushedSync { file: file.clone(), clock: *CLOCK });
     let setup = Setup {
         path: &file.path,
+        pushes: Some(passes),
         config: usable.config,
         rejected: !usable.file_errors.is_empty(),
         load: &|| reload(file),

@@ -69,9 +69,9 @@ Examples:
 /// Exit code of `plan --exit-code` if something would change.
 const EXIT_CHANGES: u8 = 2;
 /// Exit code for a failure of the engine or compose.
-const EXIT_ENGINE: u8 = 2;
+pub const EXIT_ENGINE: u8 = 2;
 /// Exit code for a refused change.
-const EXIT_REFUSED: u8 = 3;
+pub const EXIT_REFUSED: u8 = 3;
 
 /// The arguments of `sync` and `plan`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -132,8 +132,9 @@ pub fn preview(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) ->
 }
 
 /// The report of a pass, and the state directory that holds the problems reported before.
-struct PassReport {
-    report: Report,
+pub struct PassReport {
+    /// The report.
+    pub report: Report,
     state_dir: Option<PathBuf>,
 }
 
@@ -237,7 +238,7 @@ fn warn_of_other_hosts(config: &Config, args: &SyncArgs) {
 }
 
 /// Syncs, and starts over once if the fetch brings a new configuration.
-fn sync(
+pub fn sync(
     clients: &Clients<'_>,
     first: UsableConfig,
     file: &ConfigFile,
@@ -329,7 +330,7 @@ fn final_request<'c>(
 
 /// The exit code of a plan: 1 if a service could not be planned, else 2 if something would change
 /// and `--exit-code` was given.
-fn plan_code(report: &Report, args: &SyncArgs) -> u8 {
+pub fn plan_code(report: &Report, args: &SyncArgs) -> u8 {
     let unplanned =
         report.services.iter().any(|service| service.error.is_some() && service.actions.is_empty());
     let stopped = report.commit.is_none() && !report.problems.is_empty();
@@ -342,7 +343,7 @@ fn plan_code(report: &Report, args: &SyncArgs) -> u8 {
 }
 
 /// The exit code of a sync. Among several problems, 2 wins over 1, and 1 over 3.
-fn exit_code(report: &Report) -> u8 {
+pub fn exit_code(report: &Report) -> u8 {
     let troubles = report.troubles();
     let ranked = [
         (Trouble::Engine, EXIT_ENGINE),

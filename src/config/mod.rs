@@ -24,8 +24,10 @@ pub use notify::{Notify, NotifyTarget};
 pub use peers::unreachable_peers;
 pub use place::{Place, PlaceKind};
 pub use policy::EffectivePolicy;
+pub use push::PushSettings;
 pub use service::{Health, Service, Timeouts, Verify};
 pub use value::choice::NotifyKind;
+pub use value::choice::PushFollow;
 pub use value::choice::{FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure};
 pub use value::glob::HostGlob;
 pub use value::lease::LeaseUrl;
@@ -56,6 +58,7 @@ pub mod notify;
 mod peers;
 mod place;
 mod policy;
+mod push;
 mod read;
 mod service;
 mod stack;
@@ -96,6 +99,8 @@ pub struct Config {
     pub retention: Retention,
     /// No pull when less would be free under docker's root, in bytes.
     pub disk_floor_bytes: u64,
+    /// The listener for pushes, and their rank beside the branch.
+    pub push: PushSettings,
     /// The services in the order of the file, those of other hosts included.
     pub services: Vec<Service>,
 }
@@ -215,6 +220,7 @@ fn read_document(
         heartbeat: host::read_heartbeat(&mut reader),
         retention: host::read_retention(&mut reader),
         disk_floor_bytes: reader.size("disk_floor"),
+        push: push::read(&mut reader),
         services: services?,
         path: absolute,
         repo,

@@ -26,6 +26,8 @@ pub struct Connection {
     socket: Arc<SharedSocket>,
     /// The age at which the connection times out.
     deadline: Cell<Duration>,
+    /// The longest wait of one read or write.
+    silence_max: Cell<Duration>,
 }
 
 /// The part of a connection that the accepting thread also sees.
@@ -57,7 +59,18 @@ impl SharedSocket {
 
 impl Connection {
     pub(super) fn new(socket: Arc<SharedSocket>, timeout: Duration) -> Connection {
-        Connection { socket, deadline: Cell::new(timeout) }
+        Connection { socket, deadline: Cell::new(timeout), silence_max: Cell::new(Duration::MAX) }
+    }
+
+    /// Gives the same bounds to a socket that renew has connected itself.
+    #[must_use]
+    pub fn dialled(socket: OwnedFd, timeout: Duration) -> Connection {
+        Connection::new(SharedSocket::new(socket), timeout)
+    }
+
+    /// Lets a single read or write time out after `time`, however far away the deadline is.
+    pub fn limit_silence(&self, time: Duration) {
+        self.silence_max.set(time);
     }
 
     /// Moves the deadline to `time` from now.
@@ -101,8 +114,9 @@ impl Connection {
                 Err(Errno::AGAIN | Errno::INTR) => {}
                 result => return Ok(result?),
             }
-            let left = Timespec::try_from(left).ok();
+            let left = Timespec::try_from(left.min(self.silence_max.get())).ok();
             match poll(&mut [PollFd::new(self, ready)], left.as_ref()) {
+                Ok(0) => return Err(io::ErrorKind::TimedOut.into()),
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(cause) => return Err(cause.into()),
             }

@@ -220,9 +220,21 @@ impl ServerResponse {
     /// # Errors
     /// Fails if the caller has hung up or does not read in time.
     pub fn send(&self, stream: &mut dyn Write) -> io::Result<()> {
+        self.write(stream, "close")
+    }
+
+    /// Writes a response after which the caller sends another request.
+    ///
+    /// # Errors
+    /// As [`ServerResponse::send`].
+    pub fn send_and_stay(&self, stream: &mut dyn Write) -> io::Result<()> {
+        self.write(stream, "keep-alive")
+    }
+
+    fn write(&self, stream: &mut dyn Write, next: &str) -> io::Result<()> {
         let ServerResponse { status, body, fields } = self;
         let head = format!(
-            "HTTP/1.1 {status} {}\r\n{fields}Content-Length: {}\r\nConnection: close\r\n\r\n",
+            "HTTP/1.1 {status} {}\r\n{fields}Content-Length: {}\r\nConnection: {next}\r\n\r\n",
             phrase(*status),
             body.len(),
         );

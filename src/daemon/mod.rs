@@ -10,6 +10,7 @@ mod log_lines;
 mod orders;
 mod pace;
 mod pool;
+mod pushes;
 mod queries;
 mod reload;
 mod requests;
@@ -34,6 +35,7 @@ use crate::decide::scheduler::{First, Now, Scheduler, SchedulerAction, Scheduler
 use crate::decide::supervisor::Pauses;
 use crate::events::{self, RunEvent};
 use crate::problem::{Cause, Problem};
+use crate::push::host::{PushHost, PushPasses};
 use crate::reconcile::{Outcome, Restart};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
@@ -81,6 +83,8 @@ pub struct Setup<'a> {
     pub work: Arc<JobRunner>,
     /// Listens to the engine's events.
     pub listen_to_engine: ListenToEngine,
+    /// Runs the passes of pushes. Without it the daemon takes none.
+    pub pushes: Option<Box<dyn PushPasses>>,
     /// The source of time.
     pub clock: Arc<dyn Clock>,
     /// Both ends of the main thread's inbox.
@@ -132,7 +136,11 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     };
     daemon.begin()?;
     let mut pace = Pace::default();
-    while !daemon.finished {
+    let host = setup.pushes.map(|passes| PushHost::new(Arc::clone(&daemon.config), passes));
+    while pushes::drain(host.as_ref(), daemon.stopping, daemon.clock.monotonic())
+        || !daemon.finished
+    {
+        pushes::follow(&mut supervisor, &daemon.config, host.as_ref());
         listener.follow(&mut supervisor, &daemon.config);
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
         let due = daemon.scheduler.wake_at();

@@ -75,6 +75,7 @@ impl Played {
             let setup = Setup {
                 path: &path,
                 config,
+                pushes: None,
                 rejected: false,
                 load: &load,
                 keep: &|_, _| {},

@@ -8,6 +8,7 @@ pub(crate) mod fuzz;
 mod jobs;
 mod leases;
 mod peers;
+mod push;
 mod repository;
 mod rivals;
 mod runners;
@@ -33,16 +34,18 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     files::env_files,
     peers::check,
     leases::check,
+    push::check,
     clock::check,
     runners::check,
     rivals::check,
 ];
 
 /// Runs all checks, and hands each finding to `report` as soon as it is known. Without a
-/// configuration only git, the engine and compose are checked.
+/// configuration only git, the engine, compose and this user's fleet are checked.
 pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn FnMut(Finding)) {
     let host = config.map(|config| Host { config, clients });
     let tools = TOOLS.iter().flat_map(|check| check(clients));
     let others = CHECKS.iter().flat_map(|check| host.map(check).unwrap_or_default());
-    tools.chain(others).take_while(|_| !clients.cancel.is_set()).for_each(report);
+    let fleet = std::iter::once_with(push::fleet).flatten();
+    tools.chain(others).chain(fleet).take_while(|_| !clients.cancel.is_set()).for_each(report);
 }

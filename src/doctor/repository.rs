@@ -26,7 +26,7 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
     match reconcile::inspect(clients, &impatient) {
         Ok(inspection) => {
             let is_fetched = inspection.fetch_error.is_none();
-            findings.push(remote(config, inspection.fetch_error));
+            findings.push(remote(config, &git, inspection.fetch_error));
             match inspection.refused {
                 Some(problem) => findings.push(Finding::fail("clone", problem)),
                 None if is_fetched => findings.push(clone(&inspection.commits)),
@@ -36,7 +36,7 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
         }
         Err(problem) => {
             let fetched = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch);
-            findings.push(remote(config, fetched.err()));
+            findings.push(remote(config, &git, fetched.err()));
             let message = format!("no stack was checked: {}", problem.message);
             findings.push(Finding::fail("stack", problem.with_message(message)));
         }
@@ -72,7 +72,10 @@ fn tree(config: &Config, git: &Git<'_>) -> Result<String, Problem> {
     Ok(format!("{} belongs to user {owner} and is writable", top.display()))
 }
 
-fn remote(config: &Config, error: Option<Problem>) -> Finding {
+fn remote(config: &Config, git: &Git<'_>, error: Option<Problem>) -> Finding {
+    if reconcile::follows_branch(config, git) == Ok(false) {
+        return Finding::ok("remote", "none is needed: this host follows pushes only");
+    }
     let message = format!("{} answers and has {}", config.repo.remote, config.repo.branch);
     Finding::of("remote", error.map_or(Ok(message), Err))
 }

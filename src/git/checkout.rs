@@ -20,7 +20,7 @@ use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
 /// The id of the empty tree in SHA-1 and SHA-256 (`git hash-object -t tree /dev/null`).
-const EMPTY_TREES: [&str; 2] = [
+pub(super) const EMPTY_TREES: [&str; 2] = [
     "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
     "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
 ];

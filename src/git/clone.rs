@@ -230,7 +230,7 @@ fn run_clone(
 }
 
 /// Makes a temporary folder on the file system of `dir`.
-fn staging_dir(dir: &Path, exists: bool, files: Files) -> io::Result<TempDir> {
+pub(super) fn staging_dir(dir: &Path, exists: bool, files: Files) -> io::Result<TempDir> {
     let name = dir.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
     let parent = dir.parent().ok_or_else(|| io::Error::other("it has no parent folder"))?;
     files.create_dirs(parent)?;
@@ -242,12 +242,12 @@ fn staging_dir(dir: &Path, exists: bool, files: Files) -> io::Result<TempDir> {
     )
 }
 
-fn rename_durably(files: Files, from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn rename_durably(files: Files, from: &Path, to: &Path) -> io::Result<()> {
     files.rename(from, to)?;
     files.sync_dir(to.parent().unwrap_or(to))
 }
 
-fn cannot_make(dir: &Path, cause: &io::Error) -> Problem {
+pub(super) fn cannot_make(dir: &Path, cause: &io::Error) -> Problem {
     Problem::setup(
         Cause::RepoDir,
         format!("cannot make a clone in {}: {cause}", dir.display()),

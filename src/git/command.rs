@@ -10,7 +10,7 @@ use super::redact;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::exec::{Done, ExecError, Exit, Job};
+use crate::sys::exec::{Done, ExecError, Exit, Job, Redirect};
 
 /// Settings of every git process: no hooks, no background work, no helpers that a tree could
 /// supply, and a timeout for stalled connections (git-config(1)).
@@ -38,7 +38,7 @@ const CHECKS: &[&str] = &["fetch.fsckObjects=true", "transfer.fsckObjects=true"]
 /// Findings of git-fsck(1) that do not fail a fetch. Old tools made odd but harmless commits and
 /// trees. `names.rs` checks the names in the target commit only: otherwise one bad commit, even a
 /// reverted one, would stop a host for ever.
-const IGNORED_FINDINGS: &[&str] = &[
+pub(super) const IGNORED_FINDINGS: &[&str] = &[
     "badDate",
     "badDateOverflow",
     "badEmail",
@@ -128,6 +128,7 @@ impl Git<'_> {
             job = job.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", alternates);
         }
         job.stdin = stdin;
+        job.redirect = self.input.clone().map(Redirect::InputFrom);
         if CHANGING.contains(&verb.as_str()) {
             job.record.clone_from(&self.record);
         }
@@ -282,7 +283,7 @@ fn with_object_checks(mut job: Job) -> Job {
 }
 
 /// The command among the arguments: the first that is not a setting.
-fn verb<S: AsRef<OsStr>>(args: &[S]) -> String {
+pub(super) fn verb<S: AsRef<OsStr>>(args: &[S]) -> String {
     let mut rest = args;
     while let [option, _, more @ ..] = rest
         && option.as_ref() == "-c"
@@ -292,7 +293,7 @@ fn verb<S: AsRef<OsStr>>(args: &[S]) -> String {
     rest.first().map(|arg| arg.as_ref().to_string_lossy().into_owned()).unwrap_or_default()
 }
 
-fn exec_problem(error: &ExecError, verb: &str) -> Problem {
+pub(super) fn exec_problem(error: &ExecError, verb: &str) -> Problem {
     let what = format!("git {verb}: {error}");
     match error {
         ExecError::Cancelled => Problem::interrupted(),

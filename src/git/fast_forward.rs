@@ -1,6 +1,7 @@
 //! Checks that a target is a fast-forward. Moves nothing.
 
 use super::handle::Git;
+use super::outgoing::SNAPSHOT_TRAILER;
 use crate::problem::{Cause, Problem};
 
 /// Refuses a target that does not descend from the last accepted commit: a replayed old commit, or
@@ -13,7 +14,7 @@ pub fn check(git: &Git<'_>, target: &str, last: Option<&str>) -> Result<(), Prob
         Some(last) => last.to_owned(),
         None => git.check(&["rev-parse", "HEAD"])?.text().trim_end().to_owned(),
     };
-    if last == target || git.run(&["merge-base", "--is-ancestor", &last, target])?.ok() {
+    if is_ancestor(git, &last, target)? {
         return Ok(());
     }
     let how = match (git.commit(&last)?, git.git_dir.join("shallow").exists()) {
@@ -29,4 +30,33 @@ pub fn check(git: &Git<'_>, target: &str, last: Option<&str>) -> Result<(), Prob
              rewrite is wanted, set repo.fast_forward_only to false for one sync"
         ),
     ))
+}
+
+/// Like [`check`], for a pushed target. Nothing builds on the snapshot of a working tree, so after
+/// one a target may instead build on its parent, provided that it is not older than the snapshot.
+///
+/// # Errors
+/// As [`check`].
+pub fn check_push(git: &Git<'_>, target: &str, last: &str) -> Result<(), Problem> {
+    let Err(problem) = check(git, target, Some(last)) else { return Ok(()) };
+    let show = |format: &str, id: &str| {
+        let done = git.run(&["show", "-s", "--no-show-signature", format, id, "--"])?;
+        Ok::<String, Problem>(done.text().trim().to_owned())
+    };
+    let parent = show("--format=%P", last)?;
+    let [new, old] = [show("--format=%ct", target)?, show("--format=%ct", last)?];
+    let succeeds = show("--format=%b", last)? == SNAPSHOT_TRAILER
+        && parent != target
+        && (parent.is_empty() || is_ancestor(git, &parent, target)?)
+        && new.parse::<u64>().ok() >= old.parse().ok();
+    if succeeds { Ok(()) } else { Err(problem) }
+}
+
+/// Returns true if `descendant` is `ancestor` or builds on it.
+///
+/// # Errors
+/// When git cannot be run.
+pub fn is_ancestor(git: &Git<'_>, ancestor: &str, descendant: &str) -> Result<bool, Problem> {
+    Ok(ancestor == descendant
+        || git.run(&["merge-base", "--is-ancestor", ancestor, descendant])?.ok())
 }

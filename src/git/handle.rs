@@ -23,6 +23,8 @@ pub struct Git<'a> {
     /// The reason why the repository is not trusted, if it is not.
     pub(super) distrust: Option<Problem>,
     pub(super) record: Option<PathBuf>,
+    /// The file that every command gets as its standard input.
+    pub(super) input: Option<PathBuf>,
     /// Object stores besides its own that every command reads.
     pub(super) alternates: Vec<PathBuf>,
     pub(super) submodules: Option<SubmoduleOptions>,
@@ -78,6 +80,7 @@ impl<'a> Git<'a> {
             credentials: CredentialSettings::default(),
             distrust: None,
             record: None,
+            input: None,
             alternates: Vec::new(),
             submodules: None,
         }
@@ -98,6 +101,7 @@ impl<'a> Git<'a> {
             credentials,
             distrust,
             record,
+            input,
             alternates,
             submodules,
         } = self.clone();
@@ -113,6 +117,7 @@ impl<'a> Git<'a> {
             credentials,
             distrust,
             record,
+            input,
             alternates,
             submodules,
         }
@@ -122,6 +127,12 @@ impl<'a> Git<'a> {
     #[must_use]
     pub fn recorded_at(self, record: PathBuf) -> Git<'a> {
         Git { record: Some(record), ..self }
+    }
+
+    /// Shortens the deadline of each command to at most `time`.
+    #[must_use]
+    pub fn within(self, time: Duration) -> Git<'a> {
+        Git { deadline: self.deadline.min(time), ..self }
     }
 
     /// The root of the working tree.

@@ -6,6 +6,7 @@
 //! [`checkout`], in this order.
 
 pub mod access;
+pub mod blank;
 pub mod checkout;
 pub mod clone;
 mod command;
@@ -20,6 +21,7 @@ pub(crate) mod fuzz;
 mod handle;
 pub mod host_keys;
 pub mod in_the_way;
+pub mod incoming;
 mod index;
 pub mod lfs;
 mod listing;
@@ -29,6 +31,7 @@ mod moves;
 mod names;
 mod objects;
 mod open;
+pub mod outgoing;
 pub mod partial_checkout;
 mod permissions;
 pub mod position;

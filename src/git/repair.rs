@@ -104,7 +104,7 @@ fn rebuild_damaged_index(git: &Git<'_>) -> Result<(), Problem> {
 }
 
 /// Moves packs over; a pack counts from the moment that its `.idx` is there.
-fn add_packs(files: Files, from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn add_packs(files: Files, from: &Path, to: &Path) -> io::Result<()> {
     files.create_dirs(to)?;
     let mut packs = files.list(from)?;
     packs.sort_by_key(|path| path.extension().is_some_and(|ext| ext == "idx"));

@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use super::differences;
 use super::handle::Git;
+use super::incoming::PUSHED_REFS;
 use super::moves::{Move, Moves, movable};
 use super::objects::{Blob, Commit};
 use super::submodules::connected::{self, StoreLink};
@@ -73,7 +74,10 @@ fn local_commits(git: &Git<'_>, moves: &Moves<'_>) -> Result<Vec<String>, Proble
         return Ok(Vec::new());
     }
     let range = format!("{target}..{head}");
-    let listed = git.check(&["log", COMMITS_NAMED, "--format=%h %s", &range, "--"])?;
+    // A pushed commit is nobody's local work.
+    let pushed = format!("--glob={PUSHED_REFS}");
+    let listed =
+        git.check(&["log", COMMITS_NAMED, "--format=%h %s", &range, "--not", &pushed, "--"])?;
     Ok(listed.text().lines().map(str::to_owned).collect())
 }
 

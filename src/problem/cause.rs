@@ -124,6 +124,18 @@ causes! {
         UnsupportedLfs = "unsupported_lfs", UnsupportedFilter = "unsupported_filter",
         UntrackedInTheWay = "untracked_in_the_way", CommitGone = "commit_gone",
     }
+    // Pushes and enrolment.
+    (Owner::Renew, Blame::None, Retry::Later) {
+        NoFleet = "no_fleet", NoAuthority = "no_authority", FleetFiles = "fleet_files",
+        UnknownMember = "unknown_member", NotEnrolled = "not_enrolled",
+        InvitationRefused = "invitation_refused", PinMismatch = "pin_mismatch",
+        CertificateRequired = "certificate_required", CertificateUnknown = "certificate_unknown",
+        CertificateExpired = "certificate_expired", CertificateRevoked = "certificate_revoked",
+        CertificateDue = "certificate_due", ClockWrong = "clock_wrong",
+        PushListener = "push_listener", Unreachable = "unreachable", NoAnswer = "no_answer",
+        KeyInTree = "key_in_tree", NeedBase = "need_base", BadPack = "bad_pack",
+        PushTooLarge = "push_too_large", PushSuperseded = "push_superseded",
+    }
     (Owner::Registry, Blame::None, Retry::OnAnswer) {
         PullNetwork = "pull_network", PullStalled = "pull_stalled", PullFailed = "pull_failed",
     }

@@ -51,6 +51,7 @@ pub use operator::accept::{Accepted, accept};
 pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
+pub use operator::push::PushIntake;
 pub use operator::{follow, retry, rollback};
 pub use pass::round::{CurrentRound, Round};
 pub use pass::syncing::{Pass, sync};
@@ -59,6 +60,7 @@ pub use report::{Commits, Gate, Outcome, PROGRESS_LOG, Report, STEP_LOG, Service
 pub use resolve::env_file::Env;
 pub use run::pause::describe as pause_in_words;
 pub use source::open::open_for_plan;
+pub use source::pushed::{PUSH_TRIGGER, follows_branch};
 pub use source::target::{incoming_config, short};
 pub use source::validate::refuse_state;
 pub use stack::containment::{asked_for, covers};

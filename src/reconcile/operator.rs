@@ -6,6 +6,7 @@ pub mod by_hand;
 pub mod inspect;
 mod kept_failures;
 pub mod leave;
+pub mod push;
 
 use std::collections::BTreeMap;
 use std::path::Path;

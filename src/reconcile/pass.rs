@@ -13,13 +13,14 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crate::config::{Config, Service};
-use crate::git::{self, Git};
+use crate::git::Git;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Commits, Report, ServiceReport};
 use crate::reconcile::run;
 use crate::reconcile::source::open::open_for_plan;
+use crate::reconcile::source::pushed;
 use crate::reconcile::source::repository::{Repository, with_repair_hint};
 use crate::reconcile::source::target;
 use crate::reconcile::source::worktree::Worktree;
@@ -82,22 +83,41 @@ fn stopped(request: &PassRequest<'_>, problem: Problem) -> Report {
 }
 
 fn try_plan(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Report, Problem> {
-    with_preview_context(clients, request, |cx, fetch_error| {
-        clients.remember_silence(silent_registries::load(&cx.state));
-        let mut report = cx.report(fetch_error);
-        cx.queue.set_pending(&request.services);
-        let mut pulled = BTreeSet::new();
-        for service in &request.services {
-            let (preview, images) = run::preview(cx, service);
-            pulled.extend(images);
-            let error = preview.error.map(with_repair_hint);
-            report.services.push(ServiceReport { error, ..preview });
-        }
-        report.notes = cx.worktree.unowned_local_work_notes();
-        removed_services::preview(cx);
-        report.measure(clients, &pulled);
-        report
-    })
+    with_preview_context(clients, request, |cx, fetch_error| preview(cx, request, fetch_error))
+}
+
+/// Like [`plan`], for a target that the caller has chosen and that `git` can read.
+///
+/// # Errors
+/// Fails if the state or compose is not available.
+pub fn plan_choice(
+    clients: &Clients<'_>,
+    request: &PassRequest<'_>,
+    git: &Git<'_>,
+    choice: &target::TargetChoice,
+) -> Result<Report, Problem> {
+    let state = removed_services::under_former_names(request.config)?;
+    let compose = clients.compose()?;
+    let worktree = Worktree::new(clients, request.config, &state, git, None, choice);
+    Ok(preview(&Context::new(worktree, &compose), request, None))
+}
+
+fn preview(cx: &Context<'_>, request: &PassRequest<'_>, fetch_error: Option<Problem>) -> Report {
+    let clients = cx.clients;
+    clients.remember_silence(silent_registries::load(&cx.state));
+    let mut report = cx.report(fetch_error);
+    cx.queue.set_pending(&request.services);
+    let mut pulled = BTreeSet::new();
+    for service in &request.services {
+        let (preview, images) = run::preview(cx, service);
+        pulled.extend(images);
+        let error = preview.error.map(with_repair_hint);
+        report.services.push(ServiceReport { error, ..preview });
+    }
+    report.notes = cx.worktree.unowned_local_work_notes();
+    removed_services::preview(cx);
+    report.measure(clients, &pulled);
+    report
 }
 
 /// Calls `inspect` with a read-only context for the commit that a sync would choose, and with the
@@ -113,11 +133,10 @@ pub fn with_preview_context<T>(
     let config = request.config;
     let git = open_for_plan(clients, config, git_deadline(request))?;
     let state = removed_services::under_former_names(config)?;
-    let (fetched, fetch_error) =
-        match git::fetch::preview(&git, &config.repo.remote, &config.repo.branch) {
-            Ok(fetched) => (Some(fetched), None),
-            Err(problem) => (None, Some(with_repair_hint(problem))),
-        };
+    let (fetched, fetch_error) = match pushed::preview_branch(config, &git) {
+        Ok(fetched) => (fetched, None),
+        Err(problem) => (None, Some(with_repair_hint(problem))),
+    };
     let position = target::position(config, &git)?;
     let last = position.upstream.clone().unwrap_or_else(|| position.head.clone());
     let (reader, wanted) =
@@ -128,7 +147,8 @@ pub fn with_preview_context<T>(
     Ok(inspect(&cx, fetch_error))
 }
 
-fn repository<'a>(
+/// Returns write access to the repository, with the deadlines of `request`.
+pub fn repository<'a>(
     clients: &'a Clients<'_>,
     request: &PassRequest<'a>,
     git: &'a Git<'a>,
@@ -145,7 +165,8 @@ fn repository<'a>(
 /// The longest time for which a terminated git may keep the repository locked.
 const LOCK_GRACE: Duration = Duration::from_secs(30);
 
-fn git_deadline(request: &PassRequest<'_>) -> Duration {
+/// Returns the longest `timeouts.git` of the requested services.
+pub fn git_deadline(request: &PassRequest<'_>) -> Duration {
     let timeouts = request.services.iter().map(|service| service.timeouts.git);
     timeouts.max().unwrap_or(Duration::from_secs(120))
 }

@@ -3,6 +3,7 @@
 pub mod clean_tree;
 pub mod open;
 pub mod path_owners;
+pub mod pushed;
 pub mod repository;
 pub mod target;
 pub mod unmoved;

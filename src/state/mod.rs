@@ -25,6 +25,7 @@ mod memory;
 pub mod pass_problems;
 pub mod pause;
 mod projects;
+pub mod pushed;
 mod quarantine;
 mod read_cache;
 mod record;

@@ -7,6 +7,7 @@ mod live;
 pub mod metrics;
 mod needs_human;
 pub mod page;
+mod pushed;
 mod releases;
 mod runner;
 mod service;
@@ -24,6 +25,7 @@ use crate::sys::{marks, zone};
 
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use needs_human::Attention;
+pub use pushed::PushStatus;
 pub use releases::{KeptImage, KeptRelease, short_id};
 pub use service::{ImagePart, PausePart, ServicePart, ServiceStatus};
 
@@ -40,6 +42,8 @@ pub struct HostStatus {
     pub put_aside: Vec<SavedWorkEntry>,
     /// The lease slots that this host holds or may hold.
     pub leases: Vec<leases::SlotStatus>,
+    /// The push that is the target in place of the branch.
+    pub pushed: Option<PushStatus>,
     /// Failures to read the state.
     pub problems: Vec<Problem>,
     /// The status of the daemon, if one runs.
@@ -63,6 +67,7 @@ pub struct Document<'s> {
     warnings: &'s [Attention],
     put_aside: &'s [SavedWorkEntry],
     leases: &'s [leases::SlotStatus],
+    pushed: Option<&'s PushStatus>,
     errors: Vec<ProblemSince>,
 }
 
@@ -87,6 +92,10 @@ impl HostStatus {
         }
         match pass_problems::load(&state) {
             Ok(stored) => status.add_stored(None, stored),
+            Err(problem) => status.problems.push(problem),
+        }
+        match PushStatus::read(config, &state) {
+            Ok(pushed) => status.pushed = pushed,
             Err(problem) => status.problems.push(problem),
         }
         status.put_aside =
@@ -188,6 +197,7 @@ impl HostStatus {
             warnings: &self.warnings,
             put_aside: &self.put_aside,
             leases: &self.leases,
+            pushed: self.pushed.as_ref(),
             errors: self.problems.iter().map(|error| ProblemSince::new(error, self.at)).collect(),
         }
     }

@@ -1,13 +1,13 @@
 //! The releases that `renew rollback --to` can return to, without their definitions.
 
 use chrono::{DateTime, Utc};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::decide::plan::ServiceKey;
 use crate::state::{History, Record, StateDir, releases};
 
 /// A kept release other than the current one.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct KeptRelease {
     /// Its number.
     pub id: u64,
@@ -20,7 +20,7 @@ pub struct KeptRelease {
 }
 
 /// An image of a kept release.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct KeptImage {
     /// The compose service that ran it.
     pub compose_service: String,

@@ -21,6 +21,12 @@ pub fn text(name: &str) -> Option<String> {
     var(name).and_then(|value| value.into_string().ok())
 }
 
+/// The whole environment, for a child that works for the person who started renew.
+#[must_use]
+pub fn all() -> Vec<(OsString, OsString)> {
+    std::env::vars_os().collect()
+}
+
 /// The short name of this host, as `uname -n` gives it.
 #[must_use]
 pub fn hostname() -> String {

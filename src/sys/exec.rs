@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::sys::child_record::{ChildRecord, MARK};
 use crate::sys::pipes::{Pipes, STDOUT_BYTES_MAX};
+use crate::sys::spool;
 
 pub mod attached;
 pub mod detached;
@@ -21,7 +22,7 @@ mod job;
 
 pub use crate::sys::cancel::Cancel;
 pub use crate::sys::identity::Identity;
-pub use job::{Job, Output};
+pub use job::{Job, Output, Redirect};
 
 /// The interval for polling a quiet child. It may have exited while a grandchild holds its pipes.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -185,6 +186,11 @@ fn spawn(job: &Job, helper: &Path) -> io::Result<Child> {
         .stdin(if job.stdin.is_some() { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+    match &job.redirect {
+        Some(Redirect::InputFrom(path)) => command.stdin(spool::open(path)?),
+        Some(Redirect::OutputTo(path)) => command.stdout(spool::create(path)?),
+        None => &mut command,
+    };
     if let Some(path) = &job.record {
         command.env(MARK, path);
     }

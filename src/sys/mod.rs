@@ -26,6 +26,7 @@ pub mod ports;
 pub mod processes;
 pub mod sha256;
 pub mod signal;
+pub mod spool;
 pub mod stop;
 pub mod stoppable_wait;
 pub mod temp;

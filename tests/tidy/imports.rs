@@ -14,6 +14,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "daemon",
             "init",
             "doctor",
+            "push",
             "control",
             "status",
             "reconcile",
@@ -33,6 +34,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "daemon",
         &[
+            "push",
             "control",
             "status",
             "reconcile",
@@ -50,7 +52,22 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "doctor",
-        &["control", "reconcile", "docker", "git", "health", "state", "config", "problem", "sys"],
+        &[
+            "push",
+            "control",
+            "reconcile",
+            "docker",
+            "git",
+            "health",
+            "state",
+            "config",
+            "problem",
+            "sys",
+        ],
+    ),
+    (
+        "push",
+        &["control", "reconcile", "events", "git", "state", "config", "decide", "problem", "sys"],
     ),
     ("control", &["status", "events", "state", "problem", "sys"]),
     ("status", &["events", "state", "config", "decide", "problem", "sys"]),

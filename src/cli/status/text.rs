@@ -13,7 +13,7 @@ use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
 use crate::status::short_id;
 use crate::status::time::{ago, ahead, day, minute};
-use crate::status::{Attention, HostStatus, ServiceStatus};
+use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus};
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. Problems are never left out.
@@ -47,6 +47,7 @@ fn page(
         if is_unreadable { String::new() } else { screen.say(&headline::lines(status)) },
         table(status, rows, screen),
         images(with_images, screen) + &screen.say(omission.as_slice()),
+        screen.say(status.pushed.as_ref().map(pushed).as_slice()),
         screen.say(&pending(status)),
         screen.say(&inactive(status)),
         screen.say(&put_aside(&status.put_aside)),
@@ -59,6 +60,10 @@ fn page(
     }
     parts.retain(|part| !part.is_empty());
     parts.join("\n")
+}
+
+fn pushed(PushStatus { commit, at, message, .. }: &PushStatus) -> String {
+    format!("The target is {} ({}): {message}.", short(commit), minute(*at))
 }
 
 fn tone(service: &ServiceStatus) -> Tone {

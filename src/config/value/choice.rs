@@ -48,6 +48,17 @@ choices! {
 }
 
 choices! {
+    /// The source of the target on a host that takes pushes.
+    PushFollow {
+        /// A push, until the remote branch moves on.
+        #[default]
+        Both = "both",
+        /// Pushes only; no remote is asked.
+        Push = "push",
+    }
+}
+
+choices! {
     /// The choice between applying and only reporting changes.
     Mode {
         /// Converge.

@@ -29,6 +29,8 @@ pub enum GitMessage {
     SmudgeFailed,
     /// A filter failed while git read a file.
     CleanFailed,
+    /// An allocation exceeds `GIT_ALLOC_LIMIT` (wrapper.c).
+    OverAllocationLimit,
 }
 
 impl GitMessage {
@@ -47,6 +49,7 @@ impl GitMessage {
             Self::NoRepository => {
                 &["' not found", "does not appear to be a git repository", "returned error: 404"]
             }
+            Self::OverAllocationLimit => &["fatal: attempting to allocate"],
             Self::NoRemoteRef => &["couldn't find remote ref"],
             Self::UntrustedHostKey => &["Host key verification failed"],
             Self::FileTransport => &["transport 'file' not allowed"],

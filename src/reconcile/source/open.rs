@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::validate::clone_check;
-use crate::config::Config;
+use crate::config::{Config, PushFollow};
 use crate::git::clone::CloneLock;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
@@ -48,7 +48,7 @@ pub fn open_or_clone<'a>(
     let repo = &config.repo;
     let url = match (open(clients, config, deadline), &repo.url) {
         (Err(problem), Some(url)) if is_missing(&problem) => url,
-        (opened, _) => return opened,
+        (opened, _) => return opened.map_err(|problem| with_push_hint(config, problem)),
     };
     let existed = repo.dir.exists();
     match clone_alone(clients, config, url, deadline) {
@@ -94,11 +94,20 @@ pub fn open_for_plan<'a>(
         Some(_) if is_missing(&problem) => {
             problem.with_resolution("`renew sync` clones it from repo.url".to_owned())
         }
-        _ => problem,
+        _ => with_push_hint(config, problem),
     })
 }
 
-fn is_missing(problem: &Problem) -> bool {
+fn with_push_hint(config: &Config, problem: Problem) -> Problem {
+    let awaits_push = config.push.listen.is_some() && config.push.follow != Some(PushFollow::Both);
+    if !awaits_push || !is_missing(&problem) {
+        return problem;
+    }
+    problem.with_resolution("the first `renew push` to this host creates it".to_owned())
+}
+
+/// Returns true if the problem is that there is no working tree.
+pub fn is_missing(problem: &Problem) -> bool {
     matches!(problem.cause, Cause::RepoMissing | Cause::NotARepository)
 }
 

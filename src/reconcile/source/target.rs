@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use super::clean_tree;
 use super::open::open;
+use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
 use super::validate::{CheckedListing, check_commit};
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
+use crate::state::pushed::{PushedCommit, load as load_push};
 use crate::state::{StateDir, commits};
 use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
@@ -75,7 +77,9 @@ pub fn fetch_and_choose(
     let was_settled = settled.is_some();
     let mut position = settled.map_or_else(read_position, Ok)?;
     let known = position.upstream.as_ref();
-    let shared = clients.fetched_meanwhile(config);
+    let fetches =
+        clients.trigger != PUSH_TRIGGER && pushed::follows_branch(config, repository.git)?;
+    let shared = if fetches { clients.fetched_meanwhile(config) } else { Some(Ok(())) };
     let (is_shared, began) = (shared.is_some(), clients.clock.monotonic());
     let fetched = match shared {
         // That fetch ended before this pass took the lock and read the position.
@@ -121,6 +125,11 @@ pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &Ta
         && let Err(problem) = commits::save_accepted(state, lock, &choice.target.id)
     {
         log::warn!("{problem}");
+    } else if choice.refused.is_none()
+        && let Err(problem) =
+            pushed::end_if_overtaken(config, state, lock, &choice.position, &choice.target)
+    {
+        log::warn!("{problem}");
     }
 }
 
@@ -134,26 +143,48 @@ pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem>
     Ok(position)
 }
 
+/// Chooses between `tip`, the commit of the branch, and a push; then as [`choose_commit`]. `known`
+/// gives the differences between the working tree and `tip`, if the caller has them.
+///
+/// # Errors
+/// As [`choose_commit`].
+pub fn choose(
+    config: &Config,
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+    tip: Commit,
+    known: Option<Vec<Move>>,
+) -> Result<TargetChoice, Problem> {
+    let push = load_push(state)?;
+    let wanted = pushed::wanted(config, git, position, tip.clone(), push.as_ref())?;
+    let known = known.filter(|_| wanted == tip);
+    choose_commit(config, state, git, position, (wanted, push.as_ref()), known)
+}
+
 /// Chooses `wanted`, unless it may not be deployed or an untracked file is in its way. Then it
 /// stays on the last accepted commit, so that healing continues. `known` gives the differences
 /// between the working tree and `wanted`, if the caller has them.
 ///
 /// # Errors
 /// Fails if git fails, or the commit is refused and there is none that was accepted before.
-pub fn choose(
+pub fn choose_commit(
     config: &Config,
     state: &StateDir,
     git: &Git<'_>,
     position: &TreePosition,
-    wanted: Commit,
+    (wanted, push): (Commit, Option<&PushedCommit>),
     known: Option<Vec<Move>>,
 ) -> Result<TargetChoice, Problem> {
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
     let refuse = |problem| TargetChoice::from_fallback(position, fallback.as_ref(), problem);
+    // A push has passed the rules on arrival, and the branch need not build on it.
+    let last = push.and_then(|push| push.accepted.as_deref()).or(accepted.as_deref());
     if has_rules(config)
+        && push.is_none_or(|push| push.commit != wanted.id)
         && accepted.as_ref() != Some(&wanted.id)
-        && let Err(problem) = may_deploy(config, git, &wanted, accepted.as_deref())
+        && let Err(problem) = may_deploy(config, git, &wanted, last)
     {
         return refuse(problem);
     }
@@ -238,7 +269,7 @@ pub fn may_deploy(
 pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
     let git = open(clients, config, Duration::from_secs(120))?;
     let Some(path) = config_path(config, &git) else { return Ok(None) };
-    let Ok(fetched) = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch) else {
+    let Ok(Some(fetched)) = pushed::preview_branch(config, &git) else {
         return Ok(None);
     };
     let state = StateDir::at(&config.state_dir);

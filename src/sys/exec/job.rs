@@ -18,6 +18,15 @@ pub enum Output {
     Together,
 }
 
+/// A file of renew in place of one of a child's pipes, for data that does not fit in memory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Redirect {
+    /// The child reads this file.
+    InputFrom(PathBuf),
+    /// The child writes into this new file.
+    OutputTo(PathBuf),
+}
+
 /// One child process to run to its end.
 #[derive(Debug, Clone)]
 pub struct Job {
@@ -31,6 +40,8 @@ pub struct Job {
     pub cwd: Option<PathBuf>,
     /// The standard input. Defaults to `/dev/null`.
     pub stdin: Option<Vec<u8>>,
+    /// A file that replaces standard input or standard output.
+    pub redirect: Option<Redirect>,
     /// The way in which output is captured.
     pub output: Output,
     /// The user to run as, if not renew's own. Such a child gets its own session.
@@ -52,6 +63,7 @@ impl Job {
             env: Vec::new(),
             cwd: None,
             stdin: None,
+            redirect: None,
             output: Output::Apart,
             identity: None,
             deadline,

@@ -1,0 +1,238 @@
+//! The repository of the person who pushes: turns its working tree into a commit, and commits into
+//! packs. Git runs with that person's environment. Index, files and references never change.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::command::exec_problem;
+use super::objects::is_id;
+use crate::problem::{Cause, Problem};
+use crate::sys::exec::{Done, Exec, Exit, Job, Redirect};
+use crate::sys::{env, spool};
+
+/// The trailer that marks a commit as a snapshot of a working tree.
+pub(super) const SNAPSHOT_TRAILER: &str = "Renew-Snapshot: true";
+
+/// Time for one git command. Packing a whole history takes longest.
+const DEADLINE: Duration = Duration::from_secs(600);
+
+/// The attribute that lets a file ship although it looks like a key (gitattributes(5)).
+pub const ALLOW_ATTRIBUTE: &str = "renew-push";
+
+const KEY_NAMES: &[&str] =
+    &["id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", ".netrc", ".git-credentials"];
+const KEY_ENDINGS: &[&str] = &[".key", ".p12", ".pfx", ".jks", ".keystore", ".ppk"];
+
+/// The first line of a private key of OpenSSL, OpenSSH or OpenPGP, and a key of age.
+const KEY_CONTENT: &str = "-----BEGIN [A-Z0-9 ]*PRIVATE KEY|AGE-SECRET-KEY-1[A-Z0-9]{58}";
+
+/// The repository from which a person pushes.
+pub struct LocalRepository<'a> {
+    exec: &'a dyn Exec,
+    top: PathBuf,
+    env: Vec<(OsString, OsString)>,
+}
+
+/// A commit to push.
+#[derive(Debug, Clone)]
+pub struct OutgoingCommit {
+    /// Its id.
+    pub id: String,
+    /// The newest regular commit in it: itself, or the parent of a snapshot.
+    pub committed: Option<String>,
+}
+
+impl<'a> LocalRepository<'a> {
+    /// Finds the working tree that `dir` lies in.
+    ///
+    /// # Errors
+    /// Fails if there is none.
+    pub fn open(dir: &Path, exec: &'a dyn Exec) -> Result<LocalRepository<'a>, Problem> {
+        let here = LocalRepository { exec, top: dir.to_path_buf(), env: env::all() };
+        let done = here.run(&here.job(&["rev-parse", "--show-toplevel"]))?;
+        if !done.ok() {
+            let message = format!("cannot push from {}: {}", dir.display(), done.complaint());
+            let resolution = "run `renew push` inside the git working tree that is to ship";
+            return Err(Problem::setup(Cause::NotARepository, message, resolution));
+        }
+        Ok(LocalRepository { top: done.text().trim_end_matches('\n').into(), ..here })
+    }
+
+    /// Resolves a revision.
+    ///
+    /// # Errors
+    /// Fails if it names no commit.
+    pub fn commit(&self, revision: &str) -> Result<OutgoingCommit, Problem> {
+        let id = self.resolve(&format!("{revision}^{{commit}}"))?.ok_or_else(|| {
+            let message = format!("{} has no commit {revision}", self.top.display());
+            Problem::setup(Cause::CommitGone, message, "`git log --oneline` lists its commits")
+        })?;
+        Ok(OutgoingCommit { committed: Some(id.clone()), id })
+    }
+
+    /// Returns a commit with all files that `git add --all` would take: HEAD if that has them, else a
+    /// new child of HEAD, signed if `commit.gpgSign` is set. `scratch` is a private folder.
+    ///
+    /// # Errors
+    /// Fails during an unfinished merge, or when git fails.
+    pub fn snapshot(&self, operator: &str, scratch: &Path) -> Result<OutgoingCommit, Problem> {
+        let tree = self.write_tree(&scratch.join("index"))?;
+        let committed = self.resolve("HEAD")?;
+        if let Some(id) = committed.clone()
+            && self.resolve(&format!("{id}^{{tree}}"))?.as_ref() == Some(&tree)
+        {
+            return Ok(OutgoingCommit { id, committed });
+        }
+        let host = env::hostname();
+        let message = format!("Working tree of {operator} on {host}\n\n{SNAPSHOT_TRAILER}");
+        let mut job = self.job(&["commit-tree", "-m", &message, &tree]);
+        job = job.args(committed.iter().flat_map(|parent| ["-p", parent]));
+        let signs = self.run(&self.job(&["config", "--type=bool", "commit.gpgSign"]))?;
+        if signs.stdout == b"true\n" {
+            // The committer stays as configured: gpg finds the key by it.
+            job = job.arg("--gpg-sign");
+        } else {
+            job = job.env("GIT_COMMITTER_NAME", operator).env("GIT_COMMITTER_EMAIL", "");
+        }
+        let id = self.text(&job.env("GIT_AUTHOR_NAME", operator).env("GIT_AUTHOR_EMAIL", ""))?;
+        Ok(OutgoingCommit { id, committed })
+    }
+
+    /// Stages everything in a copy of the index. The copy keeps the time of the original, by which git
+    /// finds edits made in the same instant (Documentation/technical/racy-git.txt).
+    fn write_tree(&self, copy: &Path) -> Result<String, Problem> {
+        if !self.text(&self.job(&["ls-files", "--unmerged"]))?.is_empty() {
+            let message = format!("{} has unresolved conflicts", self.top.display());
+            let resolution = "resolve them, or push a commit with --commit";
+            return Err(Problem::setup(Cause::Unmerged, message, resolution));
+        }
+        let index = self.top.join(self.text(&self.job(&["rev-parse", "--git-path", "index"]))?);
+        if index.exists() {
+            spool::copy_with_time(&index, copy).map_err(|cause| {
+                let message = format!("cannot copy {}: {cause}", index.display());
+                Problem::setup(Cause::TempDir, message, "free some space, or set TMPDIR")
+            })?;
+        }
+        self.text(&self.job(&["add", "--all"]).env("GIT_INDEX_FILE", copy))?;
+        self.text(&self.job(&["write-tree"]).env("GIT_INDEX_FILE", copy))
+    }
+
+    /// Lists the files of a commit that look like private keys and lack [`ALLOW_ATTRIBUTE`].
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn key_files(&self, id: &str) -> Result<BTreeSet<String>, Problem> {
+        let mut found: BTreeSet<String> =
+            self.changed_files(id, None)?.into_iter().filter(|path| is_key_name(path)).collect();
+        let search =
+            self.job(&["grep", "--no-color", "-l", "-z", "-E", "-e", KEY_CONTENT, id, "--"]);
+        let done = self.run(&search)?;
+        if !matches!(done.exit, Exit::Code(0 | 1)) {
+            return Err(self.failed(&search, &done));
+        }
+        for hit in done.text().split_terminator('\0') {
+            found.insert(hit.split_once(':').map_or(hit, |(_, path)| path).to_owned());
+        }
+        if found.is_empty() {
+            return Ok(found);
+        }
+        let mut job = self.job(&["check-attr", "-z", "--stdin", ALLOW_ATTRIBUTE]);
+        job.stdin = Some(found.iter().flat_map(|path| path.bytes().chain([0])).collect());
+        for record in self.text(&job)?.split('\0').collect::<Vec<_>>().chunks(3) {
+            if let [path, _, "set"] = record {
+                found.remove(*path);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Lists the paths in which the commit `id` differs from `base`; without a base, all of them.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn changed_files(&self, id: &str, base: Option<&str>) -> Result<Vec<String>, Problem> {
+        let job = match base {
+            Some(base) => self.job(&["diff-tree", "-r", "-z", "--name-only", base, id]),
+            None => self.job(&["ls-tree", "-r", "-z", "--name-only", id]),
+        };
+        Ok(self.text(&job)?.split_terminator('\0').map(str::to_owned).collect())
+    }
+
+    /// Returns those of the commits `offered` that this repository has, without their ancestors. The
+    /// offer comes from a host, so everything in it but ids is ignored.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn common_bases(&self, offered: &[String]) -> Result<Vec<String>, Problem> {
+        let mut job = self.job(&["cat-file", "--batch-check=%(objecttype) %(objectname)"]);
+        let ids = offered.iter().filter(|id| is_id(id));
+        job.stdin = Some(ids.flat_map(|id| id.bytes().chain([b'\n'])).collect());
+        let listed = self.text(&job)?;
+        let known: Vec<String> = listed
+            .lines()
+            .filter_map(|line| line.strip_prefix("commit "))
+            .map(Into::into)
+            .collect();
+        if known.len() < 2 {
+            return Ok(known);
+        }
+        let newest = self.text(&self.job(&["merge-base", "--independent"]).args(known))?;
+        Ok(newest.lines().map(str::to_owned).collect())
+    }
+
+    /// Writes a thin pack with everything that the commit `id` adds to `bases` into the new file `to`.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn pack(&self, id: &str, bases: &[String], to: &Path) -> Result<(), Problem> {
+        // `--shallow` also uses a base that is no ancestor, such as the previous snapshot.
+        let mut job = self.job(&["pack-objects", "--revs", "--thin", "--shallow", "--stdout"]);
+        job = job.args(["--delta-base-offset", "--quiet"]);
+        let excluded: String = bases.iter().map(|base| format!("^{base}\n")).collect();
+        job.stdin = Some(format!("{id}\n{excluded}").into_bytes());
+        job.redirect = Some(Redirect::OutputTo(to.to_path_buf()));
+        self.text(&job).map(drop)
+    }
+
+    fn resolve(&self, revision: &str) -> Result<Option<String>, Problem> {
+        let done = self.run(&self.job(&["rev-parse", "--quiet", "--verify", revision]))?;
+        Ok(Some(done.text().trim().to_owned()).filter(|id| done.ok() && is_id(id)))
+    }
+
+    fn job(&self, args: &[&str]) -> Job {
+        let job =
+            Job { env: self.env.clone(), cwd: Some(self.top.clone()), ..Job::new("git", DEADLINE) };
+        // A pack ignores replacements (git-replace(1)), so the search for keys has to as well.
+        job.env("PATH", env::search_path()).env("GIT_NO_REPLACE_OBJECTS", "1").args(args)
+    }
+
+    fn run(&self, job: &Job) -> Result<Done, Problem> {
+        self.exec.run(job).map_err(|error| exec_problem(&error, &verb(job)))
+    }
+
+    /// Returns the output of a command that has to succeed.
+    fn text(&self, job: &Job) -> Result<String, Problem> {
+        let done = self.run(job)?;
+        if !done.ok() {
+            return Err(self.failed(job, &done));
+        }
+        Ok(done.text().trim_end_matches('\n').to_owned())
+    }
+
+    fn failed(&self, job: &Job, done: &Done) -> Problem {
+        let (verb, top) = (verb(job), self.top.display());
+        let message = format!("git {verb} in {top} failed: {}", done.complaint());
+        Problem::setup(Cause::GitFailed, message, "check that `git commit` works there")
+    }
+}
+
+fn verb(job: &Job) -> String {
+    super::command::verb(&job.args)
+}
+
+fn is_key_name(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
+    KEY_NAMES.contains(&name.as_str()) || KEY_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}

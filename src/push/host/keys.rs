@@ -1,0 +1,192 @@
+//! The host's membership and its pending invitation, in `<state_dir>/pki`. Each is one file, so a
+//! crash never leaves a key with the wrong certificate.
+
+use std::fmt::Display;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use rustls::pki_types::pem::PemObject;
+use serde::{Deserialize, Serialize};
+
+use crate::problem::{Cause, Problem};
+use crate::push::invitation::InvitationCode;
+use crate::push::pki::authority::{PrivateKey, random};
+use crate::push::pki::encoding::{
+    CertificateBytes, RevocationList, certificate_pem, revocations_pem,
+};
+use crate::push::pki::tls::pin;
+use crate::push::pki::trust::FleetTrust;
+use crate::sys::clock::SystemClock;
+use crate::sys::exec::Cancel;
+use crate::sys::files::Files;
+use crate::sys::lock::Lock;
+use crate::sys::trust::{self, Owners};
+use crate::sys::{fs, temp};
+
+/// The file with the key, the certificate, the authority and the revocation list.
+pub const MEMBERSHIP_FILE: &str = "host.pem";
+const INVITATION_FILE: &str = "invitation.json";
+
+/// The largest file: a list of some twenty thousand revocations.
+pub const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Wrong proofs after which an invitation is burnt.
+const TRIES: u32 = 5;
+
+/// The longest wait for another writer of these files.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Everything that makes a host a member of a fleet.
+pub struct HostMembership {
+    /// The host's key.
+    pub key: PrivateKey,
+    /// The certificate of that key.
+    pub certificate: CertificateBytes,
+    /// The authority whose operators may push.
+    pub trust: FleetTrust,
+}
+
+impl HostMembership {
+    /// Writes the content of [`MEMBERSHIP_FILE`].
+    #[must_use]
+    pub fn to_pem(&self) -> String {
+        let certificates = [&self.certificate, &self.trust.authority].map(certificate_pem).concat();
+        let revocations = self.trust.revocations.as_ref().map(revocations_pem);
+        self.key.to_pem() + &certificates + &revocations.unwrap_or_default()
+    }
+
+    /// A damaged list fails the whole file: ignoring it would let revoked operators in again.
+    fn from_pem(text: &str) -> Option<HostMembership> {
+        let mut certificates = CertificateBytes::pem_slice_iter(text.as_bytes());
+        let (certificate, authority) = (certificates.next()?.ok()?, certificates.next()?.ok()?);
+        let revocations =
+            RevocationList::pem_slice_iter(text.as_bytes()).next().transpose().ok()?;
+        let trust = FleetTrust { authority, revocations };
+        Some(HostMembership { key: PrivateKey::from_pem(text)?, certificate, trust })
+    }
+}
+
+/// An invitation that has not been used.
+#[derive(Serialize, Deserialize)]
+pub struct PendingInvitation {
+    key: String,
+    secret: [u8; 16],
+    from: DateTime<Utc>,
+    until: DateTime<Utc>,
+    tries: u32,
+}
+
+impl PendingInvitation {
+    /// The key that the host will have, and the code.
+    #[must_use]
+    pub fn open(&self) -> Option<(PrivateKey, InvitationCode)> {
+        let key = PrivateKey::from_pem(&self.key)?;
+        let code = InvitationCode { pin: pin(&key.public()), secret: self.secret };
+        Some((key, code))
+    }
+
+    /// Returns true within its time. A clock that is set back does not extend that.
+    #[must_use]
+    pub fn is_valid(&self, now: DateTime<Utc>) -> bool {
+        (self.from..self.until).contains(&now)
+    }
+}
+
+/// The folder of a host's keys. Every method fails if a file is unusable, or others could write it.
+pub struct HostKeys {
+    dir: PathBuf,
+}
+
+impl HostKeys {
+    /// The keys in a state directory.
+    #[must_use]
+    pub fn at(state_dir: &Path) -> HostKeys {
+        HostKeys { dir: state_dir.join("pki") }
+    }
+
+    /// Loads the membership; `None` if the host is not enrolled.
+    pub fn membership(&self) -> Result<Option<HostMembership>, Problem> {
+        self.read(MEMBERSHIP_FILE, HostMembership::from_pem)
+    }
+
+    /// Loads the pending invitation, which may have expired.
+    pub fn invitation(&self) -> Result<Option<PendingInvitation>, Problem> {
+        self.read(INVITATION_FILE, |text| serde_json::from_str(text).ok())
+    }
+
+    /// Replaces any pending invitation with one for a new key.
+    pub fn invite(&self, now: DateTime<Utc>, ttl: TimeDelta) -> Result<InvitationCode, Problem> {
+        let (key, secret) = (PrivateKey::generate()?, random()?);
+        // A small correction of the clock must not end the invitation.
+        let (from, until) = (now - TimeDelta::minutes(1), now + ttl);
+        let invitation = PendingInvitation { key: key.to_pem(), secret, from, until, tries: TRIES };
+        self.save_invitation(&self.lock()?, &invitation)?;
+        Ok(InvitationCode { pin: pin(&key.public()), secret })
+    }
+
+    /// Takes the right to change the files.
+    pub(super) fn lock(&self) -> Result<Lock, Problem> {
+        Files::OWN
+            .create_private_dirs(&self.dir)
+            .and_then(|()| temp::sweep_dead(Files::OWN, &self.dir))
+            .map_err(|cause| self.unusable("", cause))?;
+        let (clock, cancel) = (SystemClock::default(), Cancel::default());
+        Lock::take(&self.dir.join("lock"), Files::OWN, LOCK_TIMEOUT, (&clock, &cancel))
+            .map_err(|cause| self.unusable("lock", cause))
+    }
+
+    /// Removes the invitation, and waits until that is on the disk.
+    pub(super) fn burn(&self, _lock: &Lock) -> Result<(), Problem> {
+        Files::OWN
+            .remove(&self.dir.join(INVITATION_FILE))
+            .and_then(|()| Files::OWN.sync_dir(&self.dir))
+            .map_err(|cause| self.unusable(INVITATION_FILE, cause))
+    }
+
+    /// Counts a wrong proof against the invitation.
+    pub(super) fn count_miss(
+        &self,
+        lock: &Lock,
+        invitation: PendingInvitation,
+    ) -> Result<(), Problem> {
+        match invitation.tries.saturating_sub(1) {
+            0 => self.burn(lock),
+            tries => self.save_invitation(lock, &PendingInvitation { tries, ..invitation }),
+        }
+    }
+
+    /// Replaces the membership. The next connection uses it.
+    pub(super) fn save(&self, _lock: &Lock, membership: &HostMembership) -> Result<(), Problem> {
+        self.write(MEMBERSHIP_FILE, membership.to_pem().as_bytes())
+    }
+
+    fn save_invitation(&self, _lock: &Lock, invitation: &PendingInvitation) -> Result<(), Problem> {
+        self.write(INVITATION_FILE, &serde_json::to_vec(invitation).unwrap_or_default())
+    }
+
+    fn write(&self, name: &str, content: &[u8]) -> Result<(), Problem> {
+        fs::replace(&self.dir.join(name), content).map_err(|cause| self.unusable(name, cause))
+    }
+
+    fn read<T>(&self, name: &str, decode: fn(&str) -> Option<T>) -> Result<Option<T>, Problem> {
+        match trust::read(&self.dir.join(name), Owners::Root, FILE_BYTES_MAX)
+            .map_err(io::Error::from)
+        {
+            Ok(bytes) => decode(&String::from_utf8_lossy(&bytes))
+                .map(Some)
+                .ok_or_else(|| self.unusable(name, "it is damaged")),
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(cause) => Err(self.unusable(name, cause)),
+        }
+    }
+
+    fn unusable(&self, name: &str, cause: impl Display) -> Problem {
+        Problem::setup(
+            Cause::FleetFiles,
+            format!("cannot use {}: {cause}", self.dir.join(name).display()),
+            "check its owner and the disk; `renew invite` enrols the host anew",
+        )
+    }
+}

@@ -1,0 +1,226 @@
+//! The routes for operators. The type of a handler demands the caller's identity.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::answer::{OpenRequest, Routed, malformed, refuse, refuse_with, unreadable};
+use super::enrol;
+use super::keys::HostKeys;
+use super::outcome::current_release;
+use super::runs::PushHost;
+use crate::control::http::{RequestHead, ServerResponse};
+use crate::problem::{Cause, Problem};
+use crate::push::pki::authority::random;
+use crate::push::pki::tls::Operator;
+use crate::push::protocol::{self, HostHealth, PackHeaders, RollbackRequest, preferred_wait};
+use crate::reconcile::{self, PushIntake, bytes, short};
+use crate::state::pushed::{self, PushOrder, PushRun};
+use crate::sys::clock::Clock;
+use crate::sys::sha256::{copy_hashing, hex};
+use crate::sys::spool;
+use crate::sys::temp::TempDir;
+
+type Handler = fn(&Arc<PushHost>, &Operator, &mut OpenRequest<'_, '_>) -> Routed;
+
+/// Method, path and handler. A path that ends with a slash is followed by an id.
+const ROUTES: &[(&str, &str, Handler)] = &[
+    ("POST", "/v1/push", push),
+    ("POST", "/v1/plan", plan),
+    ("POST", "/v1/rollback", rollback),
+    ("POST", "/v1/certificate", certificate),
+    ("GET", RUNS, run),
+    ("GET", "/v1/releases", releases),
+    ("GET", "/v1/health", health),
+];
+
+const RUNS: &str = "/v1/runs/";
+
+/// The longest body of a rollback.
+const ROLLBACK_BYTES_MAX: u64 = 1024;
+
+/// Time that a rollback waits for a scheduled run of its service.
+const ROLLBACK_PATIENCE: Duration = Duration::from_secs(20);
+
+/// Passes a request to its handler.
+pub fn route(
+    host: &Arc<PushHost>,
+    operator: &Operator,
+    request: &mut OpenRequest<'_, '_>,
+) -> Routed {
+    let path = &request.head.path;
+    let found = ROUTES
+        .iter()
+        .find(|(_, known, _)| path == known || known.ends_with('/') && path.starts_with(known));
+    let Some((method, known, handler)) = found else {
+        let problem = Problem::setup(Cause::NotFound, "there is no such route", "see docs/push.md");
+        return Err(refuse(problem));
+    };
+    if request.head.method != *method {
+        let problem = Problem::setup(Cause::Method, format!("{known} takes {method}"), "use that");
+        return Err(refuse(problem).with("Allow", method));
+    }
+    handler(host, operator, request)
+}
+
+fn push(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
+    let pack = PackHeaders::parse(request.head).map_err(malformed)?;
+    let run = new_run(host, request.head, PushOrder::Deploy(pack.commit.clone()))?;
+    if let Some(slot) = host.admit(&run)? {
+        let (name, commit) = (operator.name(), short(&pack.commit));
+        with_pack(host, request, &pack, |intake, file| {
+            let accepted = intake.accept(name, &run.id, &pack.commit, file);
+            accepted.inspect_err(|problem| {
+                let message = format!("refused {commit} of {name}: {}", problem.message);
+                host.note("push_refused", Some(&run.id), &message);
+            })
+        })?;
+        host.note("push_received", Some(&run.id), &format!("{name} pushed {commit}"));
+        // The target names this run too, so it takes place even without this record.
+        if let Err(problem) = pushed::save_run(&host.state(), &run) {
+            log::warn!("{problem}");
+        }
+        slot.start().map_err(refuse)?;
+    }
+    host.answer(&run.id, preferred_wait(request.head))
+}
+
+fn plan(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
+    let pack = PackHeaders::parse(request.head).map_err(malformed)?;
+    let run = new_run(host, request.head, PushOrder::Deploy(pack.commit.clone()))?;
+    let _slot = host.admit(&run)?.ok_or_else(|| malformed("Renew-Run is the id of a push"))?;
+    let report = with_pack(host, request, &pack, |intake, file| {
+        intake.plan(operator.name(), &pack.commit, file)
+    })?;
+    Ok(ServerResponse::json(200, &host.passes.plan_document(&report)))
+}
+
+/// Stores the body in a temporary file for `work`. Whatever the head shows to be hopeless is refused
+/// before the body is asked for.
+fn with_pack<T>(
+    host: &PushHost,
+    request: &mut OpenRequest<'_, '_>,
+    pack: &PackHeaders,
+    work: impl FnOnce(&PushIntake<'_>, &Path) -> Result<T, Problem>,
+) -> Result<T, ServerResponse> {
+    let (config, length) = (host.config(), request.head.length);
+    if length > config.push.max_bytes {
+        return Err(refuse(Problem::setup(
+            Cause::PushTooLarge,
+            format!(
+                "the pack has {}, the limit is {}",
+                bytes(length),
+                bytes(config.push.max_bytes)
+            ),
+            "keep large files out of the repository, or raise push.max_bytes on the host",
+        )));
+    }
+    let clients = host.passes.clients(&config, &host.stop);
+    let intake = PushIntake::open(&clients, &config).map_err(refuse)?;
+    if let Some(have) = intake.other_bases(&pack.bases).map_err(refuse)? {
+        let message = "the host lacks a commit that the pack builds on";
+        let problem = Problem::setup(Cause::NeedBase, message, "build it on commits of `have`");
+        return Err(refuse_with(problem, json!({ "result": "need_base", "have": have })));
+    }
+    intake.check_room(length).map_err(refuse)?;
+    let folder = TempDir::create_in(&host.state().temp()).map_err(not_stored)?;
+    let file = receive(request, pack, folder.path())?;
+    work(&intake, &file).map_err(refuse)
+}
+
+fn receive(
+    request: &mut OpenRequest<'_, '_>,
+    pack: &PackHeaders,
+    folder: &Path,
+) -> Result<PathBuf, ServerResponse> {
+    let path = folder.join("pack");
+    let mut file = spool::create(&path).map_err(not_stored)?;
+    let mut body = request.head.body(request.stream, request.head.length).map_err(unreadable)?;
+    let sha256 = copy_hashing(&mut body, &mut file).map_err(|cause| match cause.kind() {
+        io::ErrorKind::TimedOut | io::ErrorKind::UnexpectedEof => unreadable(cause.into()),
+        _ => not_stored(cause),
+    })?;
+    if sha256 != pack.sha256 {
+        let message = "the body does not match Content-SHA256";
+        return Err(refuse(Problem::setup(Cause::BadPack, message, "push again")));
+    }
+    Ok(path)
+}
+
+fn not_stored(cause: io::Error) -> ServerResponse {
+    let message = format!("cannot store the pack: {cause}");
+    refuse(Problem::setup(Cause::StateWrite, message, "check the state directory of the host"))
+}
+
+fn rollback(
+    host: &Arc<PushHost>,
+    operator: &Operator,
+    request: &mut OpenRequest<'_, '_>,
+) -> Routed {
+    let RollbackRequest { service, to } = request.json(ROLLBACK_BYTES_MAX)?;
+    let (config, state) = (host.config(), host.state());
+    if let Err(mut problem) = config.service_here(&service) {
+        problem.cause = Cause::NotFound;
+        return Err(refuse(problem));
+    }
+    let run = new_run(host, request.head, PushOrder::Rollback(service.clone()))?;
+    if let Some(slot) = host.admit(&run)? {
+        // The record comes first: after a crash, a repeated request must not go back twice.
+        pushed::save_run(&state, &run).map_err(refuse)?;
+        let waits = (&host.clock as &dyn Clock, host.stop.cancel());
+        state.lock_within(&service, ROLLBACK_PATIENCE, waits).map(drop).map_err(refuse)?;
+        let release = reconcile::rollback(&config, &service, to, run.since).map_err(refuse)?;
+        let message =
+            format!("{} rolled {service} back to release {}", operator.name(), release.id);
+        host.note("push_rollback", Some(&run.id), &message);
+        slot.start().map_err(refuse)?;
+    }
+    host.answer(&run.id, preferred_wait(request.head))
+}
+
+fn new_run(
+    host: &PushHost,
+    head: &RequestHead,
+    order: PushOrder,
+) -> Result<PushRun, ServerResponse> {
+    let id = match protocol::run_id(head).map_err(malformed)? {
+        Some(id) => id.to_owned(),
+        None => hex(&random::<8>().map_err(refuse)?),
+    };
+    Ok(PushRun { id, since: host.clock.now(), order, answer: None })
+}
+
+fn certificate(
+    host: &Arc<PushHost>,
+    operator: &Operator,
+    request: &mut OpenRequest<'_, '_>,
+) -> Routed {
+    enrol::update(&HostKeys::at(host.state().root()), operator, request, host.clock.now())
+}
+
+fn run(host: &Arc<PushHost>, _: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
+    let id = request.head.path.strip_prefix(RUNS).unwrap_or_default();
+    host.answer(id, preferred_wait(request.head))
+}
+
+fn releases(host: &Arc<PushHost>, _: &Operator, _: &mut OpenRequest<'_, '_>) -> Routed {
+    Ok(ServerResponse::json(200, &host.passes.history_document(&host.config()).map_err(refuse)?))
+}
+
+fn health(host: &Arc<PushHost>, _: &Operator, _: &mut OpenRequest<'_, '_>) -> Routed {
+    let (config, state) = (host.config(), host.state());
+    let current =
+        config.here().filter_map(|service| current_release(&state, service.name.as_str()));
+    let newest = current.max_by_key(|release| release.since);
+    let health = HostHealth {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        started: host.started,
+        since: newest.as_ref().and_then(|release| release.since),
+        commit: newest.map(|release| release.commit),
+        now: host.clock.now(),
+    };
+    Ok(ServerResponse::json(200, &health))
+}

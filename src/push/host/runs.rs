@@ -1,0 +1,238 @@
+//! Lets one push work at a time, on a thread of its own, and keeps its answer. A run never depends on
+//! the connection that asked for it, and continues after a restart.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Condvar, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use serde_json::json;
+
+use super::answer::{Routed, malformed, refuse, refuse_with};
+use super::outcome::{PushPasses, RunSetting};
+use crate::config::Config;
+use crate::control::http::ServerResponse;
+use crate::events::{self, Event};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::Report;
+use crate::state::StateDir;
+use crate::state::pushed::{self, PushOrder, PushRun};
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::mutex::locked;
+use crate::sys::stop::Stop;
+
+/// The part of a daemon that takes pushes.
+pub struct PushHost {
+    /// Stops the push in progress, and turns later ones away.
+    pub stop: Stop,
+    pub(super) clock: SystemClock,
+    pub(super) started: DateTime<Utc>,
+    pub(super) passes: Box<dyn PushPasses>,
+    config: Mutex<Arc<Config>>,
+    runs: Mutex<Runs>,
+    slot_freed: Condvar,
+}
+
+#[derive(Default)]
+struct Runs {
+    /// The run that has the slot.
+    active: Option<PushRun>,
+    /// True once that run has its thread.
+    is_started: bool,
+    /// The last finished run whose answer could not be stored.
+    unsaved: Option<PushRun>,
+}
+
+impl PushHost {
+    /// Creates an idle host. Nothing listens yet.
+    #[must_use]
+    pub fn new(config: Arc<Config>, passes: Box<dyn PushPasses>) -> Arc<PushHost> {
+        let clock = SystemClock::default();
+        Arc::new(PushHost {
+            stop: Stop::default(),
+            clock,
+            started: clock.now(),
+            passes,
+            config: Mutex::new(config),
+            runs: Mutex::default(),
+            slot_freed: Condvar::new(),
+        })
+    }
+
+    /// Sets the configuration for later requests.
+    pub fn configure(&self, config: &Arc<Config>) {
+        *locked(&self.config) = Arc::clone(config);
+    }
+
+    /// Returns true while a run may be changing containers. Receiving a pack does not count.
+    #[must_use]
+    pub fn is_working(&self) -> bool {
+        locked(&self.runs).is_started
+    }
+
+    pub(super) fn config(&self) -> Arc<Config> {
+        Arc::clone(&locked(&self.config))
+    }
+
+    /// Writes an event, which also logs it.
+    pub(super) fn note(&self, reason: &str, run: Option<&str>, message: &str) {
+        let event = Event::Note { reason, service: None, message };
+        events::publish(&self.config(), self.clock.now(), run, event);
+    }
+
+    pub(super) fn state(&self) -> StateDir {
+        StateDir::at(&self.config().state_dir)
+    }
+
+    /// Gives a new run the slot. Returns `None` if the run is known, so that a repeated request has
+    /// no second effect.
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        run: &PushRun,
+    ) -> Result<Option<PushSlot>, ServerResponse> {
+        let mut runs = locked(&self.runs);
+        match self.find(&runs, &run.id).map_err(refuse)? {
+            Some(known) if known.order == run.order => Ok(None),
+            Some(_) => Err(malformed("Renew-Run is the id of another request")),
+            None => self.occupy(&mut runs, run).map(Some),
+        }
+    }
+
+    /// Continues the newest run if a restart interrupted it.
+    pub(super) fn resume_last(self: &Arc<Self>) {
+        if let Some(run) = pushed::runs(&self.state()).unwrap_or_default().back() {
+            // Whoever asks for the run later gets this error again.
+            let _ = self.resume(&run.id);
+        }
+    }
+
+    /// Answers with the result of a run, or with its progress if it does not end within `patience`.
+    pub(super) fn answer(self: &Arc<Self>, id: &str, patience: Duration) -> Routed {
+        self.resume(id)?;
+        drop(self.slot_freed.wait_timeout_while(locked(&self.runs), patience, |runs| {
+            runs.active.as_ref().is_some_and(|active| active.id == id)
+        }));
+        let Some(run) = self.find(&locked(&self.runs), id).map_err(refuse)? else {
+            let message = "this host has no record of such a run";
+            return Err(refuse(Problem::setup(Cause::NotFound, message, "push again")));
+        };
+        let (status, document) = run.answer.unwrap_or_else(|| {
+            (202, json!({ "run": id, "since": run.since, "changing": self.changing() }))
+        });
+        Ok(ServerResponse::json(status, &document))
+    }
+
+    fn resume(self: &Arc<Self>, id: &str) -> Result<(), ServerResponse> {
+        let mut runs = locked(&self.runs);
+        if runs.active.is_none()
+            && let Some(run) = self.find(&runs, id).map_err(refuse)?
+            && run.answer.is_none()
+        {
+            let slot = self.occupy(&mut runs, &run)?;
+            drop(runs);
+            log::info!("continuing the interrupted run {id}");
+            slot.start().map_err(refuse)?;
+        }
+        Ok(())
+    }
+
+    fn occupy(
+        self: &Arc<Self>,
+        runs: &mut Runs,
+        run: &PushRun,
+    ) -> Result<PushSlot, ServerResponse> {
+        if self.stop.is_asked() {
+            let resolution = "try again after its next start";
+            return Err(refuse(Problem::setup(Cause::Stopping, "renew is stopping", resolution)));
+        }
+        if let Some(PushRun { id, .. }) = &runs.active {
+            let message = format!("the host is working on run {id}");
+            let problem = Problem::setup(Cause::Busy, message, "try again when that has ended");
+            return Err(refuse_with(problem, json!({ "result": "busy", "run": id })));
+        }
+        runs.active = Some(run.clone());
+        Ok(PushSlot { host: Arc::clone(self), run: run.clone() })
+    }
+
+    fn find(&self, runs: &Runs, id: &str) -> Result<Option<PushRun>, Problem> {
+        if let Some(run) = runs.active.iter().chain(&runs.unsaved).find(|run| run.id == id) {
+            return Ok(Some(run.clone()));
+        }
+        let state = self.state();
+        let stored = pushed::runs(&state)?.into_iter().find(|run| run.id == id);
+        // A rollback is recorded before its hold. Without that hold it has not happened.
+        if let Some(PushRun { order: PushOrder::Rollback(service), answer: None, since, .. }) =
+            &stored
+            && state.record(service)?.hold.is_none_or(|hold| hold.since != *since)
+        {
+            return Ok(None);
+        }
+        // A push is recorded after it became the target, and a crash may have come in between.
+        let target = pushed::load(&state)?.filter(|push| push.run == id);
+        Ok(stored.or(target.map(|push| PushRun {
+            id: push.run,
+            since: push.at,
+            order: PushOrder::Deploy(push.commit),
+            answer: None,
+        })))
+    }
+
+    /// Lists the compose services whose change has begun, as `service/compose service`.
+    fn changing(&self) -> Vec<String> {
+        let (config, mut names) = (self.config(), Vec::new());
+        for service in config.here() {
+            let Ok(record) = self.state().record(service.name.as_str()) else { continue };
+            for (name, _) in record.attempts.values().flatten() {
+                names.push(format!("{}/{name}", service.name));
+            }
+        }
+        names
+    }
+}
+
+/// The right to work on a push. Dropping it lets the next one in.
+pub struct PushSlot {
+    host: Arc<PushHost>,
+    run: PushRun,
+}
+
+impl PushSlot {
+    /// Carries the run out in the background.
+    pub fn start(self) -> Result<(), Problem> {
+        locked(&self.host.runs).is_started = true;
+        let spawned = thread::Builder::new().name("push run".to_owned()).spawn(move || self.work());
+        spawned.map(drop).map_err(|cause| {
+            let message = format!("cannot start the run: {cause}");
+            Problem::setup(Cause::Threads, message, "the next scheduled run carries it out")
+        })
+    }
+
+    fn work(&self) {
+        let PushSlot { host, run } = self;
+        let (config, state) = (host.config(), host.state());
+        let PushHost { passes, clock, stop, .. } = host.as_ref();
+        let setting =
+            RunSetting { passes: passes.as_ref(), config: &config, state: &state, clock, stop };
+        let report =
+            catch_unwind(AssertUnwindSafe(|| setting.carry_out(run))).unwrap_or_else(|_| {
+                let problem =
+                    Problem::engine(Cause::Panic, "a bug ended the run", "please report it");
+                Some(Report { problems: vec![problem], ..Report::default() })
+            });
+        let Some(report) = report else { return };
+        let ended = PushRun { answer: Some(setting.answer(run, &report)), ..run.clone() };
+        if let Err(problem) = pushed::save_run(&state, &ended) {
+            log::warn!("{problem}");
+            locked(&host.runs).unsaved = Some(ended);
+        }
+    }
+}
+
+impl Drop for PushSlot {
+    fn drop(&mut self) {
+        let mut runs = locked(&self.host.runs);
+        (runs.active, runs.is_started) = (None, false);
+        self.host.slot_freed.notify_all();
+    }
+}

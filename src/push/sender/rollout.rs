@@ -1,0 +1,128 @@
+//! The order in which hosts get a push: one first, then batches, and none after one that is not good.
+
+use std::time::Duration;
+
+use super::delivery::{DeliveryEnd, Errand, HostDelivery};
+use super::fleet::Fleet;
+use super::upkeep::{FleetMember, for_each_host};
+use crate::reconcile::Outcome;
+
+/// An errand for several hosts.
+pub struct Rollout<'a> {
+    /// The fleet.
+    pub fleet: &'a Fleet,
+    /// The request.
+    pub errand: Errand<'a>,
+    /// The id of the run, the same on all hosts.
+    pub run: &'a str,
+    /// The number of hosts at a time, after the first.
+    pub batch: usize,
+    /// Time for which a host that stopped answering is asked again.
+    pub patience: Duration,
+}
+
+/// The part of one host in a rollout.
+#[derive(Debug, Clone)]
+pub struct HostResult {
+    /// The host.
+    pub name: String,
+    /// The end of its errand; `None` if the rollout stopped before it.
+    pub end: Option<DeliveryEnd>,
+    /// The size of its pack, in bytes.
+    pub pack_bytes: Option<u64>,
+}
+
+/// The meaning of a host's result for the hosts after it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Signal {
+    /// The commit runs there and is good.
+    Proven,
+    /// The host has put the change off on purpose, so it shows nothing about the commit.
+    Untried,
+    /// The rollout has to stop.
+    Bad,
+}
+
+impl Rollout<'_> {
+    /// Takes the errand to the hosts. A plan changes nothing, so all of them are asked at once.
+    #[must_use]
+    pub fn carry_out(&self, names: &[String]) -> Vec<HostResult> {
+        let deliver =
+            |names: &[String]| for_each_host(self.fleet, names, |host| self.deliver(host));
+        match self.errand {
+            Errand::Deploy(_) => in_batches(names, self.batch, deliver),
+            Errand::Plan(_) | Errand::Rollback(_) | Errand::Recall => deliver(names),
+        }
+    }
+
+    fn deliver(&self, host: FleetMember<'_>) -> HostResult {
+        let Rollout { errand, run, patience, .. } = *self;
+        let mut delivery = HostDelivery { host, errand, run, patience, pack_bytes: None };
+        let end = Some(delivery.carry_out());
+        HostResult { name: host.name.to_owned(), end, pack_bytes: delivery.pack_bytes }
+    }
+}
+
+fn in_batches(
+    mut waiting: &[String],
+    batch: usize,
+    mut deliver: impl FnMut(&[String]) -> Vec<HostResult>,
+) -> Vec<HostResult> {
+    let mut results = Vec::new();
+    while !waiting.is_empty() && results.iter().all(|result| signal(result) != Signal::Bad) {
+        let is_proven = results.iter().any(|result| signal(result) == Signal::Proven);
+        let (next, rest) =
+            waiting.split_at(if is_proven { batch.clamp(1, waiting.len()) } else { 1 });
+        results.extend(deliver(next));
+        waiting = rest;
+    }
+    results.extend(waiting.iter().map(|name| HostResult {
+        name: name.clone(),
+        end: None,
+        pack_bytes: None,
+    }));
+    results
+}
+
+fn signal(result: &HostResult) -> Signal {
+    let Some(DeliveryEnd::Answered(answer)) = &result.end else { return Signal::Bad };
+    match answer.document["result"].as_str().unwrap_or_default().parse() {
+        _ if answer.status != 200 => Signal::Bad,
+        Ok(Outcome::Ok | Outcome::Changed) => Signal::Proven,
+        Ok(Outcome::Deferred | Outcome::Held | Outcome::Paused | Outcome::Observed) => {
+            Signal::Untried
+        }
+        Ok(_) | Err(()) => Signal::Bad,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::push::sender::link::HostAnswer;
+
+    /// Each host answers with its name as the result.
+    fn answer(name: &str) -> HostResult {
+        let answer = HostAnswer { status: 200, document: serde_json::json!({ "result": name }) };
+        HostResult { name: name.into(), end: Some(DeliveryEnd::Answered(answer)), pack_bytes: None }
+    }
+
+    #[test]
+    fn one_host_proves_the_commit_and_a_bad_one_stops_the_rest() {
+        for (hosts, expected) in [
+            ("changed ok ok ok", &[1, 2, 1][..]),
+            ("failed ok ok", &[1]),
+            ("unverified ok", &[1]),
+            ("ok failed ok ok", &[1, 2]),
+            ("deferred paused changed ok ok", &[1, 1, 1, 2]),
+        ] {
+            let names: Vec<String> = hosts.split(' ').map(String::from).collect();
+            let mut sizes = Vec::new();
+            let results = in_batches(&names, 2, |batch| {
+                sizes.push(batch.len());
+                batch.iter().map(|name| answer(name)).collect()
+            });
+            assert_eq!((&sizes[..], results.len()), (expected, names.len()), "{hosts}");
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! Judges a pushed commit and makes it the target. The pass that follows changes the containers.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use crate::config::{self, Config, PushFollow};
+use crate::git::incoming::{self, IncomingPack};
+use crate::git::{self, AllowedSigners, Git, Listing, TreePosition};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::images::disk_space::bytes;
+use crate::reconcile::pass::{self, PassRequest, Restart};
+use crate::reconcile::report::Report;
+use crate::reconcile::source::open::{is_missing, open, open_or_clone};
+use crate::reconcile::source::pushed::follows_branch;
+use crate::reconcile::source::target::{self, TargetChoice};
+use crate::state::pushed::{self, PushedCommit};
+use crate::state::{StateDir, commits, releases};
+use crate::sys::fs::free_bytes;
+
+/// Time that the remote gets before a push goes on without it.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The new files of a push may be this many times `push.max_bytes`: text packs to about a quarter.
+const EXPANSION_MAX: u64 = 4;
+
+/// The repository of a host, ready for one push.
+pub struct PushIntake<'a> {
+    clients: &'a Clients<'a>,
+    request: PassRequest<'a>,
+    state: StateDir,
+    git: Git<'a>,
+}
+
+impl<'a> PushIntake<'a> {
+    /// Opens the repository. A host without one, and without a remote, gets a blank one.
+    ///
+    /// # Errors
+    /// Fails if the repository or the state directory is unusable, or others could write to them.
+    pub fn open(clients: &'a Clients<'a>, config: &'a Config) -> Result<PushIntake<'a>, Problem> {
+        let request = all_services(config);
+        let deadline = pass::git_deadline(&request);
+        let git = match open_or_clone(clients, config, deadline) {
+            Err(problem)
+                if is_missing(&problem) && config.push.follow != Some(PushFollow::Both) =>
+            {
+                git::blank::create(&config.repo.dir, deadline, clients.exec.as_ref())?;
+                open(clients, config, deadline)?
+            }
+            opened => opened?,
+        };
+        if let Some(problem) = git.distrust() {
+            return Err(problem.clone());
+        }
+        let state = StateDir::at(&config.state_dir);
+        state.prepare()?;
+        Ok(PushIntake { clients, request, git: git.recorded_at(state.running_git()), state })
+    }
+
+    /// Returns the newest commits of the repository if it lacks any of `bases`.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn other_bases(&self, bases: &[String]) -> Result<Option<Vec<String>>, Problem> {
+        for base in bases {
+            if self.git.commit(base)?.is_none() {
+                return incoming::newest_commits(&self.git).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Checks that `disk_floor` stays free with a pack of this size, which is stored twice at first.
+    ///
+    /// # Errors
+    /// `disk_low`.
+    pub fn check_room(&self, pack_bytes: u64) -> Result<(), Problem> {
+        let needed = pack_bytes.saturating_mul(2);
+        self.check_floor(self.state.root(), needed)?;
+        self.check_floor(self.git.git_dir(), needed)
+    }
+
+    /// Makes the commit `id` of the file `pack` the target.
+    ///
+    /// # Errors
+    /// Fails if the pack or the commit is refused, or git fails. The target is unchanged then.
+    pub fn accept(&self, operator: &str, run: &str, id: &str, pack: &Path) -> Result<(), Problem> {
+        let config = self.request.config;
+        let pack = incoming::index(&self.git, pack, id, config.push.max_bytes)?;
+        let child_record = self.state.running_git();
+        let repository = pass::repository(self.clients, &self.request, &self.git, &child_record);
+        let lock = repository.lock()?;
+        let mut position = repository.with_repair(&lock, |_| self.position())?;
+        let has_branch = follows_branch(config, &self.git)?;
+        if has_branch && self.fetch(&position) {
+            position = self.position()?;
+        }
+        let (mut push, _) = self.judge(operator, &pack, &position)?;
+        push.run = run.to_owned();
+        push.base = push.base.filter(|_| has_branch);
+        let needed = self.needed_commits(&position)?;
+        repository.with_repair(&lock, |git| pack.keep(git, &needed))?;
+        pushed::save(&self.state, &lock, Some(push))
+    }
+
+    /// Reports what a push of the commit `id` would do, by the configuration that it would bring.
+    ///
+    /// # Errors
+    /// As [`PushIntake::accept`].
+    pub fn plan(&self, operator: &str, id: &str, pack: &Path) -> Result<Report, Problem> {
+        let config = self.request.config;
+        let pack = incoming::index(&self.git, pack, id, config.push.max_bytes)?;
+        let (_, choice) = self.judge(operator, &pack, &self.position()?)?;
+        let brought = self.brought_config(&pack)?;
+        let request = all_services(brought.as_ref().unwrap_or(config));
+        pass::plan_choice(self.clients, &request, &pack.reader, &choice)
+    }
+
+    fn position(&self) -> Result<TreePosition, Problem> {
+        let config = self.request.config;
+        match target::position(config, &self.git) {
+            Err(problem) if problem.cause == Cause::NothingCommitted => {
+                git::blank::start_branch(&self.git, &config.repo.branch)?;
+                target::position(config, &self.git)
+            }
+            read => read,
+        }
+    }
+
+    /// Fetches the branch, so that the next tick does not take an earlier commit for a later one.
+    /// Returns true if it has moved.
+    fn fetch(&self, position: &TreePosition) -> bool {
+        let (repo, known) = (&self.request.config.repo, position.upstream.as_ref());
+        let git = self.git.clone().within(REMOTE_TIMEOUT);
+        let fetched = git::fetch::if_changed(&git, &repo.remote, &repo.branch, known);
+        if let Err(problem) = &fetched {
+            log::warn!("taking the push without a fetch: {}", problem.message);
+        }
+        fetched == Ok(git::FetchOutcome::Fetched)
+    }
+
+    /// Puts the commit through every check of a fetched one, and limits its size.
+    fn judge(
+        &self,
+        operator: &str,
+        pack: &IncomingPack<'_>,
+        position: &TreePosition,
+    ) -> Result<(PushedCommit, TargetChoice), Problem> {
+        let (config, git, id) = (self.request.config, &pack.reader, &pack.commit.id);
+        let previous = pushed::load(&self.state)?;
+        let head = (!git::blank::is_blank(&position.head)).then(|| position.head.id.clone());
+        let accepted = head.map(|head| commits::accepted(&self.state).unwrap_or(head));
+        if let Some(signers) = &config.repo.allowed_signers {
+            AllowedSigners::read(signers, git)?.verify(git, id)?;
+        }
+        let last = previous.as_ref().map(|push| &push.commit).or(accepted.as_ref());
+        if let Some(last) = last.filter(|_| config.repo.fast_forward_only) {
+            git::fast_forward::check_push(git, id, last)?;
+        }
+        let tip = position.upstream.as_ref();
+        let push = PushedCommit {
+            commit: id.clone(),
+            tree: pack.commit.tree.clone(),
+            operator: operator.to_owned(),
+            run: String::new(),
+            at: self.clients.clock.now(),
+            base: tip.map(|tip| tip.id.clone()),
+            in_branch: tip
+                .map_or(Ok(false), |tip| git::fast_forward::is_ancestor(git, id, &tip.id))?,
+            accepted: previous.map_or(accepted, |push| push.accepted),
+        };
+        let wanted = (pack.commit.clone(), Some(&push));
+        let choice = target::choose_commit(config, &self.state, git, position, wanted, None)?;
+        if let Some(problem) = choice.refused {
+            return Err(problem);
+        }
+        if let Some(listing) = &choice.listing {
+            self.check_size(listing, position)?;
+        }
+        self.brought_config(pack)?;
+        Ok((push, choice))
+    }
+
+    /// Refuses a commit whose new files are out of proportion to `push.max_bytes`, or to the disk.
+    fn check_size(&self, listing: &Listing, position: &TreePosition) -> Result<(), Problem> {
+        // Most trees fit as a whole, which spares listing the present one.
+        let all = listing.entries().map(|entry| entry.size);
+        if self.check_growth(all.fold(0, u64::saturating_add)).is_ok() {
+            return Ok(());
+        }
+        let present = git::tree::list(&self.git, &position.head.tree)?;
+        let mut growth = 0_u64;
+        for entry in listing.entries() {
+            if present.entry(entry.path).is_none_or(|old| old.oid != entry.oid) {
+                growth = growth.saturating_add(entry.size);
+            }
+        }
+        self.check_growth(growth)
+    }
+
+    fn check_growth(&self, growth: u64) -> Result<(), Problem> {
+        let limit = self.request.config.push.max_bytes.saturating_mul(EXPANSION_MAX);
+        if growth > limit {
+            return Err(Problem::setup(
+                Cause::PushTooLarge,
+                format!("the new files unpack to {}, the limit is {}", bytes(growth), bytes(limit)),
+                "keep large files out of the repository, or raise push.max_bytes on the host",
+            ));
+        }
+        self.check_floor(self.git.top(), growth)
+    }
+
+    fn check_floor(&self, dir: &Path, needed: u64) -> Result<(), Problem> {
+        let floor = self.request.config.disk_floor_bytes;
+        let Some(free) = free_bytes(dir).ok().filter(|free| *free < floor.saturating_add(needed))
+        else {
+            return Ok(());
+        };
+        let [free, needed, floor] = [free, needed, floor].map(bytes);
+        Err(Problem::setup(
+            Cause::DiskLow,
+            format!("{} has {free} free: the push needs {needed} above {floor}", dir.display()),
+            "free space on the host, or lower disk_floor",
+        ))
+    }
+
+    /// Parses the commit's version of the configuration file, if that lies in the repository.
+    fn brought_config(&self, pack: &IncomingPack<'_>) -> Result<Option<Config>, Problem> {
+        let config = self.request.config;
+        let Some(path) = target::config_path(config, &self.git) else { return Ok(None) };
+        let text = pack.reader.content_at(&pack.commit.id, &path.to_string_lossy())?;
+        match text.map(|text| config::parse(&text, &config.path)).transpose() {
+            // A reload never moves the state directory either.
+            Ok(loaded) => Ok(loaded
+                .map(|loaded| Config { state_dir: config.state_dir.clone(), ..loaded.config })),
+            Err(errors) => {
+                let first = errors.first().map(|error| error.headline()).unwrap_or_default();
+                let message = format!("the pushed configuration does not load: {first}");
+                Err(Problem::setup(Cause::Config, message, "`renew validate` lists its errors"))
+            }
+        }
+    }
+
+    /// Lists the commits whose files are in use, or that a rollback could need.
+    fn needed_commits(&self, position: &TreePosition) -> Result<BTreeSet<String>, Problem> {
+        let mut needed = BTreeSet::from([position.head.id.clone()]);
+        needed.extend(pushed::load(&self.state)?.map(|push| push.commit));
+        for name in self.state.recorded() {
+            let current = self.state.record(&name).map(|record| (record.commit, record.projects));
+            let earlier = releases::load(&self.state, &name).into_iter();
+            for (commit, projects) in earlier.map(|old| (old.commit, old.projects)).chain(current) {
+                needed.insert(commit);
+                for project in projects.into_values() {
+                    needed.extend(project.services.into_values().map(|service| service.commit));
+                }
+            }
+        }
+        Ok(needed)
+    }
+}
+
+fn all_services(config: &Config) -> PassRequest<'_> {
+    let services = config.here().collect();
+    PassRequest { config, services, restart: Restart::Done, moved: Default::default(), round: None }
+}

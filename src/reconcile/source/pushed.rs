@@ -1,0 +1,86 @@
+//! Decides between a pushed commit and the remote branch. Moves no file.
+
+use crate::config::{Config, PushFollow, Repo};
+use crate::git::{self, Commit, Git, RemotePreview, TreePosition};
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::state::pushed::{self, PushedCommit};
+use crate::sys::lock::Lock;
+
+/// The trigger of a pass that an operator's push started. Such a pass does not fetch: the push has
+/// just done that, and has to work while the remote is down.
+pub const PUSH_TRIGGER: &str = "push";
+
+/// Returns true if the host follows a remote branch, and not only pushes.
+///
+/// # Errors
+/// Fails if git cannot be run, or the state cannot be read.
+pub fn follows_branch(config: &Config, git: &Git<'_>) -> Result<bool, Problem> {
+    if let Some(follow) = config.push.follow {
+        return Ok(follow == PushFollow::Both);
+    }
+    let takes_pushes =
+        config.push.listen.is_some() || pushed::load(&StateDir::at(&config.state_dir))?.is_some();
+    Ok(!takes_pushes || git::incoming::has_remote(git, &config.repo.remote)?)
+}
+
+/// Makes the remote branch readable for a plan; `None` if the host follows no branch.
+///
+/// # Errors
+/// As [`git::fetch::preview`].
+pub fn preview_branch<'a>(
+    config: &Config,
+    git: &Git<'a>,
+) -> Result<Option<RemotePreview<'a>>, Problem> {
+    let Repo { remote, branch, .. } = &config.repo;
+    follows_branch(config, git)?.then(|| git::fetch::preview(git, remote, branch)).transpose()
+}
+
+/// Returns the commit to work towards. `tip` is the commit of the remote branch, or else HEAD.
+///
+/// A push remains the target until the branch moves to a commit that the push does not contain.
+///
+/// # Errors
+/// Fails if git cannot be run.
+pub fn wanted(
+    config: &Config,
+    git: &Git<'_>,
+    position: &TreePosition,
+    tip: Commit,
+    push: Option<&PushedCommit>,
+) -> Result<Commit, Problem> {
+    let has_branch = config.push.follow != Some(PushFollow::Push)
+        && (position.upstream.is_some() || tip != position.head);
+    // The commit is gone if the repository was cloned anew.
+    let push = match push {
+        Some(push) if push.commit == position.head.id || git.commit(&push.commit)?.is_some() => {
+            push
+        }
+        Some(_) | None => return Ok(if has_branch { tip } else { position.head.clone() }),
+    };
+    let remains = !has_branch
+        || push.base.as_ref() == Some(&tip.id)
+        || git::fast_forward::is_ancestor(git, &tip.id, &push.commit)?;
+    Ok(if remains { Commit { id: push.commit.clone(), tree: push.tree.clone() } } else { tip })
+}
+
+/// Forgets the push once the branch has taken over. The tree follows `target`, which was not refused.
+///
+/// # Errors
+/// Fails if the state cannot be read or written.
+pub fn end_if_overtaken(
+    config: &Config,
+    state: &StateDir,
+    lock: &Lock,
+    position: &TreePosition,
+    target: &Commit,
+) -> Result<(), Problem> {
+    let Some(push) = pushed::load(state)? else { return Ok(()) };
+    let has_caught_up =
+        position.upstream.as_ref() == Some(target) && config.push.follow != Some(PushFollow::Push);
+    if target.id == push.commit && !has_caught_up {
+        return Ok(());
+    }
+    log::info!("{} takes over from the push of {}", config.repo.branch, push.operator);
+    pushed::save(state, lock, None)
+}
