@@ -25,6 +25,8 @@ mod host;
 mod idle;
 #[path = "renew_bench/memory.rs"]
 mod memory;
+#[path = "renew_bench/push.rs"]
+mod push;
 #[path = "renew_bench/round.rs"]
 mod round;
 #[path = "renew_bench/schedules.rs"]
@@ -47,7 +49,7 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 10] = [
+const SECTIONS: [Section; 11] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -58,6 +60,7 @@ const SECTIONS: [Section; 10] = [
     ("start", start::measure),
     ("heal", heal::measure),
     ("growth", round::growth),
+    ("push", push::measure),
 ];
 
 /// All sections, or those named: `cargo bench -- settled round`.

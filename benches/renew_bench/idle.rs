@@ -91,7 +91,7 @@ impl Drop for Daemon {
 }
 
 /// A number of proc_pid_status(5).
-fn field(dir: &Path, name: &str) -> u64 {
+pub fn field(dir: &Path, name: &str) -> u64 {
     let text = fs::read_to_string(dir.join("status")).expect("a status");
     let value = text.lines().find_map(|line| line.strip_prefix(name)).expect("the field");
     let number = value.split_whitespace().next().and_then(|number| number.parse().ok());

@@ -133,7 +133,10 @@ fn play_a_few(mut world: World, time: Duration) {
     while killed == 0 || begin.elapsed() < time {
         let (route, source) = (pick(&mut seed, Route::ALL), pick(&mut seed, COMMON));
         let (moment, victim) = pick(&mut seed, source.blows());
-        if !world.is_for(victim) || victim.is_engine() && !Victim::ENDS_ON.contains(&route) {
+        if !source.is_on(route)
+            || !world.is_for(victim)
+            || victim.is_engine() && !Victim::ENDS_ON.contains(&route)
+        {
             continue;
         }
         let mut nth = pick(&mut seed, &[1, 2, 3, 4, 6, 8]);

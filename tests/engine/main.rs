@@ -37,8 +37,9 @@ mod in_turn;
 mod killed;
 mod oneshot;
 mod order;
-mod rig;
 #[allow(dead_code, reason = "as above")]
+mod push;
+mod rig;
 mod stage;
 mod start;
 mod trust;

@@ -69,6 +69,7 @@ mod policies;
 mod prechecks;
 mod prune;
 mod published;
+mod pushes;
 mod quarantine;
 mod quiet;
 mod registries;

@@ -8,6 +8,7 @@ mod daemon;
 mod endpoint;
 mod engine;
 mod etcd;
+mod fleet;
 mod front;
 pub mod http;
 pub mod image;

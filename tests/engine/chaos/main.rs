@@ -53,7 +53,7 @@ fn a_run_may_be_killed_anywhere() {
     }
     if wanted == "count" {
         let Some(mut world) = World::begin(Victim::All) else { return };
-        for route in Route::ALL {
+        for route in Route::ALL.iter().filter(|route| **route != Route::Push) {
             for (source, count) in world.count(*route) {
                 eprintln!("{}:{source}: {count}", route.word());
             }
@@ -63,9 +63,7 @@ fn a_run_may_be_killed_anywhere() {
     let mut rows: Vec<Row> = Vec::new();
     for route in Route::ALL {
         for source in Source::all() {
-            // Without a push git changes nothing.
-            if matches!(source, Source::Inside(..)) && !matches!(route, Route::Change | Route::Undo)
-            {
+            if !source.is_on(*route) {
                 continue;
             }
             let blows = source.blows().iter();

@@ -34,6 +34,8 @@ named! {
         Undo = "undo",
         /// One container was removed and one has stopped.
         Heal = "heal",
+        /// The commit of `Change`, sent to the daemon by `renew push`.
+        Push = "push",
     }
 }
 
@@ -71,6 +73,7 @@ named! {
         Checkout = "checkout",
         UpdateIndex = "update-index",
         UpdateRef = "update-ref",
+        IndexPack = "index-pack",
     }
 }
 
@@ -158,6 +161,18 @@ impl Source {
         let calls = Call::ALL.iter().map(|call| Source::Call(*call));
         let others = [Source::Git, Source::Compose, Source::Script, Source::Engine, Source::Watch];
         others.into_iter().chain(inside).chain(calls).collect()
+    }
+
+    /// Returns true if its effects are struck at on this route. Without a commit git changes nothing,
+    /// and from the first container on `renew push` is the route `change`.
+    pub fn is_on(self, route: Route) -> bool {
+        match (self, route) {
+            (Source::Inside(Verb::IndexPack, _), _) => route == Route::Push,
+            (Source::Inside(verb, _), Route::Push) => verb == Verb::UpdateRef,
+            (Source::Inside(..), _) => matches!(route, Route::Change | Route::Undo),
+            (Source::Script | Source::Engine, Route::Push) => false,
+            _ => true,
+        }
     }
 
     /// The effects that are struck at, by their numbers.

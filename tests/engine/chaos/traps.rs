@@ -43,7 +43,7 @@ exec 'REAL' "$@"
 /// When git was killed there, the wrapper ends as if it were git.
 const INSIDE: &str = r#"
 for word in "$@"; do
-    case $word in fetch | checkout | update-index | update-ref) break ;; esac
+    case $word in fetch | checkout | update-index | update-ref | index-pack) break ;; esac
 done
 if [ "${kind%.*}" = "$word" ]; then
     strace -f -q -o 'ROOT/strace.log' -e "trace=${kind#*.}" \
@@ -147,16 +147,13 @@ impl Traps {
         let mut sync = sandbox.renew_command(&["sync"], &[]);
         match point.source {
             Source::Git | Source::Inside(..) | Source::Compose | Source::Script => {
-                let Point { source, nth, moment, victim, .. } = point;
-                let line = format!("{source} {nth} {} {}\n", moment.word(), victim.word());
-                fs::write(self.root.join("trap"), line).expect("a trap");
+                self.arm(point);
             }
             Source::Engine | Source::Watch => {
                 self.hunt.lock().expect("the hunt").prey = Some(point)
             }
             Source::Call(call) => {
-                let how = if point.victim == Victim::Error { "error=EIO" } else { "signal=KILL" };
-                let inject = format!("inject={}:{how}:when={}", call.word(), point.nth);
+                let inject = injection(call, point);
                 let log = self.root.join("hits.call");
                 // What it says to a person is no effect.
                 sync.env("RUST_LOG", "error");
@@ -188,6 +185,46 @@ impl Traps {
         };
         let reached = fired || self.hits(point.source) >= point.nth;
         Hunted { fired, reached, output }
+    }
+
+    /// Runs `push` against a daemon that is struck at this point. strace counts the calls of each
+    /// thread apart, so the thread that takes the pack comes first.
+    pub fn hunt_daemon(&self, daemon: &Running, push: Command, point: Point) -> Hunted {
+        self.forget();
+        let (log, mut tracer) = (self.root.join("hits.call"), None);
+        if let Source::Call(call) = point.source {
+            let mut strace = Command::new("strace");
+            strace
+                .args(["-f", "-b", "execve", "-e", &format!("trace={}", call.word()), "-o"])
+                .arg(&log);
+            strace.args([
+                "-e",
+                &injection(call, point),
+                "-p",
+                &daemon.pid().as_raw_nonzero().to_string(),
+            ]);
+            tracer.insert(Running::start(strace)).wait_for_log("attached");
+        } else {
+            self.arm(point);
+        }
+        let output = run(push);
+        if let Some(mut tracer) = tracer {
+            tracer.terminate();
+            tracer.wait();
+        }
+        let _ = fs::remove_file(self.root.join("trap"));
+        let log = fs::read_to_string(log).unwrap_or_default();
+        let fired = self.root.join("fired").exists()
+            || log.contains("(INJECTED)")
+            || log.contains("killed by SIGKILL");
+        Hunted { fired, reached: fired, output }
+    }
+
+    /// Tells the wrappers where to strike.
+    fn arm(&self, point: Point) {
+        let Point { source, nth, moment, victim, .. } = point;
+        let line = format!("{source} {nth} {} {}\n", moment.word(), victim.word());
+        fs::write(self.root.join("trap"), line).expect("a trap");
     }
 
     /// A sync to its end, and how many effects of each source it had; what is inside git is not
@@ -228,6 +265,12 @@ impl Traps {
         let mut hunt = self.hunt.lock().expect("the hunt");
         *hunt = Hunt { engine: hunt.engine.take(), ..Hunt::default() };
     }
+}
+
+/// The expression by which strace strikes at a point.
+fn injection(call: Call, point: Point) -> String {
+    let how = if point.victim == Victim::Error { "error=EIO" } else { "signal=KILL" };
+    format!("inject={}:{how}:when={}", call.word(), point.nth)
 }
 
 /// The same command under strace, which follows neither its threads nor its children.

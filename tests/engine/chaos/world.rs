@@ -1,5 +1,6 @@
 //! The small host on which the matrix plays: what runs on it, and what happens to it.
 
+mod pushed;
 mod rest;
 
 use std::collections::BTreeMap;
@@ -133,7 +134,10 @@ impl World {
         }
         self.before = self.containers()?;
         self.happen(point.route);
-        let hunted = self.traps.hunt(&self.sandbox, point);
+        let hunted = match point.route {
+            Route::Push => self.hunt_push(point)?,
+            _ => self.traps.hunt(&self.sandbox, point),
+        };
         let mut story = format!("the run that was struck at:\n{}", hunted.output);
         for runs in 1..=2 {
             let output = self.sync();
@@ -167,6 +171,12 @@ impl World {
     fn happen(&mut self, route: Route) {
         match route {
             Route::Change => self.push(Push::Good),
+            Route::Push => {
+                // The remote must not have the commit.
+                let before = self.sandbox.author("rev-parse origin/main");
+                self.push(Push::Good);
+                self.sandbox.author(&format!("push --force origin {before}:main"));
+            }
             Route::Undo => self.push(Push::Bad),
             Route::Rotation => self.write_token(),
             Route::Heal => {
@@ -253,7 +263,7 @@ impl World {
         let after = self.containers()?;
         let id = &self.sandbox.id;
         let mut names = vec![format!("{id}-side-cache-1")];
-        if matches!(route, Route::Change | Route::Undo) {
+        if matches!(route, Route::Change | Route::Undo | Route::Push) {
             names.push(format!("{id}-db-1"));
         }
         for name in names {

@@ -100,7 +100,9 @@ impl World {
         let (host, author) = (&self.sandbox.host, self.sandbox.root().join("author"));
         let git = |dir: &Path, args: &[&str]| self.sandbox.git(dir, args);
         let status = git(host, &["status", "--porcelain"]);
-        let saved = git(host, &["for-each-ref", "refs/renew"]);
+        let own = git(host, &["for-each-ref", "refs/renew"]);
+        let saved: String =
+            own.lines().filter(|line| !line.contains("refs/renew/pushed/")).collect();
         if git(host, &["rev-parse", "HEAD"]) != git(&author, &["rev-parse", "HEAD"]) {
             return Err("the tree is not at the target".to_owned());
         }

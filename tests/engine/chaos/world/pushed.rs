@@ -1,0 +1,43 @@
+//! The route on which a commit arrives by `renew push`, and the daemon is struck.
+
+use std::fs;
+
+use super::super::point::Point;
+use super::super::traps::Hunted;
+use super::World;
+use crate::support::{Running, text};
+
+impl World {
+    /// Pushes the author's commit to a daemon that is struck at `point`. The operator then asks the
+    /// restarted daemon for the run, and pushes again only if the host does not know it.
+    pub(super) fn hunt_push(&self, point: Point) -> Result<Hunted, String> {
+        let sandbox = &self.sandbox;
+        let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a file");
+        let daemon = sandbox.start_enrolled();
+        let push = sandbox.operator("ann", "push web1 --json --timeout 1s", &[]);
+        let hunted = self.traps.hunt_daemon(&daemon, push, point);
+        stop(daemon);
+
+        let daemon = sandbox.start_listener(&[]);
+        let first = hunted.output.json();
+        let mut last = sandbox.ann(&format!("push result web1 {} --json", text(&first, "/run")));
+        if last.json()["hosts"][0]["error"]["reason"] == "not_found" {
+            let target = &sandbox.renew(["status", "--json"]).json()["pushed"]["commit"];
+            if *target == first["commit"] {
+                return Err(format!("the host took the push, and denies its run:\n{last}"));
+            }
+            last = sandbox.ann("push web1 --json");
+        }
+        stop(daemon);
+        sandbox.write("renew.json", &config);
+        match last.json()["hosts"][0]["answer"].is_object() {
+            true => Ok(hunted),
+            false => Err(format!("the operator gets no result:\n{}\n{last}", hunted.output)),
+        }
+    }
+}
+
+fn stop(mut daemon: Running) {
+    daemon.terminate();
+    daemon.wait();
+}
