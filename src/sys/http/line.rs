@@ -7,8 +7,10 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use super::lines::LINE_BYTES_MAX;
 use super::unix_transport::connect;
+
+/// No line of an engine's stream comes near this; a longer one is an error.
+const LINE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// A connection that is left open.
 #[derive(Debug)]
