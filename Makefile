@@ -1,4 +1,4 @@
-# Names only; what they do is in scripts/ and cargo.
+# Shortcuts for cargo and scripts/. docs/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
 .PHONY: build test thorough endless chaos leases soak unit clippy lint matrix demo bench release package deny setup install fuzz
 PREFIX ?= /usr/local
@@ -6,11 +6,11 @@ PREFIX ?= /usr/local
 build:
 	cargo build --release $(CARGO_FLAGS)
 
-# Everything but `thorough`; the tier against a real docker engine included.
+# Unit tests, and the main tests against a real docker engine.
 test: setup
 	RENEW_ENGINE_TIER=required RUST_TEST_THREADS=$$(($$(nproc) * 4)) cargo test $(CARGO_FLAGS)
 
-# The rest of the stories against the engine: what goes wrong, and what is seldom asked for. STORIES="heal:: git::" for some.
+# The remaining engine tests: failures and rare cases. STORIES="heal:: git::" selects some.
 thorough: setup
 	RENEW_ENGINE_TIER=required RUST_TEST_THREADS=$$(($$(nproc) * 4)) cargo test $(CARGO_FLAGS) --test thorough -- $(STORIES)
 
@@ -18,8 +18,8 @@ thorough: setup
 endless:
 	cargo test $(CARGO_FLAGS) --test endless
 
-# A hundred bad nights, then the whole kill matrix; POINT=change:engine:3:before:all plays one point of it, RESUME=FILE goes on
-# where the last go with that file was stopped.
+# A hundred random failing deployments, then the kill matrix. POINT=change:engine:3:before:all runs one point;
+# RESUME=FILE records progress in FILE and resumes from it.
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required NIGHTS=100 cargo test $(CARGO_FLAGS) --test thorough -- nights::whatever --nocapture)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
@@ -33,17 +33,17 @@ leases: setup
 soak: setup
 	RENEW_ENGINE_TIER=required MINUTES=$(MINUTES) cargo test $(CARGO_FLAGS) --test soak -- --nocapture
 
-# Everything that strangers write, changed in ways that nobody expects, for a minute: SECONDS=600 for longer, SEED=7 for
-# the same again, PARSER=manifest for one of them.
+# Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer, SEED=7 repeats a run,
+# PARSER=manifest selects a parser.
 fuzz:
 	env SEED=$(or $(SEED),$(shell date +%s)) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) cargo test $(CARGO_FLAGS) --lib \
 		-- --exact fuzz::player::whatever_a_stranger_writes_is_read_or_refused --nocapture
 
-# What needs no engine.
+# The tests that need no docker engine.
 unit:
 	cargo test $(CARGO_FLAGS) --lib --test tidy
 
-# What is only played by name is no part of all targets.
+# --all-targets leaves out the suites with `test = false`.
 clippy:
 	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
 	cargo clippy $(CARGO_FLAGS) --test thorough --test endless --test chaos --test soak -- -D warnings
@@ -55,11 +55,11 @@ lint: clippy
 matrix: setup
 	scripts/matrix $(MATRIX)
 
-# KEEP=1 leaves the stage for you to play on.
+# KEEP=1 keeps the demo's repository and containers.
 demo: setup
 	scripts/demo
 
-# The table of costs: ratios of one run.
+# Measures time and memory against their budgets.
 bench: setup
 	cargo bench $(CARGO_FLAGS)
 

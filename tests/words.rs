@@ -1,5 +1,5 @@
 //! The public words of a run, read from the sources that define them: each reason, action, result,
-//! JSON key and error key is explained in docs/reference.md.
+//! JSON key and error key is explained in the docs.
 
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it reads files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
@@ -128,10 +128,19 @@ fn every_key_of_what_commands_tell_is_explained() {
 }
 
 #[test]
-fn every_reason_of_an_error_is_listed() {
-    let page = read("docs/reference.md");
-    let (_, list) = page.split_once("## Error reasons").expect("the heading");
-    for key in Cause::ALL {
-        assert!(list.contains(&format!("`{key}`")), "docs/reference.md does not list {key}");
+fn every_error_has_a_symptom_a_command_a_cause_and_a_fix() {
+    let page = read("docs/errors.md");
+    let mut listed = BTreeSet::new();
+    for symptom in page.split("\n## ") {
+        let Some((lead, table)) = symptom.split_once("| reason | cause | fix |") else { continue };
+        assert!(lead.contains("Shown by `"), "no command shows: {lead}");
+        for row in table.lines().filter(|line| line.starts_with("| `")) {
+            let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
+            assert!(cells.len() == 3 && !cells.contains(&""), "incomplete: {row}");
+            listed.extend(cells[0].split('`').skip(1).step_by(2));
+        }
     }
+    let known: BTreeSet<&str> = Cause::ALL.iter().map(Cause::key).collect();
+    let differing: Vec<_> = known.symmetric_difference(&listed).collect();
+    assert!(differing.is_empty(), "docs/errors.md and the causes differ in {differing:?}");
 }
