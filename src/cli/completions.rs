@@ -117,7 +117,7 @@ fn zsh(commands: &[Command]) -> String {
         let offer = zsh_offer(Offer::for_operand(command));
         match (command.operands, command.operands.limit()) {
             (_, 0) => {}
-            (Operands::Keyword(_), _) => words.push(format!("':word:{offer}' '*:word: '")),
+            (Operands::Keyword(_), _) => words.push(format!("':word:{offer}' '*:word:()'")),
             (_, 1) => words.push(format!("':word:{offer}'")),
             _ => words.push(format!("'*:word:{offer}'")),
         }
@@ -149,7 +149,7 @@ fn zsh_options(flags: &[Flag]) -> Vec<String> {
 
 fn zsh_offer(offer: Offer) -> String {
     match offer {
-        Offer::Nothing => " ".to_owned(),
+        Offer::Nothing => "()".to_owned(),
         Offer::Files => "_files".to_owned(),
         Offer::Services => "_renew_services".to_owned(),
         Offer::Keywords(words) => format!("({})", words.join(" ")),

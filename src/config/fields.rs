@@ -101,7 +101,7 @@ static TABLE: &[ConfigField] = &[
     field("log_format", FieldType::Choice(choice::LogFormat::WORDS), Is("text"), Acted,
         "`text`, or `json` with one object per line"),
     field("workers", FieldType::Count(1, 256), Described("4, at most the number of services"), Acted,
-        "services that the daemon runs at the same time"),
+        "runs that the daemon works on at the same time; those that wait do not count"),
     field("docker.host", FieldType::EngineHost, Described("`DOCKER_HOST`, the docker context in use, or the default socket"), Acted,
         "engine to talk to, `unix://` and a path"),
     field("docker.config_dir", FieldType::HostPath, Described("`DOCKER_CONFIG` or `~/.docker`"), Acted,

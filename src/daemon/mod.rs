@@ -42,7 +42,7 @@ use crate::sys::clock::Clock;
 use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 use listener::WebListener;
-use pace::Pace;
+use pace::PublishPace;
 use pool::WorkerPool;
 use queries::Queries;
 use reload::Reloader;
@@ -135,7 +135,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         finished: false,
     };
     daemon.begin()?;
-    let mut pace = Pace::default();
+    let mut pace = PublishPace::default();
     let host = setup.pushes.map(|passes| PushHost::new(Arc::clone(&daemon.config), passes));
     while pushes::drain(host.as_ref(), daemon.stopping, daemon.clock.monotonic())
         || !daemon.finished

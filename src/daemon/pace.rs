@@ -8,9 +8,9 @@ const LAG_MAX: Duration = Duration::from_millis(100);
 
 /// The monotonic time at which a postponed publication is due.
 #[derive(Debug, Default)]
-pub struct Pace(Option<Duration>);
+pub struct PublishPace(Option<Duration>);
 
-impl Pace {
+impl PublishPace {
     /// Returns true if the status is to be published now, while so many runs are `queued`.
     pub fn is_due(&mut self, queued: usize, now: Duration) -> bool {
         self.0.get_or_insert(now + LAG_MAX);

@@ -92,6 +92,7 @@ const OTHERS: &[(&str, &[&str])] = &[
         "reads what whoever runs it says",
         &["cli/args.rs", "config/value/lease.rs", "config/value/privilege.rs"],
     ),
+    ("splits a list of paths, and only hashes their metadata", &["git/fingerprint.rs"]),
     ("drops entries from a JSON list of the engine", &["docker/engine/view.rs"]),
     ("looks for words in a text, to tell them", &["docker/compose/unresolved.rs"]),
     ("reads one period in a single pass, with checked arithmetic", &["reconcile/stack/policy.rs"]),

@@ -96,7 +96,8 @@ impl Life {
     fn some_event(&mut self) -> SchedulerEvent {
         match self.random.below(12) {
             0 => self.some_configuration(),
-            1 | 2 => SchedulerEvent::Wanted((*self.random.pick(&NAMES)).to_owned()),
+            1 => SchedulerEvent::Wanted((*self.random.pick(&NAMES)).to_owned()),
+            2 => SchedulerEvent::Fault((*self.random.pick(&NAMES)).to_owned()),
             3..=7 if self.working() > 0 => {
                 let mut all: Vec<String> = self.running.iter().cloned().collect();
                 all.retain(|service| !self.parked.contains_key(service));
@@ -200,7 +201,7 @@ impl Life {
     fn expect(&mut self, event: &SchedulerEvent) {
         match event {
             SchedulerEvent::Woken => {}
-            SchedulerEvent::Wanted(service) => self.wait(service),
+            SchedulerEvent::Wanted(service) | SchedulerEvent::Fault(service) => self.wait(service),
             SchedulerEvent::Parked(service, wakeup) => {
                 self.parked.insert(service.clone(), wakeup.at);
                 self.watching.extend((wakeup.reason == WaitReason::Watch).then(|| service.clone()));

@@ -19,7 +19,7 @@ use crate::reconcile::pass::removed_services;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::state::{Pause, Record, STACKS_MAX, ServiceLock, StateDir, known_services, pause};
-use crate::sys::env;
+use crate::sys;
 use crate::sys::files::Files;
 use crate::sys::fs::{read_own, text_or_empty};
 
@@ -188,7 +188,7 @@ fn exported_variables(scope: &Scope) -> BTreeSet<String> {
     for file in scope.files.iter().chain(&scope.env_files).chain([&dotenv]) {
         let text = text_or_empty(file, BYTES_MAX);
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        names.extend(words.filter(|word| env::var(word).is_some()).map(str::to_owned));
+        names.extend(words.filter(|word| sys::env::var(word).is_some()).map(str::to_owned));
     }
     names.retain(|name| !KEPT_VARIABLES.contains(&name.as_str()));
     names
