@@ -42,7 +42,8 @@ pub fn from_url(
     let local = Some(absolute(request.url.as_ref())).filter(|path| path.is_dir());
     let url = local.map_or(request.url.to_owned(), |path| path.display().to_string());
     let url = repository_url(&url).map_err(|error| {
-        Problem::setup(Cause::RepoUrl, redact(&error.message), error.hint.unwrap_or_default())
+        let message = format!("the git address {}", redact(&error.message));
+        Problem::setup(Cause::RepoUrl, message, error.hint.unwrap_or_default())
     })?;
     let name = url.trim_end_matches('/').trim_end_matches(".git").trim_end_matches('/');
     let name = name.rsplit(['/', ':']).next().unwrap_or_default();

@@ -17,7 +17,7 @@ pub fn repository_url(text: &str) -> Result<String, ValueError> {
     if text.starts_with('-') {
         return Err(ValueError::new("begins with \"-\": git would take it for an option", forms));
     }
-    if text.chars().any(char::is_whitespace) {
+    if !text.starts_with('/') && text.chars().any(char::is_whitespace) {
         return Err(ValueError::new("holds a blank", forms));
     }
     if let Some((scheme, rest)) = text.split_once("://") {
@@ -111,6 +111,7 @@ mod tests {
             "git@git.example.org:ops/cluster.git",
             "git.example.org:ops/cluster.git",
             "/srv/git/cluster.git",
+            "/srv/my stacks.git",
             "file:///srv/git/cluster.git",
         ] {
             assert!(repository_url(text).is_ok(), "{text}");
