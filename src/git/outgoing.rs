@@ -28,6 +28,9 @@ const KEY_ENDINGS: &[&str] = &[".key", ".p12", ".pfx", ".jks", ".keystore", ".pp
 /// The first line of a private key of OpenSSL, OpenSSH or OpenPGP, and a key of age.
 const KEY_CONTENT: &str = "-----BEGIN [A-Z0-9 ]*PRIVATE KEY|AGE-SECRET-KEY-1[A-Z0-9]{58}";
 
+/// The number of ids on one command line: 65 KB at most.
+const BLOBS_PER_SEARCH: usize = 1000;
+
 /// The repository from which a person pushes.
 pub struct LocalRepository<'a> {
     exec: &'a dyn Exec,
@@ -126,15 +129,65 @@ impl<'a> LocalRepository<'a> {
     pub fn key_files(&self, id: &str) -> Result<BTreeSet<String>, Problem> {
         let mut found: BTreeSet<String> =
             self.changed_files(id, None)?.into_iter().filter(|path| is_key_name(path)).collect();
-        let search =
-            self.job(&["grep", "--no-color", "-l", "-z", "-E", "-e", KEY_CONTENT, id, "--"]);
+        for hit in self.search_for_keys(&[id])? {
+            found.extend(hit.split_once(':').map(|(_, path)| path.to_owned()));
+        }
+        self.without_allowed(found)
+    }
+
+    /// Like [`LocalRepository::key_files`], for the earlier commits that a pack of `id` on `bases`
+    /// carries. Commits that a remote has are published already, and are not searched.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn earlier_key_files(
+        &self,
+        id: &str,
+        bases: &[String],
+    ) -> Result<BTreeSet<String>, Problem> {
+        let list = self.job(&["rev-list", &format!("{id}^@"), "--not", "--remotes"]).args(bases);
+        let (commits, mut found) = (self.text(&list)?, BTreeSet::new());
+        if commits.is_empty() {
+            return Ok(found);
+        }
+        for files in self.written_files(commits)?.chunks(BLOBS_PER_SEARCH) {
+            let blobs: Vec<&str> = files.iter().map(|(blob, _)| blob.as_str()).collect();
+            let hits = self.search_for_keys(&blobs)?;
+            let keys = files.iter().filter(|(blob, path)| is_key_name(path) || hits.contains(blob));
+            found.extend(keys.map(|(_, path)| path.clone()));
+        }
+        self.without_allowed(found)
+    }
+
+    /// Lists blob and path of the regular files that the `commits`, one a line, add or change.
+    fn written_files(&self, commits: String) -> Result<Vec<(String, String)>, Problem> {
+        let mut job =
+            self.job(&["diff-tree", "--stdin", "--root", "--no-commit-id", "-r", "-m", "-z"]);
+        job.stdin = Some((commits + "\n").into_bytes());
+        let (listed, mut files) = (self.text(&job)?, Vec::new());
+        let mut fields = listed.split('\0');
+        while let Some((change, path)) = fields.next().zip(fields.next()) {
+            if let [_, "100644" | "100755", _, blob, _] = change.split(' ').collect::<Vec<_>>()[..]
+            {
+                files.push((blob.to_owned(), path.to_owned()));
+            }
+        }
+        Ok(files)
+    }
+
+    /// Searches commits or blobs for private keys. A hit is `COMMIT:PATH`, or the id of a blob.
+    fn search_for_keys(&self, objects: &[&str]) -> Result<Vec<String>, Problem> {
+        let search = self.job(&["grep", "--no-color", "-l", "-z", "-E", "-e", KEY_CONTENT]);
+        let search = search.arg("--no-recurse-submodules").args(objects).arg("--");
         let done = self.run(&search)?;
         if !matches!(done.exit, Exit::Code(0 | 1)) {
             return Err(self.failed(&search, &done));
         }
-        for hit in done.text().split_terminator('\0') {
-            found.insert(hit.split_once(':').map_or(hit, |(_, path)| path).to_owned());
-        }
+        Ok(done.text().split_terminator('\0').map(str::to_owned).collect())
+    }
+
+    /// Drops the paths that have [`ALLOW_ATTRIBUTE`].
+    fn without_allowed(&self, mut found: BTreeSet<String>) -> Result<BTreeSet<String>, Problem> {
         if found.is_empty() {
             return Ok(found);
         }

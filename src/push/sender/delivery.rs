@@ -1,6 +1,7 @@
 //! Takes one request to one host and follows its run to the end. After a lost connection it asks by
 //! the id of the run, and repeats the request only if the host does not know that id.
 
+use std::collections::BTreeSet;
 use std::io::{self, Seek};
 use std::time::Duration;
 
@@ -65,18 +66,9 @@ impl<'a> Shipment<'a> {
             Some(revision) => repository.commit(revision)?,
             None => repository.snapshot(operator, scratch()?.path())?,
         };
-        let keys = Vec::from_iter(repository.key_files(&commit.id)?);
-        if keys.is_empty() {
-            return Ok(Shipment { repository, commit });
-        }
-        Err(Problem::setup(
-            Cause::KeyInTree,
-            format!("nothing was sent: these files look like private keys: {}", keys.join(", ")),
-            format!(
-                "put them in .gitignore (and `git rm --cached` them); to ship one, add the line \
-                 `PATH {ALLOW_ATTRIBUTE}` to .gitattributes"
-            ),
-        ))
+        let remedy = "put them in .gitignore (and `git rm --cached` them)";
+        refuse_keys(repository.key_files(&commit.id)?, "files", remedy)?;
+        Ok(Shipment { repository, commit })
     }
 
     /// Guesses a commit that a host has: its last push, else the newest regular commit.
@@ -100,10 +92,13 @@ impl<'a> Shipment<'a> {
     /// Packs the commit for a host that has `bases`.
     ///
     /// # Errors
-    /// When git or the disk fails.
+    /// `key_in_tree` if an earlier commit in the pack holds a private key; or git or the disk fails.
     pub fn pack(&self, mut bases: Vec<String>) -> Result<PackFile, Problem> {
         bases.truncate(BASES_MAX);
         let (folder, commit) = (scratch()?, self.commit.id.clone());
+        let remedy = "take them out of those commits, with `git commit --amend` or `git rebase -i`";
+        let keys = self.repository.earlier_key_files(&commit, &bases)?;
+        refuse_keys(keys, "files of earlier commits", remedy)?;
         let path = folder.path().join("pack");
         self.repository.pack(&commit, &bases, &path)?;
         let read = spool::open(&path).and_then(|mut file| {
@@ -294,6 +289,18 @@ impl io::Read for Upload<'_> {
         }
         Ok(count)
     }
+}
+
+fn refuse_keys(paths: BTreeSet<String>, what: &str, remedy: &str) -> Result<(), Problem> {
+    if paths.is_empty() {
+        return Ok(());
+    }
+    let paths = Vec::from_iter(paths).join(", ");
+    Err(Problem::setup(
+        Cause::KeyInTree,
+        format!("nothing was sent: these {what} look like private keys: {paths}"),
+        format!("{remedy}; to ship one, add the line `PATH {ALLOW_ATTRIBUTE}` to .gitattributes"),
+    ))
 }
 
 fn is_final(answer: &HostAnswer) -> bool {

@@ -150,3 +150,18 @@ fn a_tree_of_another_user_stays_that_user_s() {
     sandbox.ann("push web1 --json").hosts_are(&["changed"]);
     assert_eq!(shell(&sandbox, &sandbox.fill("find ../SANDBOX ! -uid 65534")), "");
 }
+
+#[test]
+fn a_key_does_not_travel_in_an_earlier_commit() {
+    let Some((sandbox, _daemon)) = running() else { return };
+    let before = traces(&sandbox);
+    shell(&sandbox, "cp ../ann/renew/fleet/ca.key notes; echo x >site.p12; git add notes site.p12");
+    sandbox.author("commit -m Careless");
+    sandbox.author("rm --cached notes site.p12");
+    sandbox.draft(".gitignore", "notes\nsite.p12");
+    sandbox.ann("push web1").expect(3).shows(&["earlier commits", "keys: notes, site.p12"]);
+    sandbox.ann("push web1 --dry-run").fails_with("keys: notes, site.p12");
+    assert_eq!(traces(&sandbox), before);
+    sandbox.author("commit --amend --allow-empty -m Careful");
+    sandbox.ann("push web1 --json").hosts_are(&["ok"]);
+}
