@@ -20,6 +20,9 @@ const LINGER: Duration = Duration::from_secs(1);
 /// The most input that is discarded after the answer.
 const LINGER_BYTES_MAX: u64 = 256 * 1024;
 
+/// A caller that has not sent its first byte gets this fraction of the usual patience.
+const SILENT_PATIENCE_PARTS: u32 = 10;
+
 /// A connection of a caller. Reads and writes fail with `TimedOut` once its deadline has passed.
 #[derive(Debug)]
 pub struct Connection {
@@ -37,18 +40,27 @@ pub(super) struct SharedSocket {
     age: SystemClock,
     is_kept: AtomicBool,
     is_displaced: AtomicBool,
+    is_silent: AtomicBool,
 }
 
 impl SharedSocket {
     /// Wraps a socket that was accepted just now.
     pub(super) fn new(fd: OwnedFd) -> Arc<SharedSocket> {
         let age = SystemClock::default();
-        Arc::new(SharedSocket { fd, age, is_kept: false.into(), is_displaced: false.into() })
+        Arc::new(SharedSocket {
+            fd,
+            age,
+            is_kept: false.into(),
+            is_displaced: false.into(),
+            is_silent: false.into(),
+        })
     }
 
     /// Stops waiting for input if the connection is older than `patience` and not kept. A request
     /// that has arrived in full is still read and answered.
     pub(super) fn displace(&self, patience: Duration) {
+        let is_silent = self.is_silent.load(Ordering::SeqCst);
+        let patience = if is_silent { patience / SILENT_PATIENCE_PARTS } else { patience };
         if self.age.monotonic() >= patience && !self.is_kept.load(Ordering::SeqCst) {
             self.is_displaced.store(true, Ordering::SeqCst);
             // This fails only if the caller has gone already.
@@ -76,6 +88,20 @@ impl Connection {
     /// Moves the deadline to `time` from now.
     pub fn allow(&self, time: Duration) {
         self.deadline.set(self.socket.age.monotonic().saturating_add(time));
+    }
+
+    /// Waits for the first byte, without reading it. Meanwhile newer connections displace this one
+    /// early, so that idle sockets cannot hold up the queue of a full server.
+    ///
+    /// # Errors
+    /// Fails if the caller hangs up, is displaced or stays silent until the deadline.
+    pub fn wait_for_input(&self) -> io::Result<()> {
+        let count = self.transfer(PollFlags::IN, || {
+            let peeked = net::recv(self, &mut [0_u8; 1], RecvFlags::DONTWAIT | RecvFlags::PEEK);
+            self.socket.is_silent.store(peeked.is_err(), Ordering::SeqCst);
+            Ok(peeked?.0)
+        })?;
+        if count == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
     }
 
     /// Marks the caller as authenticated, so that newer connections never displace it.

@@ -27,6 +27,9 @@ const LIMITS: Limits = Limits {
     patience: Duration::from_secs(2),
 };
 
+/// Callers that may wait for a slot. So many idle ones give way within an operator's timeout.
+const BACKLOG: i32 = 2048;
+
 /// Time for an operator's request, which may carry a large pack over a slow line.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -48,6 +51,7 @@ pub fn serve(
         Problem::setup(Cause::PushListener, message, "free that port, or correct push.listen")
     };
     let listener = server::bind(address).map_err(fail)?;
+    rustix::net::listen(&listener, BACKLOG).map_err(|cause| fail(cause.into()))?;
     log::info!("listening for pushes on {}", listener.local_addr().map_err(fail)?);
     listening();
     host.resume_last();
@@ -62,6 +66,7 @@ pub fn serve(
 }
 
 fn serve_connection(host: &Arc<PushHost>, connection: &mut Connection) -> io::Result<()> {
+    connection.wait_for_input()?;
     // The files are read for each connection, so that every change of them counts at once. A host
     // with a damaged membership can still be enrolled anew.
     let (keys, now) = (HostKeys::at(host.state().root()), host.clock.now());

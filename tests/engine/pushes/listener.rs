@@ -82,7 +82,9 @@ fn a_flood_stops_no_push_and_costs_bounded_memory() {
     let Some((sandbox, daemon)) = running() else { return };
     sandbox.ann("push web1").expect(0);
     let (address, before) = (sandbox.push_address(), measure(&daemon, "VmHWM:"));
-    let silent: Vec<_> = (0..80).map(|_| TcpStream::connect(&address).expect("a socket")).collect();
+    let socket_address = address.parse().expect("an address");
+    let connect = |_| TcpStream::connect_timeout(&socket_address, Duration::from_secs(1));
+    let silent: Vec<_> = (0..500).map(connect).collect::<Result<_, _>>().expect("room to wait");
     sandbox.draft("compose.yaml", &stack("b"));
     let push = Running::start(sandbox.operator("ann", "push web1 --json", &[]));
     let rounds = AtomicUsize::new(0);
