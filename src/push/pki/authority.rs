@@ -133,7 +133,7 @@ impl FleetAuthority {
         Ok(params.signed_by(&point, &self.issuer()).map_err(failed)?.into())
     }
 
-    /// Signs a list of revoked serial numbers. Members order lists by `at`, in whole seconds.
+    /// Signs a list of revoked serial numbers. Its own number is `at`, in whole seconds.
     ///
     /// # Errors
     /// Fails if the system has no random numbers.

@@ -1,12 +1,14 @@
 //! PEM texts, and the few fields of certificates and revocation lists that renew reads. Verifies
 //! nothing.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::{DateTime, NaiveDateTime, Utc};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use webpki::EndEntityCert;
+use webpki::{BorrowedCertRevocationList, EndEntityCert};
 
 /// An X.509 certificate.
 pub type CertificateBytes = CertificateDer<'static>;
@@ -45,6 +47,17 @@ impl Validity {
 #[must_use]
 pub fn issued_at(list: &[u8]) -> Option<DateTime<Utc>> {
     time(&field(&field(list, 0)?, 3)?)
+}
+
+/// Reads the serial numbers on a revocation list. Those that renew issues fit 64 bits.
+#[must_use]
+pub fn revoked_serials(list: &[u8]) -> BTreeSet<u64> {
+    let Ok(list) = BorrowedCertRevocationList::from_der(list) else { return BTreeSet::new() };
+    let mut serials = BTreeSet::new();
+    for entry in (&list).into_iter().map_while(Result::ok) {
+        serials.insert(entry.serial_number.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte)));
+    }
+    serials
 }
 
 /// Reads the `SubjectPublicKeyInfo` of a certificate.

@@ -46,6 +46,7 @@ fn only_a_newer_list_of_the_authority_replaces_the_present_one() {
     let (authority, mut trust, host) = fleet(day(1));
     assert_eq!(trust.update(authority.revoke(&[7], day(3)).unwrap(), &host, Host), Ok(true));
     assert_eq!(trust.update(authority.revoke(&[], day(2)).unwrap(), &host, Host), Ok(false));
+    assert_eq!(trust.update(authority.revoke(&[8], day(4)).unwrap(), &host, Host), Ok(false));
     assert_eq!(
         trust.update(fleet(day(1)).0.revoke(&[7], day(4)).unwrap(), &host, Host),
         Err(Unknown)

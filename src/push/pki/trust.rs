@@ -1,6 +1,7 @@
 //! Verifies certificates and revocation lists against the authority of one fleet. A member is
 //! identified by the URI in its certificate, and never by the common name.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -9,7 +10,7 @@ use webpki::{
     CertRevocationList, EndEntityCert, KeyUsage, OwnedCertRevocationList, RevocationOptionsBuilder,
 };
 
-use super::encoding::{CertificateBytes, RevocationList, Validity, issued_at};
+use super::encoding::{CertificateBytes, RevocationList, Validity, issued_at, revoked_serials};
 
 /// A day before this source was written, in seconds since 1970: 2026-12-01.
 const WRITTEN_S: i64 = 1_796_083_200;
@@ -109,7 +110,10 @@ impl FleetTrust {
         }
     }
 
-    /// Takes the list `offered` if it is newer than the present one, and returns true if it did.
+    /// Takes the list `offered` if it adds to the present one and drops nothing, and returns true if
+    /// it did. Its date does not count: an authority that was restored from a backup signs a new
+    /// list with old content.
+    ///
     /// webpki checks the signature of a list only along with a certificate, so it needs the `own`.
     ///
     /// # Errors
@@ -126,11 +130,18 @@ impl FleetTrust {
             Ok(()) | Err(webpki::Error::CertRevoked) => {}
             Err(_) => return Err(CertificateFlaw::Unknown),
         }
-        let is_newer = updated.revocations_at() > self.revocations_at();
+        let (new, old) = (updated.revoked(), self.revoked());
+        let is_newer = new != old && new.is_superset(&old);
         if is_newer {
             *self = updated;
         }
         Ok(is_newer)
+    }
+
+    /// The serial numbers on the revocation list.
+    #[must_use]
+    pub fn revoked(&self) -> BTreeSet<u64> {
+        self.revocations.as_deref().map(revoked_serials).unwrap_or_default()
     }
 
     /// The date of the revocation list.

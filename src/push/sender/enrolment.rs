@@ -161,7 +161,7 @@ pub fn remove_operator(fleet: &Fleet, name: &str) -> Result<(), Problem> {
         let message = format!("the fleet has no other operator named {name}");
         return Err(Problem::setup(Cause::UnknownMember, message, "`renew fleet list` shows them"));
     }
-    fleet.dir.change(|roster| fleet.revoke(roster, &uri, None)).map(drop)
+    fleet.dir.change(|roster| fleet.revoke(roster, &uri, None))
 }
 
 fn new_folder(dir: &Path) -> Result<FleetDir, Problem> {

@@ -1,7 +1,7 @@
 //! The folder of a fleet on an operator's machine: its keys, its hosts and its certificates. Talks
 //! to no host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,8 @@ use crate::nearest::nearest;
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::{Applicant, FleetAuthority, PrivateKey, random};
 use crate::push::pki::encoding::{
-    CertificateBytes, Validity, certificate_pem, from_pem, public_key, revocations_pem,
+    CertificateBytes, RevocationList, Validity, certificate_pem, from_pem, public_key,
+    revocations_pem,
 };
 use crate::push::pki::trust::{FleetRole, FleetTrust, build_date, name_in};
 use crate::sys::clock::{Clock, SystemClock};
@@ -244,7 +245,11 @@ impl Fleet {
         let fleet = Fleet::open()?;
         let is_due =
             Validity::of(&fleet.certificate).is_some_and(|validity| validity.is_due(now()));
-        if !is_due || !fleet.has_authority() {
+        if !is_due {
+            return Ok(fleet);
+        }
+        if !fleet.has_authority() {
+            log::warn!("your certificate is due for renewal: run `renew fleet operator key`");
             return Ok(fleet);
         }
         let key = &public_key(&fleet.certificate).unwrap_or_default();
@@ -290,40 +295,58 @@ impl Fleet {
         self.dir.change(|roster| issue(&authority, roster, applicant))
     }
 
-    /// Revokes every certificate of `uri` in `roster` but the one `except`. Returns their number.
+    /// Revokes every certificate of `uri` in `roster` but the one `except`.
     pub fn revoke(
         &self,
         roster: &mut Roster,
         uri: &str,
         except: Option<u64>,
-    ) -> Result<usize, Problem> {
-        let (authority, mut count, mut serials) = (self.authority()?, 0, Vec::new());
-        for issued in &mut roster.issued {
-            if issued.uri == uri && !issued.revoked && Some(issued.serial) != except {
-                (issued.revoked, count) = (true, count + 1);
-            }
-            serials.extend(issued.revoked.then_some(issued.serial));
-        }
-        if count > 0 {
-            // Hosts take only a later list, whatever this clock says.
-            let last = trust_of(&self.dir, roster)?.revocations_at().unwrap_or_default();
-            let list = authority.revoke(&serials, now().max(last + TimeDelta::seconds(1)))?;
-            roster.revocations = Some(revocations_pem(&list));
-        }
-        Ok(count)
+    ) -> Result<(), Problem> {
+        let own = roster.issued.iter().filter(|one| one.uri == uri && Some(one.serial) != except);
+        let serials = own.map(|issued| issued.serial).collect();
+        self.extend_revocations(roster, serials)
     }
 
-    /// Stores the revocation list of a host, if the authority signed it and it is newer.
-    pub fn learn(&self, revocations: &str) -> Result<(), Problem> {
+    /// Adds the revocations of a host to those known here, if the authority signed them. Returns the
+    /// resulting list if that host lacks a part of it.
+    pub fn learn(&self, revocations: &str) -> Result<Option<String>, Problem> {
+        let Some(list) = from_pem::<RevocationList>(revocations) else { return Ok(None) };
+        let mut of_host = FleetTrust { revocations: None, ..self.trust.clone() };
+        if of_host.update(list.clone(), &self.certificate, FleetRole::Operator).is_err() {
+            return Ok(None);
+        }
         self.dir.change(|roster| {
-            let mut trust = trust_of(&self.dir, roster)?;
-            if let Some(list) = from_pem(revocations)
-                && trust.update(list, &self.certificate, FleetRole::Operator) == Ok(true)
-            {
-                roster.revocations = trust.revocations.as_ref().map(revocations_pem);
+            if self.has_authority() {
+                self.extend_revocations(roster, of_host.revoked())?;
             }
-            Ok(())
+            let known = trust_of(&self.dir, roster)?.revoked();
+            if !of_host.revoked().is_superset(&known) {
+                return Ok(roster.revocations.clone());
+            }
+            roster.revocations = Some(revocations_pem(&list));
+            Ok(None)
         })
+    }
+
+    /// Signs a list with the present revocations and `serials`, unless these are all on it.
+    fn extend_revocations(
+        &self,
+        roster: &mut Roster,
+        mut serials: BTreeSet<u64>,
+    ) -> Result<(), Problem> {
+        let present = trust_of(&self.dir, roster)?;
+        if serials.is_subset(&present.revoked()) {
+            return Ok(());
+        }
+        serials.extend(present.revoked());
+        for issued in &mut roster.issued {
+            issued.revoked = serials.contains(&issued.serial);
+        }
+        // The number of a list has to rise, whatever this clock says (RFC 5280, section 5.2.3).
+        let at = now().max(present.revocations_at().unwrap_or_default() + TimeDelta::seconds(1));
+        let list = self.authority()?.revoke(&Vec::from_iter(serials), at)?;
+        roster.revocations = Some(revocations_pem(&list));
+        Ok(())
     }
 }
 

@@ -70,7 +70,7 @@ impl FleetMember<'_> {
         if let Some(list) =
             answer.revocations.filter(|list| Some(list) != update.revocations.as_ref())
         {
-            log_unsaved(fleet.learn(&list));
+            self.merge_revocations(&list)?;
         }
         let until = validity.map(|validity| validity.until);
         if until != host.certificate_until {
@@ -81,6 +81,21 @@ impl FleetMember<'_> {
                     .and_modify(|host| host.certificate_until = until);
                 Ok(())
             }));
+        }
+        Ok(())
+    }
+
+    /// Learns from the host's list. If each side had revocations that the other lacked, the host has
+    /// kept its own list, and now gets one with both.
+    fn merge_revocations(self, of_host: &str) -> Result<(), Problem> {
+        match self.fleet.learn(of_host) {
+            Ok(revocations @ Some(_)) => {
+                let update = CertificateUpdate { certificate: None, revocations };
+                let answer = self.connect()?.post_json("/v1/certificate", "", &update)?;
+                answer.success::<CertificateUpdate>()?;
+            }
+            Err(problem) if self.fleet.has_authority() => return Err(problem),
+            learnt => log_unsaved(learnt.map(drop)),
         }
         Ok(())
     }

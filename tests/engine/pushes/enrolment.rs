@@ -272,3 +272,22 @@ fn a_bundle_enrols_and_the_wrong_one_is_named() {
     sandbox.ann("push web1").fails_with("has no host web1");
     sandbox.ann(&add).fails_with("is revoked");
 }
+
+#[test]
+fn a_restored_backup_revives_no_operator() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let _daemon = sandbox.start_enrolled();
+    for name in ["bob", "eve"] {
+        sandbox
+            .ann(&format!("fleet operator add {name} --out-dir ../{name}/renew/fleet"))
+            .expect(0);
+    }
+    shell(&sandbox, "cp -a ../ann ../backup");
+    sandbox.ann("fleet operator remove eve").expect(0);
+    run(sandbox.operator("backup", "fleet operator remove bob", &clock("+1m"))).expect(0);
+    for name in ["bob", "eve"] {
+        run(sandbox.operator(name, "push releases web1", &[])).fails_with("revocation list");
+    }
+    let listed = run(sandbox.operator("backup", "fleet list --json", &[])).json();
+    assert_eq!(listed["operators"].as_array().map(Vec::len), Some(1), "{listed}");
+}
