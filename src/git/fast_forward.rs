@@ -43,13 +43,17 @@ pub fn check_push(git: &Git<'_>, target: &str, last: &str) -> Result<(), Problem
         let done = git.run(&["show", "-s", "--no-show-signature", format, id, "--"])?;
         Ok::<String, Problem>(done.text().trim().to_owned())
     };
+    if show("--format=%b", last)? != SNAPSHOT_TRAILER {
+        return Err(problem);
+    }
     let parent = show("--format=%P", last)?;
     let [new, old] = [show("--format=%ct", target)?, show("--format=%ct", last)?];
-    let succeeds = show("--format=%b", last)? == SNAPSHOT_TRAILER
-        && parent != target
+    let succeeds = parent != target
         && (parent.is_empty() || is_ancestor(git, &parent, target)?)
         && new.parse::<u64>().ok() >= old.parse().ok();
-    if succeeds { Ok(()) } else { Err(problem) }
+    let resolution = "that is a pushed working tree: make a new commit on top of the one that it \
+                      started from (`git commit --allow-empty` will do), and push again";
+    if succeeds { Ok(()) } else { Err(problem.with_resolution(resolution.to_owned())) }
 }
 
 /// Returns true if `descendant` is `ancestor` or builds on it.

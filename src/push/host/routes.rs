@@ -28,7 +28,7 @@ type Handler = fn(&Arc<PushHost>, &Operator, &mut OpenRequest<'_, '_>) -> Routed
 
 /// Method, path and handler. A path that ends with a slash is followed by an id.
 const ROUTES: &[(&str, &str, Handler)] = &[
-    ("POST", "/v1/push", push),
+    ("POST", PUSH, push),
     ("POST", "/v1/plan", plan),
     ("POST", "/v1/rollback", rollback),
     ("POST", "/v1/certificate", certificate),
@@ -37,6 +37,7 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("GET", "/v1/health", health),
 ];
 
+const PUSH: &str = "/v1/push";
 const RUNS: &str = "/v1/runs/";
 
 /// The longest body of a rollback.
@@ -120,6 +121,10 @@ fn with_pack<T>(
     }
     let clients = host.passes.clients(&config, &host.stop);
     let intake = PushIntake::open(&clients, &config).map_err(refuse)?;
+    // Without a base the sender has found no common commit. A plan leaves the repository alone.
+    if pack.bases.is_empty() && request.head.path == PUSH {
+        intake.catch_up().map_err(refuse)?;
+    }
     if let Some(have) = intake.other_bases(&pack.bases).map_err(refuse)? {
         let message = "the host lacks a commit that the pack builds on";
         let problem = Problem::setup(Cause::NeedBase, message, "build it on commits of `have`");

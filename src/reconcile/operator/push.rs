@@ -10,7 +10,7 @@ use crate::git::{self, AllowedSigners, Git, Listing, TreePosition};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::disk_space::bytes;
-use crate::reconcile::pass::{self, PassRequest, Restart};
+use crate::reconcile::pass::{self, PassRequest};
 use crate::reconcile::report::Report;
 use crate::reconcile::source::open::{is_missing, open, open_or_clone};
 use crate::reconcile::source::pushed::follows_branch;
@@ -39,7 +39,7 @@ impl<'a> PushIntake<'a> {
     /// # Errors
     /// Fails if the repository or the state directory is unusable, or others could write to them.
     pub fn open(clients: &'a Clients<'a>, config: &'a Config) -> Result<PushIntake<'a>, Problem> {
-        let request = all_services(config);
+        let request = PassRequest::for_all(config);
         let deadline = pass::git_deadline(&request);
         let git = match open_or_clone(clients, config, deadline) {
             Err(problem)
@@ -69,6 +69,22 @@ impl<'a> PushIntake<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// Fetches the branch, if the host follows one. It has the history that a shallow clone, as in
+    /// a CI job, cannot send.
+    ///
+    /// # Errors
+    /// Fails if the repository is unusable. A remote that is down is no error.
+    pub fn catch_up(&self) -> Result<(), Problem> {
+        if follows_branch(self.request.config, &self.git)? {
+            let child_record = self.state.running_git();
+            let repository =
+                pass::repository(self.clients, &self.request, &self.git, &child_record);
+            let lock = repository.lock()?;
+            self.fetch(&repository.with_repair(&lock, |_| self.position())?);
+        }
+        Ok(())
     }
 
     /// Checks that `disk_floor` stays free with a pack of this size, which is stored twice at first.
@@ -113,7 +129,7 @@ impl<'a> PushIntake<'a> {
         let pack = incoming::index(&self.git, pack, id, config.push.max_bytes)?;
         let (_, choice) = self.judge(operator, &pack, &self.position()?)?;
         let brought = self.brought_config(&pack)?;
-        let request = all_services(brought.as_ref().unwrap_or(config));
+        let request = PassRequest::for_all(brought.as_ref().unwrap_or(config));
         pass::plan_choice(self.clients, &request, &pack.reader, &choice)
     }
 
@@ -178,7 +194,13 @@ impl<'a> PushIntake<'a> {
         if let Some(listing) = &choice.listing {
             self.check_size(listing, position)?;
         }
-        self.brought_config(pack)?;
+        if self.brought_config(pack)?.is_some_and(|brought| brought.push.listen.is_none()) {
+            return Err(Problem::setup(
+                Cause::Config,
+                "the pushed configuration lacks push.listen, so it would lock you out",
+                "add push.listen to it; turn the listener off through the branch or on the host",
+            ));
+        }
         Ok((push, choice))
     }
 
@@ -258,9 +280,4 @@ impl<'a> PushIntake<'a> {
         }
         Ok(needed)
     }
-}
-
-fn all_services(config: &Config) -> PassRequest<'_> {
-    let services = config.here().collect();
-    PassRequest { config, services, restart: Restart::Done, moved: Default::default(), round: None }
 }

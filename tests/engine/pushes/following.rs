@@ -110,6 +110,10 @@ fn a_push_may_bring_the_configuration() {
 
     sandbox.draft("renew.json", "{");
     sandbox.ann("push web1 --json").hosts_are(&["refused config"]);
+    let mut deaf = config.clone();
+    deaf["push"] = json!({});
+    sandbox.draft("renew.json", &deaf.to_string());
+    sandbox.ann("push web1").expect(3).shows(&["lacks push.listen"]);
     let side = json!({ "name": "side", "compose_files": ["side.yaml"], "compose_project_name": "SANDBOX-side" });
     config["services"].as_array_mut().expect("services").push(side);
     sandbox.draft("renew.json", &config.to_string());
@@ -117,4 +121,18 @@ fn a_push_may_bring_the_configuration() {
     sandbox.ann("push web1 --plan").expect(0).shows(&["web1: side: start cache"]);
     sandbox.ann("push web1 --json").hosts_are(&["changed"]);
     assert!(sandbox.has_env("cache", "RELEASE=a"));
+}
+
+#[test]
+fn a_shallow_clone_pushes_to_a_host_that_is_behind_the_branch() {
+    let Some((sandbox, _daemon)) = running() else { return };
+    for release in ["b", "c"] {
+        sandbox.commit(&[("compose.yaml", &stack(release))], "Unseen");
+    }
+    shell(
+        &sandbox,
+        "cd ..; rm -rf author; git clone -q --depth 1 -b main file://$PWD/remote.git author",
+    );
+    push(&sandbox, "d", "changed");
+    after_a_tick(&sandbox, 0, "d", AHEAD);
 }
