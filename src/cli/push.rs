@@ -14,7 +14,7 @@ use crate::git::outgoing::LocalRepository;
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::trust::is_name;
-use crate::push::protocol::RollbackRequest;
+use crate::push::protocol::{FollowRequest, RollbackRequest};
 use crate::push::sender::delivery::{Errand, Shipment};
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::rollout::Rollout;
@@ -44,7 +44,7 @@ pub(super) const COMMAND: Command = Command {
 };
 
 /// The words after `push` that do not name a host.
-pub const KEYWORDS: &[&str] = &["rollback", "releases", "result"];
+pub const KEYWORDS: &[&str] = &["rollback", "follow", "releases", "result"];
 
 const COMMIT: Flag = Flag::with_value(
     "--commit",
@@ -74,6 +74,7 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 const HELP: &str = "Usage: renew push (HOST... | --all) [--commit REV] [--batch N]
                   [--dry-run | --plan] [--timeout DURATION] [--json]
        renew push rollback HOST SERVICE [--to ID] [--json]
+       renew push follow HOST SERVICE [--json]
        renew push releases HOST [--json]
        renew push result HOST RUN [--json]
 
@@ -82,9 +83,9 @@ files, but no ignored ones and none that look like private keys. Each host
 deploys it like a fetched commit, verifies it, and rolls back if it fails.
 
 One host goes first, and none follows one that is not good. A host finishes its
-run even if this command is interrupted; `result` asks for it later. `rollback`
-and `releases` are `renew rollback` and `renew history` on the host.
-`renew fleet --help` says how to enrol hosts.
+run even if this command is interrupted; `result` asks for it later. `rollback`,
+`follow` and `releases` are `renew rollback`, `renew follow` and `renew history`
+on the host. `renew fleet --help` says how to enrol hosts.
 
 {options}
 
@@ -121,13 +122,20 @@ fn run(args: &Args) -> Usage<u8> {
             let order = RollbackRequest { service: service.to_owned(), to };
             request.ask_one(host, Errand::Rollback(&order), None)
         }
+        ["follow", host, service] => {
+            args.only(&[TIMEOUT, JSON])?;
+            let order = FollowRequest { service: service.to_owned() };
+            request.ask_one(host, Errand::Follow(&order), None)
+        }
         ["result", host, run] if is_name(run) => {
             args.only(&[TIMEOUT, JSON])?;
             request.ask_one(host, Errand::Recall, Some(run))
         }
         ["releases", host] => args.only(&[JSON]).map(|()| releases(host, args))?,
         [word, ..] if KEYWORDS.contains(&word) => {
-            return Err("push takes rollback HOST SERVICE, releases HOST or result HOST RUN".into());
+            return Err("push takes rollback HOST SERVICE, follow HOST SERVICE, releases HOST \
+                        or result HOST RUN"
+                .into());
         }
         _ if words.is_empty() != args.has(ALL) => {
             return Err("push needs either the names of hosts or --all".into());

@@ -34,6 +34,17 @@ pub enum Event<'a> {
         /// The arguments in words; may be empty.
         detail: &'a str,
     },
+    /// An operator of the host's fleet sent a command to the push listener.
+    FleetOperator {
+        /// The verb, such as `push`.
+        action: &'a str,
+        /// The service, unless the command is for the host.
+        service: Option<&'a str>,
+        /// The name in the caller's certificate.
+        name: &'a str,
+        /// The arguments in words.
+        detail: &'a str,
+    },
     /// A fact for the record, which causes no notice.
     Note {
         /// Its stable key.

@@ -66,6 +66,10 @@ impl<'a> News<'a> {
                 let line = news.add(EventName::Operator, service, &message);
                 (line.reason, line.uid) = (action.to_owned(), Some(uid));
             }
+            Event::FleetOperator { action, service, name, detail } => {
+                let message = format!("{action}, asked by {name}: {detail}");
+                news.add(EventName::Operator, service, &message).reason = action.to_owned();
+            }
             Event::Note { reason, service, message } => {
                 news.add(EventName::Note, service, message).reason = reason.to_owned();
             }

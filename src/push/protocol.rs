@@ -118,6 +118,14 @@ pub struct RollbackRequest {
     pub to: Option<u64>,
 }
 
+/// The body of `POST /v1/follow`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FollowRequest {
+    /// The service.
+    pub service: String,
+}
+
 /// The answer to `GET /v1/health`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct HostHealth {

@@ -93,6 +93,8 @@ pub enum PushOrder {
     Deploy(String),
     /// Roll this service back.
     Rollback(String),
+    /// End the hold of this service.
+    Follow(String),
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -50,3 +50,10 @@ fn shell(sandbox: &Sandbox, script: &str) -> String {
 fn refusal((status, document): (u16, Value)) -> String {
     format!("{status} {}", text(&document, "/errors/0/reason"))
 }
+
+/// The events of one type in the host's stream.
+fn events(sandbox: &Sandbox, name: &str) -> Vec<Value> {
+    let stream = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("a stream");
+    let lines = stream.lines().filter_map(|line| line.parse::<Value>().ok());
+    lines.filter(|line| line["event"] == name).collect()
+}

@@ -40,7 +40,7 @@ pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
     if args.has(JSON) {
         let commit = match rollout.errand {
             Errand::Deploy(shipment) | Errand::Plan(shipment) => Some(&shipment.commit.id),
-            Errand::Rollback(_) | Errand::Recall => None,
+            Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => None,
         };
         let document = json!({
             "run": rollout.run, "commit": commit, "hosts": rows, "errors": [], "exit_code": code,
@@ -138,7 +138,7 @@ fn notes(row: &Row<'_>) -> Vec<String> {
         lines.extend(last_output::lines(&evidence.unwrap_or_default(), "  "));
         if service["result"] == "held" {
             let name = text(&service["name"]);
-            lines.push(format!("{subject}: held until `renew follow {name}` on the host"));
+            lines.push(format!("{subject}: held until `renew push follow {host} {name}`"));
         }
     }
     lines.extend(items(&row.answer["errors"]).iter().flat_map(|error| explain(host, error)));

@@ -70,7 +70,9 @@ impl RunSetting<'_> {
         unfinished.retain(|name| self.state.record(name).is_ok_and(|old| !old.attempts.is_empty()));
         let mut report = match &run.order {
             PushOrder::Deploy(_) => self.sync(run, &[]),
-            PushOrder::Rollback(service) => self.sync(run, std::slice::from_ref(service)),
+            PushOrder::Rollback(service) | PushOrder::Follow(service) => {
+                self.sync(run, std::slice::from_ref(service))
+            }
         };
         for service in &mut report.services {
             self.repeat_while_busy(service, run);

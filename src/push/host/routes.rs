@@ -12,11 +12,14 @@ use super::enrol;
 use super::keys::HostKeys;
 use super::outcome::current_release;
 use super::runs::PushHost;
+use crate::config::Config;
 use crate::control::http::{RequestHead, ServerResponse};
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::tls::Operator;
-use crate::push::protocol::{self, HostHealth, PackHeaders, RollbackRequest, preferred_wait};
+use crate::push::protocol::{
+    self, FollowRequest, HostHealth, PackHeaders, RollbackRequest, preferred_wait,
+};
 use crate::reconcile::{self, PushIntake, bytes, short};
 use crate::state::pushed::{self, PushOrder, PushRun};
 use crate::sys::clock::Clock;
@@ -31,6 +34,7 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("POST", PUSH, push),
     ("POST", "/v1/plan", plan),
     ("POST", "/v1/rollback", rollback),
+    ("POST", "/v1/follow", follow),
     ("POST", "/v1/certificate", certificate),
     ("GET", RUNS, run),
     ("GET", "/v1/releases", releases),
@@ -40,11 +44,11 @@ const ROUTES: &[(&str, &str, Handler)] = &[
 const PUSH: &str = "/v1/push";
 const RUNS: &str = "/v1/runs/";
 
-/// The longest body of a rollback.
-const ROLLBACK_BYTES_MAX: u64 = 1024;
+/// The longest body of an order for one service.
+const ORDER_BYTES_MAX: u64 = 1024;
 
-/// Time that a rollback waits for a scheduled run of its service.
-const ROLLBACK_PATIENCE: Duration = Duration::from_secs(20);
+/// Time that such an order waits for a scheduled run of its service.
+const ORDER_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Passes a request to its handler.
 pub fn route(
@@ -79,7 +83,7 @@ fn push(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_,
                 host.note("push_refused", Some(&run.id), &message);
             })
         })?;
-        host.note("push_received", Some(&run.id), &format!("{name} pushed {commit}"));
+        host.audit(operator, &run, &format!("commit {commit}"));
         // The target names this run too, so it takes place even without this record.
         if let Err(problem) = pushed::save_run(&host.state(), &run) {
             log::warn!("{problem}");
@@ -165,25 +169,45 @@ fn rollback(
     operator: &Operator,
     request: &mut OpenRequest<'_, '_>,
 ) -> Routed {
-    let RollbackRequest { service, to } = request.json(ROLLBACK_BYTES_MAX)?;
+    let RollbackRequest { service, to } = request.json(ORDER_BYTES_MAX)?;
     let (config, state) = (host.config(), host.state());
-    if let Err(mut problem) = config.service_here(&service) {
-        problem.cause = Cause::NotFound;
-        return Err(refuse(problem));
-    }
+    check_service(&config, &service)?;
     let run = new_run(host, request.head, PushOrder::Rollback(service.clone()))?;
     if let Some(slot) = host.admit(&run)? {
         // The record comes first: after a crash, a repeated request must not go back twice.
         pushed::save_run(&state, &run).map_err(refuse)?;
-        let waits = (&host.clock as &dyn Clock, host.stop.cancel());
-        state.lock_within(&service, ROLLBACK_PATIENCE, waits).map(drop).map_err(refuse)?;
+        wait_until_idle(host, &service)?;
         let release = reconcile::rollback(&config, &service, to, run.since).map_err(refuse)?;
-        let message =
-            format!("{} rolled {service} back to release {}", operator.name(), release.id);
-        host.note("push_rollback", Some(&run.id), &message);
+        host.audit(operator, &run, &format!("to release {}", release.id));
         slot.start().map_err(refuse)?;
     }
     host.answer(&run.id, preferred_wait(request.head))
+}
+
+fn follow(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
+    let FollowRequest { service } = request.json(ORDER_BYTES_MAX)?;
+    let config = host.config();
+    check_service(&config, &service)?;
+    let run = new_run(host, request.head, PushOrder::Follow(service.clone()))?;
+    if let Some(slot) = host.admit(&run)? {
+        wait_until_idle(host, &service)?;
+        // Ending a hold twice does no harm, so this run is recorded only with its answer.
+        let hold = reconcile::follow(&config, &service).map_err(refuse)?;
+        host.audit(operator, &run, if hold.is_some() { "the hold has ended" } else { "no hold" });
+        slot.start().map_err(refuse)?;
+    }
+    host.answer(&run.id, preferred_wait(request.head))
+}
+
+fn check_service(config: &Config, service: &str) -> Result<(), ServerResponse> {
+    let Err(mut problem) = config.service_here(service) else { return Ok(()) };
+    problem.cause = Cause::NotFound;
+    Err(refuse(problem))
+}
+
+fn wait_until_idle(host: &PushHost, service: &str) -> Result<(), ServerResponse> {
+    let waits = (&host.clock as &dyn Clock, host.stop.cancel());
+    host.state().lock_within(service, ORDER_PATIENCE, waits).map(drop).map_err(refuse)
 }
 
 fn new_run(

@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::control::http::ServerResponse;
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
+use crate::push::pki::tls::Operator;
 use crate::reconcile::Report;
 use crate::state::StateDir;
 use crate::state::pushed::{self, PushOrder, PushRun};
@@ -79,6 +80,17 @@ impl PushHost {
     pub(super) fn note(&self, reason: &str, run: Option<&str>, message: &str) {
         let event = Event::Note { reason, service: None, message };
         events::publish(&self.config(), self.clock.now(), run, event);
+    }
+
+    /// Writes the event that says who asked for a run.
+    pub(super) fn audit(&self, operator: &Operator, run: &PushRun, detail: &str) {
+        let (action, service) = match &run.order {
+            PushOrder::Deploy(_) => ("push", None),
+            PushOrder::Rollback(service) => ("rollback", Some(service.as_str())),
+            PushOrder::Follow(service) => ("follow", Some(service.as_str())),
+        };
+        let event = Event::FleetOperator { action, service, name: operator.name(), detail };
+        events::publish(&self.config(), self.clock.now(), Some(&run.id), event);
     }
 
     pub(super) fn state(&self) -> StateDir {

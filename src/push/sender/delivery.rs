@@ -11,7 +11,7 @@ use super::upkeep::{FleetMember, log_unsaved};
 use crate::git::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
 use crate::harmless::one_line;
 use crate::problem::{Cause, Problem};
-use crate::push::protocol::{BASES_MAX, PackHeaders, RollbackRequest};
+use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, RollbackRequest};
 use crate::reconcile::{bytes, short};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::sha256::copy_hashing;
@@ -120,6 +120,8 @@ pub enum Errand<'a> {
     Plan(&'a Shipment<'a>),
     /// Roll a service back.
     Rollback(&'a RollbackRequest),
+    /// End the hold that a rollback has left.
+    Follow(&'a FollowRequest),
     /// Give the result of an earlier run.
     Recall,
 }
@@ -182,6 +184,9 @@ impl HostDelivery<'_> {
         let shipment = match self.errand {
             Errand::Deploy(shipment) | Errand::Plan(shipment) => shipment,
             Errand::Recall => return self.ask(),
+            Errand::Follow(request) => {
+                return self.host.connect_refreshed()?.post_json("/v1/follow", &headers, request);
+            }
             Errand::Rollback(request) => {
                 return self.host.connect_refreshed()?.post_json("/v1/rollback", &headers, request);
             }
@@ -199,7 +204,7 @@ impl HostDelivery<'_> {
             Errand::Plan(_) => {
                 ("/v1/plan", self.host.connect().inspect(|link| link.limit_silence(PLAN_TIMEOUT))?)
             }
-            Errand::Deploy(_) | Errand::Rollback(_) | Errand::Recall => {
+            Errand::Deploy(_) | Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => {
                 ("/v1/push", self.host.connect_refreshed()?)
             }
         };

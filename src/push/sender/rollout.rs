@@ -51,7 +51,9 @@ impl Rollout<'_> {
             |names: &[String]| for_each_host(self.fleet, names, |host| self.deliver(host));
         match self.errand {
             Errand::Deploy(_) => in_batches(names, self.batch, deliver),
-            Errand::Plan(_) | Errand::Rollback(_) | Errand::Recall => deliver(names),
+            Errand::Plan(_) | Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => {
+                deliver(names)
+            }
         }
     }
 

@@ -8,15 +8,24 @@ use std::{fs, thread};
 
 use serde_json::json;
 
-use super::{refusal, restart, running, shell, stack};
+use super::{events, refusal, restart, running, shell, stack};
 use crate::support::{Running, Sandbox, run, text, wait_for};
 
 #[test]
 fn nothing_but_enrolment_answers_without_the_certificate_of_an_operator() {
     let Some(sandbox) = Sandbox::open() else { return };
     let _daemon = sandbox.start_enrolled();
-    for path in ["push", "plan", "rollback", "certificate", "runs/1", "releases", "health", "none"]
-    {
+    for path in [
+        "push",
+        "plan",
+        "rollback",
+        "follow",
+        "certificate",
+        "runs/1",
+        "releases",
+        "health",
+        "none",
+    ] {
         for method in ["GET", "POST"] {
             let answer = sandbox.curl_listener(&format!("/v1/{path}"), &["-X", method]);
             assert_eq!(refusal(answer), "403 certificate_required", "{method} {path}");
@@ -173,4 +182,14 @@ fn a_rollback_that_is_sent_twice_goes_back_once() {
     sandbox.ann("push rollback web1 app --to 9 --json").hosts_are(&["refused no_release"]);
     sandbox.ann("push rollback web1 app --to 3").expect(0).shows(&["release 3"]);
     assert!(sandbox.has_env("web", "RELEASE=c"));
+
+    sandbox.draft("compose.yaml", &stack("d"));
+    sandbox.ann("push web1").expect(0).shows(&["held until `renew push follow web1 app`"]);
+    sandbox.ann("push follow web1 none --json").hosts_are(&["refused not_found"]);
+    sandbox.ann("push follow web1 app --json").expect(0).hosts_are(&["changed"]);
+    assert!(sandbox.has_env("web", "RELEASE=d"));
+    let mut commands = events(&sandbox, "operator");
+    commands.retain(|line| text(line, "/msg").contains("asked by ann"));
+    let verbs: Vec<&str> = commands.iter().map(|line| text(line, "/reason")).collect();
+    assert_eq!(verbs, ["push", "push", "rollback", "rollback", "push", "follow"]);
 }
