@@ -2,6 +2,7 @@
 
 mod enrolment;
 mod following;
+mod leases;
 mod listener;
 mod namespaces;
 mod packs;
@@ -18,6 +19,11 @@ fn stack(release: &str) -> String {
         "services:\n  web:\n    image: IMAGES/web:1\n    network_mode: none\n    \
          environment: [RELEASE={release}]\n"
     )
+}
+
+/// A stack whose container exits at once.
+fn dying_stack() -> String {
+    stack("bad") + "    command: [sh, -c, 'exit 3']\n    healthcheck: {test: [CMD, 'false']}\n"
 }
 
 /// An enrolled host that runs release `a` of its branch.

@@ -136,6 +136,12 @@ fn notes(row: &Row<'_>) -> Vec<String> {
         lines.extend(explain(&subject, &service["error"]));
         let evidence = Vec::<ContainerEvidence>::deserialize(&service["evidence"]);
         lines.extend(last_output::lines(&evidence.unwrap_or_default(), "  "));
+        if service["error"]["reason"] == Cause::LeaseTaken.key() {
+            lines.push("  -> if this push is the fix, push it to the holder first".to_owned());
+        }
+        if service["result"] == "refused" && row.answer["run"].is_string() {
+            lines.push(format!("{subject}: the host keeps the commit, and tries it at each tick"));
+        }
         if service["result"] == "held" {
             let name = text(&service["name"]);
             lines.push(format!("{subject}: held until `renew push follow {host} {name}`"));

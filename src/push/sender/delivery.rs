@@ -261,6 +261,7 @@ impl HostDelivery<'_> {
     fn finish(&self, answer: HostAnswer) -> DeliveryEnd {
         if let Errand::Deploy(shipment) = self.errand {
             let result = one_line(answer.document["result"].as_str().unwrap_or_default());
+            log::info!("{}: {result}", self.host.name);
             let last = LastPush { commit: shipment.commit.id.clone(), at: now(), result };
             log_unsaved(self.host.fleet.dir.change(|roster| {
                 roster

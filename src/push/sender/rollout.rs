@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::delivery::{DeliveryEnd, Errand, HostDelivery};
 use super::fleet::Fleet;
 use super::upkeep::{FleetMember, for_each_host};
+use crate::problem::Cause;
 use crate::reconcile::Outcome;
 
 /// An errand for several hosts.
@@ -47,18 +48,42 @@ impl Rollout<'_> {
     /// Takes the errand to the hosts. A plan changes nothing, so all of them are asked at once.
     #[must_use]
     pub fn carry_out(&self, names: &[String]) -> Vec<HostResult> {
-        let deliver =
-            |names: &[String]| for_each_host(self.fleet, names, |host| self.deliver(host));
         match self.errand {
-            Errand::Deploy(_) => in_batches(names, self.batch, deliver),
+            Errand::Deploy(_) => in_batches(names, self.batch, |batch| self.deploy_batch(batch)),
             Errand::Plan(_) | Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => {
-                deliver(names)
+                self.deliver_all(names, self.run)
             }
         }
     }
 
-    fn deliver(&self, host: FleetMember<'_>) -> HostResult {
-        let Rollout { errand, run, patience, .. } = *self;
+    /// A batch may have more hosts than their lease has slots. Those that found none get another run,
+    /// for as long as the others are good and their number falls.
+    fn deploy_batch(&self, names: &[String]) -> Vec<HostResult> {
+        let (mut results, mut n_asked) = (self.deliver_all(names, self.run), names.len());
+        for round in 2..=names.len() {
+            let bad: Vec<_> = results.iter_mut().filter(|one| signal(one) == Signal::Bad).collect();
+            if bad.len() == n_asked || !bad.iter().all(|result| lacked_slot(result)) {
+                break;
+            }
+            let waiting: Vec<String> = bad.iter().map(|result| result.name.clone()).collect();
+            let repeated = self.deliver_all(&waiting, &format!("{}-{round}", self.run));
+            for (result, again) in bad.into_iter().zip(repeated) {
+                // The first answer stands if this request is lost: that host has taken the commit.
+                if !matches!(again.end, Some(DeliveryEnd::Untouched(_))) {
+                    result.end = again.end;
+                }
+            }
+            n_asked = waiting.len();
+        }
+        results
+    }
+
+    fn deliver_all(&self, names: &[String], run: &str) -> Vec<HostResult> {
+        for_each_host(self.fleet, names, |host| self.deliver(host, run))
+    }
+
+    fn deliver(&self, host: FleetMember<'_>, run: &str) -> HostResult {
+        let Rollout { errand, patience, .. } = *self;
         let mut delivery = HostDelivery { host, errand, run, patience, pack_bytes: None };
         let end = Some(delivery.carry_out());
         HostResult { name: host.name.to_owned(), end, pack_bytes: delivery.pack_bytes }
@@ -96,6 +121,12 @@ fn signal(result: &HostResult) -> Signal {
         }
         Ok(_) | Err(()) => Signal::Bad,
     }
+}
+
+fn lacked_slot(result: &HostResult) -> bool {
+    let Some(DeliveryEnd::Answered(answer)) = &result.end else { return false };
+    answer.document["result"] == Outcome::Refused.name()
+        && answer.error().is_some_and(|problem| problem.cause == Cause::LeaseTaken)
 }
 
 #[cfg(test)]
