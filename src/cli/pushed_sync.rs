@@ -10,6 +10,7 @@ use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
 use crate::push::host::PushPasses;
 use crate::reconcile::{Clients, PUSH_TRIGGER, Report};
+use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 
@@ -27,7 +28,11 @@ impl PushPasses for PushedSync {
     }
 
     fn sync(&self, config: &Config, stop: &Stop, run: &str, services: &[String]) -> Report {
-        let args = SyncArgs { services: services.to_vec(), ..SyncArgs::default() };
+        let args = SyncArgs {
+            services: services.to_vec(),
+            runner: Some(Runner::Daemon),
+            ..SyncArgs::default()
+        };
         // The file may be newer than the daemon's copy, if a scheduled run has just moved it.
         let loaded = sync::load_config(&self.file, &args).ok();
         let loaded = loaded.filter(|loaded| loaded.config.state_dir == config.state_dir);

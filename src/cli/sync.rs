@@ -17,6 +17,7 @@ use crate::events::{self, Event};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::{self, Clients, PassRequest, Report, Restart, Synced, Urgency};
 use crate::state::StateDir;
+use crate::state::last_run::Runner;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
 
@@ -88,6 +89,8 @@ pub struct SyncArgs {
     pub exit_code: bool,
     /// Report known problems again even without a terminal, because an operator caused this sync.
     pub attended: bool,
+    /// The starter that `renew status` names; by default that of this process.
+    pub runner: Option<Runner>,
 }
 
 impl From<&Args> for SyncArgs {
@@ -165,7 +168,7 @@ fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassRepo
         events::publish(&usable.config, SystemClock::default().now(), None, event);
     }
     if !args.dry_run {
-        let by = starter::of_this_process();
+        let by = args.runner.unwrap_or_else(starter::of_this_process);
         for service in &report.services {
             starter::note_run(&usable.config.state_dir, &service.name, by);
         }

@@ -6,6 +6,7 @@ mod leases;
 mod listener;
 mod namespaces;
 mod packs;
+mod ticks;
 
 use std::process::Command;
 

@@ -23,7 +23,7 @@ use crate::reconcile::run::Run;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;
-use crate::state::StateDir;
+use crate::state::{StateDir, commits};
 use crate::sys::mutex::locked;
 
 /// A service uses a look up to this fraction of its period.
@@ -70,6 +70,8 @@ struct RepositoryLook {
     /// The monotonic time at which the remote answered, or failed to.
     answered: Duration,
     fetch_error: Option<Problem>,
+    /// The stored target. A push or a `renew sync` that chooses another one outdates this look.
+    stored_head: Option<(String, String)>,
     git: Git<'static>,
     compose: Compose<'static>,
     choice: TargetChoice,
@@ -95,7 +97,8 @@ impl Round {
         let sharing = &clients.round;
         sharing.join(&self.engine, age_max(&service.schedule, clients.clock.now()));
         sharing.freshness.set(Freshness::Local);
-        let look = self.recent_look(clients)?;
+        let look =
+            self.recent_look(clients).filter(|look| look.stored_head == commits::head(&state))?;
         sharing.freshness.set(Freshness::Shared);
 
         let git = look.git.with_exec(&sharing.no_programs);
@@ -138,6 +141,7 @@ impl Round {
         self.replace(Some(RepositoryLook {
             answered: fetch.ended,
             fetch_error: fetch.outcome.err(),
+            stored_head: commits::head(&cx.state),
             git: cx.git.with_exec(NoPrograms::unobserved()),
             compose: compose.with_exec(NoPrograms::unobserved()),
             choice,

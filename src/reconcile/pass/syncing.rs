@@ -17,6 +17,7 @@ use crate::reconcile::record::{history, publish};
 use crate::reconcile::report::Report;
 use crate::reconcile::source::open::open_or_clone;
 use crate::reconcile::source::path_owners::Ownership;
+use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
 use crate::reconcile::source::target::{self, TargetChoice};
 use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
@@ -29,7 +30,7 @@ const WORKER_LOCK_WAIT: Duration = Duration::from_millis(250);
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs
 /// wait.
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let mut pass = Pass { waiting: None, lock_in_place: Duration::MAX };
+    let mut pass = Pass { waiting: None, lock_in_place: Duration::MAX, has_skipped_fetch: false };
     loop {
         match pass.advance(clients, request) {
             Ok(synced) => return synced,
@@ -43,6 +44,8 @@ pub struct Pass {
     waiting: Option<Waiting>,
     /// The longest time for which the repository lock blocks the thread.
     lock_in_place: Duration,
+    /// True for the pass of a push beside a branch. It cannot tell if the remote's problems have ended.
+    has_skipped_fetch: bool,
 }
 
 /// The state of a pass between two turns.
@@ -66,7 +69,7 @@ impl Pass {
     /// A pass whose thread has other work while it waits.
     #[must_use]
     pub fn on_worker() -> Pass {
-        Pass { waiting: None, lock_in_place: WORKER_LOCK_WAIT }
+        Pass { waiting: None, lock_in_place: WORKER_LOCK_WAIT, has_skipped_fetch: false }
     }
 
     /// Works until the pass ends or has to wait.
@@ -102,7 +105,9 @@ impl Pass {
                 std::slice::from_ref(problem)
             }
         };
-        history::write_pass_problems(clients, request.config, problems);
+        if !self.has_skipped_fetch {
+            history::write_pass_problems(clients, request.config, problems);
+        }
         Ok(synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem))))
     }
 
@@ -197,7 +202,11 @@ impl Pass {
         });
         // The list of all files can be large, and is rarely needed after the first turn.
         running.choice.listing = None;
-        publish::pass(clients, config, &running.report);
+        self.has_skipped_fetch =
+            clients.trigger == PUSH_TRIGGER && pushed::has_upstream(config, &choice.position);
+        if !self.has_skipped_fetch {
+            publish::pass(clients, config, &running.report);
+        }
         clients.remember_silence(running.silent.clone());
         self.run(cx, request, running)
     }

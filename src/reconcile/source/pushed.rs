@@ -24,6 +24,11 @@ pub fn follows_branch(config: &Config, git: &Git<'_>) -> Result<bool, Problem> {
     Ok(!takes_pushes || git::incoming::has_remote(git, &config.repo.remote)?)
 }
 
+/// Returns true if the host follows a branch that it has fetched before. Starts no process.
+pub fn has_upstream(config: &Config, position: &TreePosition) -> bool {
+    position.upstream.is_some() && config.push.follow != Some(PushFollow::Push)
+}
+
 /// Makes the remote branch readable for a plan; `None` if the host follows no branch.
 ///
 /// # Errors

@@ -77,13 +77,15 @@ pub fn fetch_and_choose(
     let was_settled = settled.is_some();
     let mut position = settled.map_or_else(read_position, Ok)?;
     let known = position.upstream.as_ref();
-    let fetches =
-        clients.trigger != PUSH_TRIGGER && pushed::follows_branch(config, repository.git)?;
-    let shared = if fetches { clients.fetched_meanwhile(config) } else { Some(Ok(())) };
+    let fetches = clients.trigger != PUSH_TRIGGER
+        && (pushed::has_upstream(config, &position)
+            || pushed::follows_branch(config, repository.git)?);
+    let shared = if fetches { clients.fetched_meanwhile(config) } else { None };
     let (is_shared, began) = (shared.is_some(), clients.clock.monotonic());
     let fetched = match shared {
         // That fetch ended before this pass took the lock and read the position.
         Some(outcome) => outcome.map(|()| FetchOutcome::Unchanged),
+        None if !fetches => Ok(FetchOutcome::Unchanged),
         None => {
             repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
         }

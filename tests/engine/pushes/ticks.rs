@@ -1,0 +1,84 @@
+//! A push among the scheduled runs of its daemon: shared looks, held locks and open problems.
+
+use serde_json::{Value, json};
+
+use super::{dying_stack, events, running, shell, stack};
+use crate::support::{Running, Sandbox, wait_for};
+
+/// Lets a daemon with one worker begin with a round of the service `side`, and then `app`.
+fn add_side(sandbox: &Sandbox) {
+    let script = "#!/bin/sh\nwhile [ -e ../hold ]; do touch ../held; sleep 0.1; done\n";
+    sandbox.draft("pre.sh", script);
+    shell(sandbox, "chmod +x pre.sh");
+    commit_side(sandbox, "a");
+    sandbox.amend_config(|config| {
+        let side = json!({
+            "name": "side", "compose_files": ["side.yaml"], "pre_script": "pre.sh",
+            "compose_project_name": format!("{}-side", sandbox.id),
+        });
+        config["services"] = json!([side, config["services"][0]]);
+        (config["run_on_start"], config["workers"]) = (json!(true), json!(1));
+        config["heal_on_events"] = json!(false);
+    });
+    sandbox.renew(["sync"]).expect(0);
+}
+
+fn commit_side(sandbox: &Sandbox, release: &str) {
+    sandbox.commit(&[("side.yaml", &stack(release).replace("  web:", "  cache:"))], "Side");
+}
+
+fn wait_for_round(sandbox: &Sandbox) {
+    wait_for("a round", 300, || sandbox.last_runs().filter(|runs| !runs.contains(&Value::Null)));
+}
+
+#[test]
+fn a_push_in_the_middle_of_a_round_outdates_its_look() {
+    let Some((sandbox, daemon)) = running() else { return };
+    drop(daemon);
+    add_side(&sandbox);
+    commit_side(&sandbox, "b");
+    sandbox.write("hold", "");
+    let _daemon = sandbox.start_listener(&[]);
+    wait_for("the run of side", 300, || sandbox.root().join("held").exists().then_some(()));
+
+    sandbox.draft("compose.yaml", &dying_stack());
+    let push = Running::start(sandbox.operator("ann", "push web1 --json", &[]));
+    wait_for("the rollback", 300, || events(&sandbox, "rolled_back").pop());
+    shell(&sandbox, "rm ../hold");
+    push.finish().hosts_are(&["rolled_back exited"]);
+    wait_for_round(&sandbox);
+    assert_eq!(events(&sandbox, "recovered").pop(), None, "the bad push is still the target");
+    assert!(sandbox.has_env("web", "RELEASE=a") && sandbox.has_env("cache", "RELEASE=b"));
+    assert_eq!(sandbox.renew(["status", "--json"]).json()["put_aside"], json!([]));
+}
+
+#[test]
+fn a_host_that_follows_only_pushes_shares_its_look() {
+    let Some((sandbox, daemon)) = running() else { return };
+    drop(daemon);
+    add_side(&sandbox);
+    sandbox.amend_config(|config| config["push"]["follow"] = json!("push"));
+    let daemon = sandbox.start_listener(&[]);
+    sandbox.draft("README", "pushed");
+    sandbox.ann("push web1").expect(0);
+    drop(daemon);
+
+    let log = sandbox.writes_down_gits();
+    let n_gits = || std::fs::read_to_string(&log).expect("a log").lines().count();
+    sandbox.renew(["sync"]).expect(0);
+    let one_look = n_gits();
+    let _daemon = sandbox.start_listener(&[]);
+    wait_for_round(&sandbox);
+    assert_eq!(n_gits() - one_look, one_look, "a round costs as much as one sync");
+}
+
+#[test]
+fn a_push_does_not_declare_a_remote_recovered() {
+    let Some((sandbox, _daemon)) = running() else { return };
+    sandbox.remote_down();
+    sandbox.renew(["sync"]).expect(1);
+    sandbox.ann("push web1 --json").expect(0).hosts_are(&["ok"]);
+    assert_eq!(events(&sandbox, "recovered").pop(), None);
+    let status = sandbox.renew(["status", "--check", "--json"]).expect(2).json();
+    assert_eq!(status["last_run"]["by"], "daemon");
+}
