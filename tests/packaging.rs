@@ -124,6 +124,10 @@ fn real_shells_complete_every_command_and_flag_and_the_services() {
         ("sync other --now ", "shop"),
         ("pause --for ", ""),
         ("pause --reason sync --dr", ""),
+        ("push we", "web1"),
+        ("push rollback we", "web1"),
+        ("push rel", "releases"),
+        ("push an", ""),
         ("completions z", "zsh"),
         ("help rollb", "rollback"),
     ]
@@ -137,6 +141,8 @@ fn real_shells_complete_every_command_and_flag_and_the_services() {
     fs::write(dir.path().join("typed"), lines.concat()).expect("a file");
     let bin = Path::new(RENEW).parent().expect("a folder").display();
     let (path, home) = (format!("PATH={bin}:/usr/bin:/bin"), dir.path().to_str().expect("UTF-8"));
+    let enrol = "renew fleet init ann && renew fleet add web1 --address web1 --out-dir bundle";
+    output("env", &["-iC", home, &path, &format!("HOME={home}"), "sh", "-c", enrol]);
     for (shell, script) in SHELLS {
         let offers =
             output("env", &["-iC", home, &path, &format!("HOME={home}"), shell, "-c", script]);

@@ -39,6 +39,8 @@ pub enum Operands {
     Word,
     /// Any number of words. A shell offers these for the first one; the command checks them.
     Keyword(&'static [&'static str]),
+    /// Like `Keyword`, but a shell also offers the hosts of the user's fleet, for every word.
+    KeywordOrHosts(&'static [&'static str]),
     /// The name of a service, then arguments for another program, which are not parsed.
     ServiceAndArguments,
 }
@@ -49,7 +51,7 @@ impl Operands {
         match self {
             Operands::None => 0,
             Operands::Service | Operands::Word | Operands::ServiceAndArguments => 1,
-            Operands::Services | Operands::Keyword(_) => usize::MAX,
+            Operands::Services | Operands::Keyword(_) | Operands::KeywordOrHosts(_) => usize::MAX,
         }
     }
 }

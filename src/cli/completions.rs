@@ -33,6 +33,7 @@ enum Offer {
     Files,
     Services,
     Keywords(&'static [&'static str]),
+    HostsAnd(&'static [&'static str]),
 }
 
 impl Offer {
@@ -51,6 +52,7 @@ impl Offer {
                 Offer::Services
             }
             Operands::Keyword(words) => Offer::Keywords(words),
+            Operands::KeywordOrHosts(words) => Offer::HostsAnd(words),
         }
     }
 }
@@ -70,7 +72,8 @@ fn bash(commands: &[Command]) -> String {
         (bash_values("*", GLOBAL_OPTIONS), Vec::new(), Vec::new());
     for command in commands {
         let name = command.name;
-        let before = if command.operands == Operands::Services { "*" } else { "0" };
+        let repeats = matches!(command.operands, Operands::Services | Operands::KeywordOrHosts(_));
+        let before = if repeats { "*" } else { "0" };
         values.extend(bash_values(name, command.options));
         options.push(format!("{name}) echo '{}' ;;", spellings(command.options)));
         operands.push(format!("{name}:{before}) {} ;;", bash_offer(Offer::for_operand(command))));
@@ -101,6 +104,7 @@ fn bash_offer(offer: Offer) -> String {
         Offer::Nothing => "offer=''".to_owned(),
         Offer::Files => "offer=:files".to_owned(),
         Offer::Services => "offer=:services".to_owned(),
+        Offer::HostsAnd(words) => format!(r#"offer="$(_renew_hosts) {}""#, words.join(" ")),
         Offer::Keywords(words) => format!("offer='{}'", words.join(" ")),
     }
 }
@@ -152,6 +156,7 @@ fn zsh_offer(offer: Offer) -> String {
         Offer::Nothing => "()".to_owned(),
         Offer::Files => "_files".to_owned(),
         Offer::Services => "_renew_services".to_owned(),
+        Offer::HostsAnd(words) => format!("{{_renew_hosts {}}}", words.join(" ")),
         Offer::Keywords(words) => format!("({})", words.join(" ")),
     }
 }
@@ -168,7 +173,7 @@ fn fish(commands: &[Command]) -> String {
         let condition = match offer {
             Offer::Nothing => continue,
             Offer::Keywords(_) => format!("-n '__renew_right_after {name}'"),
-            Offer::Files | Offer::Services => within,
+            Offer::Files | Offer::Services | Offer::HostsAnd(_) => within,
         };
         rules.push(format!("{condition} {}", fish_offer(offer)));
     }
@@ -188,6 +193,7 @@ fn fish_offer(offer: Offer) -> String {
         Offer::Nothing => "-f".to_owned(),
         Offer::Files => "-F".to_owned(),
         Offer::Services => "-f -a '(__renew_services)'".to_owned(),
+        Offer::HostsAnd(words) => format!("-f -a '(__renew_hosts) {}'", words.join(" ")),
         Offer::Keywords(words) => format!("-f -a '{}'", words.join(" ")),
     }
 }

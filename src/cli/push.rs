@@ -39,7 +39,7 @@ pub(super) const COMMAND: Command = Command {
         TO,
         JSON,
     ],
-    operands: Operands::Keyword(KEYWORDS),
+    operands: Operands::KeywordOrHosts(KEYWORDS),
     run: |_, args| run(args),
 };
 

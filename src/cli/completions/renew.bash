@@ -25,6 +25,12 @@ _renew_operand() {
     esac
 }
 
+# Prints the hosts of the user's fleet.
+_renew_hosts() {
+    "${COMP_WORDS[0]}" fleet list --json 2>/dev/null | sed 's/"operators":.*//' |
+        grep -o '"name":"[A-Za-z0-9._-]*"' | cut -d '"' -f 4
+}
+
 _renew() {
     local current=${COMP_WORDS[COMP_CWORD]#=} command='' option='' offer='' operands=0 word
     local -a config=()

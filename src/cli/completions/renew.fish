@@ -28,4 +28,11 @@ function __renew_services
         string match -ar '(?<="name":")[A-Za-z0-9._-]+(?=")'
 end
 
+# Prints the hosts of the user's fleet.
+function __renew_hosts
+    set -l program (commandline -opc)[1]
+    $program fleet list --json 2>/dev/null | string replace -r '"operators":.*' '' |
+        string match -ar '(?<="name":")[A-Za-z0-9._-]+(?=")'
+end
+
 complete -c renew -f

@@ -11,6 +11,12 @@ _renew_services() {
     _describe service names
 }
 
+# Offers the hosts of the user's fleet, and the arguments.
+_renew_hosts() {
+    compadd -- "$@" $($program fleet list --json 2>/dev/null | sed 's/"operators":.*//' |
+        grep -o '"name":"[A-Za-z0-9._-]*"' | cut -d '"' -f 4)
+}
+
 _renew_commands() {
     local -a summaries=(
         @COMMANDS@
