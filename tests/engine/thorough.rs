@@ -90,6 +90,7 @@ mod unresolved;
 mod unsaid_more;
 mod verbs;
 mod verdict;
+mod walkthroughs;
 mod windows;
 
 #[allow(unused_imports, reason = "as above")]

@@ -1,0 +1,18 @@
+# A stack as doco-cd and Portainer leave it: created from their copy of the files, under their name.
+git clone -q /srv/forge/ops/stacks.git /srv/tool
+docker compose --project-directory /srv/tool/shop -p shop-prod up -d
+write_data shop-prod
+before=$(containers)
+deploy_key deploy
+
+step migrating/from-doco-cd-or-portainer.1
+printed adopted
+step migrating/from-doco-cd-or-portainer.2
+avoid_tick
+sed -i s/365d/366d/ ~/stacks/shop/compose.yaml
+set_level debug
+shows project_mismatch exits 3 renew sync
+same "$(containers)" "$before"
+step migrating/from-doco-cd-or-portainer.3
+web_has LEVEL=debug shop-prod
+has_data shop-prod
