@@ -5,6 +5,9 @@
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
+#[path = "support/markdown.rs"]
+mod markdown;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,43 +35,73 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// The blocks between ```` ```json ```` and the closing fence, with the line each begins on.
-fn json_blocks(text: &str) -> Vec<(usize, String)> {
-    let mut blocks = Vec::new();
-    let mut open: Option<(usize, String)> = None;
-    for (number, line) in text.lines().enumerate() {
-        match (&mut open, line.trim()) {
-            (None, "```json") => open = Some((number + 2, String::new())),
-            (None, _) => {}
-            (Some(_), "```") => blocks.extend(open.take()),
-            (Some((_, block)), _) => {
-                block.push_str(line);
-                block.push('\n');
+/// The code of all blocks in one language, each after its place.
+fn blocks_in(language: &str) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for page in pages() {
+        for block in markdown::blocks(&fs::read_to_string(&page).expect("a page")) {
+            if block.language == language {
+                found.push((format!("{}#{}", page.display(), block.name), block.code));
             }
         }
     }
-    assert!(open.is_none(), "a block is not closed");
-    blocks
+    assert!(!found.is_empty(), "no block is in {language}");
+    found
 }
 
 #[test]
 fn every_json_block_parses_and_whole_configurations_validate() {
     let mut whole = 0;
-    for page in pages() {
-        for (line, block) in json_blocks(&fs::read_to_string(&page).expect("a page")) {
-            let at = format!("{}:{line}", page.display());
-            let value: serde_json::Value =
-                serde_json::from_str(&block).unwrap_or_else(|cause| panic!("{at}: {cause}"));
-            let services = value.get("services").and_then(|services| services.get(0));
-            if services.is_some_and(|service| service.get("compose_files").is_some()) {
-                whole += 1;
-                if let Err(errors) = config::parse(block.as_bytes(), Path::new("/srv/renew.json")) {
-                    panic!("{at}: {errors:#?}");
-                }
+    for (at, block) in blocks_in("json") {
+        let value: serde_json::Value =
+            serde_json::from_str(&block).unwrap_or_else(|cause| panic!("{at}: {cause}"));
+        if value.pointer("/services/0/compose_files").is_some() {
+            whole += 1;
+            if let Err(errors) = config::parse(block.as_bytes(), Path::new("/srv/renew.json")) {
+                panic!("{at}: {errors:#?}");
             }
         }
     }
     assert!(whole >= 8, "only {whole} whole configurations were found");
+}
+
+#[test]
+fn every_shell_block_parses() {
+    let mut scripts = [blocks_in("sh"), blocks_in("cron")].concat();
+    for (at, session) in blocks_in("console") {
+        let commands = session.lines().filter_map(|line| line.strip_prefix("$ "));
+        scripts.extend(commands.map(|command| (at.clone(), command.to_owned())));
+    }
+    for (at, script) in scripts {
+        let parsed = Command::new("sh").args(["-n", "-c", &script]).output().expect("a shell");
+        assert!(parsed.status.success(), "{at}: {parsed:?}");
+    }
+}
+
+#[test]
+fn every_block_of_the_guides_is_in_a_walkthrough() {
+    let files = fs::read_dir(root().join("tests/walkthroughs")).expect("the scripts").flatten();
+    let scripts: String = files.map(|it| fs::read_to_string(it.path()).expect("text")).collect();
+    for page in markdown::WALKED_PAGES {
+        for block in markdown::blocks(&read(&format!("docs/{page}.md"))) {
+            let verb = if block.language == "sh" { "step" } else { "block" };
+            let call = format!("{verb} {page}/{}", block.name);
+            assert!(scripts.contains(&call), "no script in tests/walkthroughs has `{call}`");
+        }
+    }
+}
+
+#[test]
+fn the_indexes_list_every_page_and_every_command() {
+    let index = read("docs/README.md");
+    for page in pages().iter().filter(|page| !page.ends_with("README.md")) {
+        let name = page.file_name().expect("a name").display();
+        assert!(index.contains(&format!("]({name})")), "docs/README.md lacks {name}");
+    }
+    let page = read("docs/commands.md");
+    for name in commands().keys() {
+        assert!(page.contains(&format!("`renew {name}`")), "docs/commands.md lacks {name}");
+    }
 }
 
 #[test]
@@ -179,12 +212,7 @@ fn every_page_is_linked_and_every_link_leads_somewhere() {
 
 /// The anchors of a page's headings, as the usual renderers make them.
 fn headings(text: &str) -> BTreeSet<String> {
-    let anchor = |line: &str| {
-        let kept = line.to_lowercase();
-        let kept = kept.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-        kept.collect::<String>().trim().replace(' ', "-")
-    };
-    text.lines().filter(|line| line.starts_with('#')).map(anchor).collect()
+    text.lines().filter(|line| line.starts_with('#')).map(markdown::anchor).collect()
 }
 
 /// What `renew` prints when asked for help in this way.
@@ -227,10 +255,16 @@ fn every_flag_is_documented() {
 /// What a reader may type: spans of code, and the lines of blocks that a shell, cron or systemd
 /// reads. In a `console` block only the lines behind a prompt.
 fn typed(text: &str) -> Vec<(usize, String)> {
-    let mut found = Vec::new();
+    let mut found: Vec<(usize, String)> = Vec::new();
     let mut block: Option<&str> = None;
     for (number, line) in text.lines().enumerate() {
-        let mut add = |code: &str| found.push((number + 1, code.to_owned()));
+        let mut add = |code: &str| match found.last_mut() {
+            Some((_, begun)) if begun.ends_with(" \\") => {
+                begun.pop();
+                begun.push_str(code);
+            }
+            _ => found.push((number + 1, code.to_owned())),
+        };
         match (block, line.trim().strip_prefix("```")) {
             (None, Some(language)) => block = Some(language),
             (Some(_), Some(_)) => block = None,
@@ -246,47 +280,47 @@ fn typed(text: &str) -> Vec<(usize, String)> {
     found
 }
 
-/// The command and the flags of a call of renew in a line, if there is one.
-fn call(line: &str) -> Option<(Option<&str>, BTreeSet<String>)> {
-    let mut words =
-        line.split_whitespace().skip_while(|word| *word != "renew" && !word.ends_with("/renew"));
-    words.next()?;
-    let rest: Vec<&str> = words.collect();
-    let mut command = None;
-    let mut is_value = false;
-    for word in &rest {
-        let is_word = word.chars().all(|c| c.is_ascii_lowercase() || c == '-');
-        match *word {
-            _ if is_value => is_value = false,
-            "--config" | "--service" => is_value = true,
-            word if word.starts_with('-') => {}
-            word if is_word && command.is_none() => command = Some(word),
-            _ => break,
+/// The arguments of each call of `program` in a line of shell. Quoted text becomes one word.
+fn calls_of(program: &str, line: &str) -> Vec<Vec<String>> {
+    let unquoted = line.split(['\'', '"']).step_by(2).collect::<Vec<_>>().join("TEXT");
+    let mut calls = Vec::new();
+    for command in unquoted.split(['|', '&', ';', '(', ')', '>', '<']) {
+        // Variables, and the time and the user of a cron line.
+        let mut words = command.split_whitespace().skip_while(|word| {
+            word.contains(['=', '*']) || ["sudo", "root"].contains(word)
+        });
+        if words.next().is_some_and(|word| word.rsplit('/').next() == Some(program)) {
+            calls.push(words.map(str::to_owned).collect());
         }
     }
-    Some((command, flags(&rest.join(" "))))
+    calls
 }
 
 #[test]
 fn every_command_line_in_the_pages_exists() {
-    let commands = commands();
-    let general = flags(&help(&["--help"]));
-    let mut calls = 0;
+    let makefile = read("Makefile");
+    let (mut calls, mut wrong) = (0, Vec::new());
     for page in pages() {
         for (line, code) in typed(&fs::read_to_string(&page).expect("a page")) {
-            let Some((command, used)) = call(&code) else { continue };
             let at = format!("{}:{line}: `{code}`", page.display());
-            let own = match command {
-                None => BTreeSet::new(),
-                Some(name) => flags(commands.get(name).unwrap_or_else(|| panic!("{at}: {name}?"))),
-            };
-            for flag in used {
-                assert!(own.contains(&flag) || general.contains(&flag), "{at}: {flag}?");
+            for args in calls_of("renew", &code) {
+                // With --help, renew parses the whole line and runs nothing.
+                let mut renew = Command::new(env!("CARGO_BIN_EXE_renew"));
+                let parsed = renew.arg("--help").args(args).output().expect("renew");
+                if !parsed.status.success() {
+                    wrong.push(format!("{at}: {}", String::from_utf8_lossy(&parsed.stderr)));
+                }
+                calls += 1;
             }
-            calls += usize::from(command.is_some());
+            for target in calls_of("make", &code).iter().filter_map(|args| args.first()) {
+                if !makefile.contains(&format!("\n{target}:")) {
+                    wrong.push(format!("{at}: no such target"));
+                }
+            }
         }
     }
-    assert!(calls >= 15, "only {calls} command lines were found");
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(calls >= 200, "only {calls} command lines were found");
 }
 
 /// The rest of a line that begins with a number and a full stop, with that number.
