@@ -1,5 +1,5 @@
 shop_runs
-avoid_tick
+quiet_daemon
 publish 1.36
 renew sync
 step faq/what-are-the-containers-with--kept--in-their-name.1
@@ -12,7 +12,7 @@ same "$(containers)" "$before"
 step faq/how-do-i-force-a-recreate.1
 differs "$(containers)" "$before"
 before=$(containers)
-avoid_tick
+quiet_daemon
 renew sync
 same "$(containers)" "$before"
 
@@ -21,7 +21,7 @@ sed -i '1a\  app: {build: app, command: httpd -f, init: true}' ~/stacks/shop/com
 for version in 1 2; do
     printf 'FROM busybox:1.36\nENV BUILT=%s\n' $version >~/stacks/shop/app/Dockerfile
     push
-    avoid_tick
+    quiet_daemon
     renew sync
     [ $version = 2 ] || shows needs_build renew plan
     step faq/does-renew-build-images.1

@@ -2,7 +2,7 @@
 # from a mirror on loopback, and git.example.org is its own sshd, so the pages' commands run unchanged.
 # tests/engine/walkthroughs.rs fills the folder $SANDBOX.
 set -eEu
-trap 'echo "FAILED: ${BASH_SOURCE[0]}:$LINENO: $BASH_COMMAND" >&3' ERR
+trap 'echo "FAILED: $BASH_COMMAND, in ${BASH_SOURCE[*]##*/} at $LINENO ${BASH_LINENO[*]}" >&3' ERR
 exec 3>&2
 umask 022
 
@@ -13,7 +13,7 @@ block() { cat "$SANDBOX/blocks/$1"; }
 # names an exit code.
 step() {
     block "$1" | sed -E 's/^(.*)# exits with ([0-9]+)$/exits \2 \1/' >/run/step
-    avoid_tick
+    quiet_daemon
     local began=${EPOCHREALTIME/./}
     echo "--- $1"
     source /run/step >"$SANDBOX/output" 2>&1
@@ -24,7 +24,7 @@ step() {
 
 # A sync skips a service that the daemon is working on. Lets such a run end, and keeps ticks out of the
 # next step, so that its outcome does not depend on the time of day.
-avoid_tick() {
+quiet_daemon() {
     systemctl is-active --quiet renew || return 0
     configure '.defaults.schedule = "0 0 29 2 *"'
     eventually daemon_is_idle
@@ -85,6 +85,14 @@ push() (
 
 set_level() {
     sed -i "s/LEVEL: .*/LEVEL: $1/" ~/stacks/*/compose.yaml
+    push
+}
+
+# Lets web mount a folder of the repository, or changes the file in it.
+set_page() {
+    mkdir -p ~/stacks/shop/site
+    echo "$1" >~/stacks/shop/site/page
+    sed -i '/site:ro/d; /httpd/a\    volumes: [./site:/site:ro]' ~/stacks/shop/compose.yaml
     push
 }
 

@@ -1,3 +1,4 @@
+set_page welcome
 shop_runs
 # Without its volume, this machine is also the new host.
 step cookbook/to-another-host.1
@@ -16,10 +17,9 @@ docker volume inspect shop_data >/dev/null
 
 before=$(containers)
 step cookbook/to-another-folder.1
-same "$(containers)" "$before"
-set_level moved
 shows project_mismatch exits 3 renew sync
-renew accept shop
-renew sync
-web_has LEVEL=moved
+same "$(containers)" "$before"
+shows welcome docker exec shop-web-1 cat /site/page
+step cookbook/to-another-folder.2
+shows /srv/stacks/store/site docker inspect -f '{{.Mounts}}' shop-web-1
 has_data shop

@@ -35,7 +35,7 @@ block cookbook/renovate.1 >~/stacks/renovate.json
 digest=$(publish 1.37 | sed -n 's/^Untagged: .*@//p')
 sed -i "s/busybox:1.36/busybox:1.37@$digest/" ~/stacks/shop/compose.yaml
 push
-avoid_tick
+quiet_daemon
 renew sync
 shows 1.37 docker exec shop-web-1 cat /VERSION
 

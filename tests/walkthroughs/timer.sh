@@ -32,12 +32,16 @@ printed sync.timer
 same "$(containers)" "$before"
 
 # The old timer still deploys, and renew does not repeat its work.
+publish 1.37
+sed -i s/1.36/1.37/ ~/stacks/shop/compose.yaml
 set_level timer
 eventually web_has LEVEL=timer
+systemctl start sync.service
+renew sync
 before=$(containers)
 shows sync.timer renew doctor
 step migrating/switch-over.1
-exits 1 grep sync.timer "$SANDBOX/output"
+exits 1 grep old_timer "$SANDBOX/output"
 same "$(containers)" "$before"
 
 set_level renew
@@ -45,7 +49,7 @@ renew sync
 for variable in LEVEL=renew SITE=north TOKEN=from-the-host; do web_has $variable; done
 before=$(containers)
 
-avoid_tick
+quiet_daemon
 block migrating/several-hosts-of-one-repository.1 >/etc/renew/renew.json
 same "$(renew sync --json | jq -r '.services[].name')" shop
 

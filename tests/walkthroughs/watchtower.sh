@@ -4,9 +4,10 @@ docker compose --project-directory /srv/stacks/shop up -d
 docker run -d --init --restart always --name watchtower busybox:1.36 sleep 365d
 before=$(containers)
 step migrating/from-watchtower.1
+step migrating/from-watchtower.2
 same "$(containers)" "$before"
 
-avoid_tick
+quiet_daemon
 publish 1.36
 renew sync
 same "$(docker exec shop-web-1 cat /VERSION)" "$(cat /srv/image/VERSION)"
