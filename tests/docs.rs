@@ -286,9 +286,9 @@ fn calls_of(program: &str, line: &str) -> Vec<Vec<String>> {
     let mut calls = Vec::new();
     for command in unquoted.split(['|', '&', ';', '(', ')', '>', '<']) {
         // Variables, and the time and the user of a cron line.
-        let mut words = command.split_whitespace().skip_while(|word| {
-            word.contains(['=', '*']) || ["sudo", "root"].contains(word)
-        });
+        let mut words = command
+            .split_whitespace()
+            .skip_while(|word| word.contains(['=', '*']) || ["sudo", "root"].contains(word));
         if words.next().is_some_and(|word| word.rsplit('/').next() == Some(program)) {
             calls.push(words.map(str::to_owned).collect());
         }
