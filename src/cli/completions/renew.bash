@@ -27,8 +27,8 @@ _renew_operand() {
 
 # Prints the hosts of the user's fleet.
 _renew_hosts() {
-    "${COMP_WORDS[0]}" fleet list --json 2>/dev/null | sed 's/"operators":.*//' |
-        grep -o '"name":"[A-Za-z0-9._-]*"' | cut -d '"' -f 4
+    "${COMP_WORDS[0]}" fleet list --json 2>/dev/null |
+        sed -n '/"operators":/q; s/.*"name": "\([A-Za-z0-9._-]*\)".*/\1/p'
 }
 
 _renew() {

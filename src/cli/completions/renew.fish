@@ -31,8 +31,8 @@ end
 # Prints the hosts of the user's fleet.
 function __renew_hosts
     set -l program (commandline -opc)[1]
-    $program fleet list --json 2>/dev/null | string replace -r '"operators":.*' '' |
-        string match -ar '(?<="name":")[A-Za-z0-9._-]+(?=")'
+    $program fleet list --json 2>/dev/null |
+        sed -n '/"operators":/q; s/.*"name": "\([A-Za-z0-9._-]*\)".*/\1/p'
 end
 
 complete -c renew -f

@@ -13,8 +13,8 @@ _renew_services() {
 
 # Offers the hosts of the user's fleet, and the arguments.
 _renew_hosts() {
-    compadd -- "$@" $($program fleet list --json 2>/dev/null | sed 's/"operators":.*//' |
-        grep -o '"name":"[A-Za-z0-9._-]*"' | cut -d '"' -f 4)
+    compadd -- "$@" $($program fleet list --json 2>/dev/null |
+        sed -n '/"operators":/q; s/.*"name": "\([A-Za-z0-9._-]*\)".*/\1/p')
 }
 
 _renew_commands() {
