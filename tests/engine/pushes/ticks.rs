@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{dying_stack, events, running, shell, stack};
+use super::{events, running, shell, stack};
 use crate::support::{Running, Sandbox, wait_for};
 
 /// Lets a daemon with one worker begin with a round of the service `side`, and then `app`.
@@ -41,11 +41,12 @@ fn a_push_in_the_middle_of_a_round_outdates_its_look() {
     let _daemon = sandbox.start_listener(&[]);
     wait_for("the run of side", 300, || sandbox.root().join("held").exists().then_some(()));
 
-    sandbox.draft("compose.yaml", &dying_stack());
+    // The cached model of the old commit outlasts a stack that does not resolve.
+    sandbox.draft("compose.yaml", "services: [");
     let push = Running::start(sandbox.operator("ann", "push web1 --json", &[]));
-    wait_for("the rollback", 300, || events(&sandbox, "rolled_back").pop());
+    wait_for("the failure", 300, || events(&sandbox, "failed").pop());
     shell(&sandbox, "rm ../hold");
-    push.finish().hosts_are(&["rolled_back exited"]);
+    assert_eq!(push.finish().expect(1).json()["hosts"][0]["result"], "failed");
     wait_for_round(&sandbox);
     assert_eq!(events(&sandbox, "recovered").pop(), None, "the bad push is still the target");
     assert!(sandbox.has_env("web", "RELEASE=a") && sandbox.has_env("cache", "RELEASE=b"));
