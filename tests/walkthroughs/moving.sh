@@ -11,6 +11,7 @@ eventually has_data shop
 step cookbook/rename-a-volume.1
 printed mount_moved
 step cookbook/rename-a-volume.2
+exits 1 grep 'left no output' "$SANDBOX/output"
 shows shop_books docker inspect -f '{{.Mounts}}' shop-db-1
 has_data shop
 docker volume inspect shop_data >/dev/null

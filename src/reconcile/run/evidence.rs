@@ -99,7 +99,8 @@ fn has_failed(container: &Container, fact: Option<ContainerState>) -> bool {
         State::Restarting => true,
         // The status text is only a hint, but it is reason enough to read the log.
         State::Running => StatusText::Unhealthy.is_in(&container.status),
-        _ => matches!(fact, Some(ContainerState::Exited(code)) if code != 0),
+        // 143 stands for TERM: a stop, also where the engine's events were not asked.
+        _ => matches!(fact, Some(ContainerState::Exited(code)) if ![0, 143].contains(&code)),
     }
 }
 
@@ -188,6 +189,7 @@ mod tests {
             (State::Exited, "Exited (3) 2 hours ago", Some(ContainerState::Exited(3)), true),
             (State::Exited, "Exited (0) 2 hours ago", Some(ContainerState::Exited(0)), false),
             (State::Exited, "Exited (143) 1 hour ago", Some(ContainerState::Stopped(143)), false),
+            (State::Exited, "Exited (143) 1 hour ago", Some(ContainerState::Exited(143)), false),
             (State::Created, "Created", Some(ContainerState::Absent), false),
         ] {
             assert_eq!(has_failed(&container(state, status), fact), bad, "{status}");
