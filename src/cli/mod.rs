@@ -29,6 +29,7 @@ mod push;
 mod pushed_sync;
 mod quiet;
 mod releases;
+mod reload;
 mod render;
 mod resume;
 mod retry;
@@ -75,6 +76,7 @@ const COMMANDS: &[Command] = &[
     accept::COMMAND,
     unlock::COMMAND,
     validate::COMMAND,
+    reload::COMMAND,
     doctor::COMMAND,
     init::COMMAND,
     compose::COMMAND,

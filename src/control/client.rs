@@ -1,4 +1,4 @@
-//! The client of the control socket, used by `renew status`.
+//! The client of the control socket, used by `renew status` and `renew reload`.
 
 use std::io;
 use std::path::Path;
@@ -7,18 +7,26 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use crate::problem::{Cause, Problem};
+use crate::state::history::StoredProblem;
 use crate::status::Live;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, Method, Request, Response};
 
 /// Time that the daemon gets to answer. A healthy one answers from memory.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for a reload: longer than the daemon takes to report that its main thread is stuck.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
 /// A thousand services have a status of half a megabyte.
 const ANSWER_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 #[derive(Deserialize)]
 struct Document {
     daemon: Live,
+}
+
+#[derive(Deserialize)]
+struct Rejection {
+    errors: Vec<StoredProblem>,
 }
 
 /// Fetches the live status of the daemon at `path`; `None` if none listens or access is denied.
@@ -28,20 +36,49 @@ struct Document {
 pub fn live(path: &Path) -> Result<Option<Live>, Problem> {
     let request =
         Request::new(Method::Get, "http://renew/status", TIMEOUT).body_bytes_max(ANSWER_BYTES_MAX);
-    let silent = |why: String| {
-        let message = format!("the daemon at {} does not answer: {why}", path.display());
-        Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if this persists")
-    };
-    let Response { head, body } = match Client::unix(path, &Cancel::default()).send(&request) {
-        Ok(answer) => answer,
-        Err(HttpError::Io(cause)) if is_unreachable(&cause) => return Ok(None),
-        Err(error) => return Err(silent(error.to_string())),
-    };
+    let Some(Response { head, body }) = send(path, &request)? else { return Ok(None) };
     match serde_json::from_slice::<Document>(&body) {
         Ok(document) if head.ok() => Ok(Some(document.daemon)),
-        Ok(_) => Err(silent(format!("status {}", head.status))),
-        Err(cause) => Err(silent(format!("status {}: {cause}", head.status))),
+        Ok(_) => Err(silent(path, &format!("status {}", head.status))),
+        Err(cause) => Err(silent(path, &format!("status {}: {cause}", head.status))),
     }
+}
+
+/// Has the daemon at `path` load its configuration file.
+///
+/// # Errors
+/// Fails with the errors that the daemon found in the file, or if no daemon answers.
+pub fn reload(path: &Path) -> Result<(), Vec<Problem>> {
+    let request = Request::new(Method::Post, "http://renew/reload", RELOAD_TIMEOUT);
+    let Some(Response { head, body }) = send(path, &request).map_err(|problem| vec![problem])?
+    else {
+        let message = format!("no daemon can be reached at {}", path.display());
+        let resolution = "start it, and ask as its user; restart it if you changed `state_dir` or \
+                          `control.socket`";
+        return Err(vec![Problem::setup(Cause::DaemonSilent, message, resolution)]);
+    };
+    if head.ok() {
+        return Ok(());
+    }
+    let rejection: Rejection = serde_json::from_slice(&body)
+        .map_err(|cause| vec![silent(path, &format!("status {}: {cause}", head.status))])?;
+    let problem =
+        |error: StoredProblem| Problem::setup(Cause::Config, error.message, error.resolution);
+    Err(rejection.errors.into_iter().map(problem).collect())
+}
+
+/// Sends a request; `None` if no daemon listens or access is denied.
+fn send(path: &Path, request: &Request) -> Result<Option<Response>, Problem> {
+    match Client::unix(path, &Cancel::default()).send(request) {
+        Ok(answer) => Ok(Some(answer)),
+        Err(HttpError::Io(cause)) if is_unreachable(&cause) => Ok(None),
+        Err(error) => Err(silent(path, &error.to_string())),
+    }
+}
+
+fn silent(path: &Path, why: &str) -> Problem {
+    let message = format!("the daemon at {} does not answer: {why}", path.display());
+    Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if this persists")
 }
 
 /// Returns true if the error means that no daemon listens, or that this user may not connect.
