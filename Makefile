@@ -67,9 +67,9 @@ bench: setup
 release:
 	scripts/release
 
-# dist/: the Debian package and a tarball. TARGET=aarch64-unknown-linux-musl for another machine.
+# dist/: Debian packages, tarballs, binaries and SBOMs. ARCH=amd64 for one architecture.
 package:
-	packaging/build-deb.sh $(if $(TARGET),--target $(TARGET))
+	packaging/build-deb.sh $(ARCH)
 
 # Licences, sources and known holes of the crates, with cargo-deny.
 deny:

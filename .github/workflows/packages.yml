@@ -1,0 +1,129 @@
+# Builds and tries the packages. Started by hand with "publish", it also releases them: see docs/releasing.md.
+# A tag does not start it, because hosts that update themselves must not see a tag before its files.
+name: packages
+
+on:
+  pull_request:
+    paths: [packaging/**, scripts/**, install.sh, Cargo.*, deny.toml, .github/workflows/packages.yml]
+  workflow_dispatch:
+    inputs:
+      publish:
+        description: Release the version in Cargo.toml
+        type: boolean
+
+permissions:
+  contents: read
+
+concurrency: packages-${{ github.ref }}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    name: amd64, arm64 and armhf
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    env:
+      RUSTUP_TOOLCHAIN: 1.95.0 # the same compiler gives the same bytes
+      DEBFULLNAME: ${{ vars.DEBFULLNAME }}
+      DEBEMAIL: ${{ vars.DEBEMAIL }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install the tools
+        run: |
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+          cargo install --locked cargo-deny@0.19.0
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends musl-tools jq pigz qemu-user \
+            gcc-aarch64-linux-gnu libc6-dev-arm64-cross gcc-arm-linux-gnueabihf libc6-dev-armhf-cross \
+            lintian debootstrap debian-archive-keyring apt-utils busybox-static
+      - run: make deny
+      - run: packaging/build-deb.sh amd64 arm64 armhf
+      - run: sudo packaging/check
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist
+          path: dist
+
+  # The jobs that hold a key run no code of any crate.
+  release:
+    if: inputs.publish
+    needs: build
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # with the tags, so that a version is released once
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist
+          path: dist
+      - run: sudo apt-get update && sudo apt-get install -y minisign
+      - name: Sign
+        env:
+          MINISIGN_KEY: ${{ secrets.MINISIGN_KEY }}
+          GIT_COMMITTER_NAME: ${{ github.actor }}
+          GIT_COMMITTER_EMAIL: ${{ github.actor }}@users.noreply.github.com
+        run: |
+          (umask 077 && printenv MINISIGN_KEY >"$RUNNER_TEMP/key")
+          scripts/publish --key "$RUNNER_TEMP/key" --to signed
+      - name: Upload the files, then tag
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          version=$(scripts/version)
+          options=(--draft --target "$GITHUB_SHA" --title "renew $version" --notes-file -)
+          [[ $version != *-* ]] || options+=(--prerelease)
+          awk '/^## / { section++; next } section == 1' CHANGELOG.md |
+            gh release create "v$version" "${options[@]}" "signed/v$version"/*
+          gh release edit "v$version" --draft=false
+
+  apt:
+    needs: release
+    runs-on: ubuntu-24.04
+    environment: github-pages
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: pages
+        uses: actions/configure-pages@v5
+      - run: sudo apt-get update && sudo apt-get install -y apt-utils minisign
+      - name: Fetch and verify the packages of the last twenty releases
+        env:
+          GH_TOKEN: ${{ github.token }}
+          PUBLIC_KEY: ${{ vars.MINISIGN_PUBLIC_KEY }}
+        run: |
+          mkdir dist
+          gh release list --exclude-drafts --exclude-pre-releases --limit 20 --json tagName --jq '.[].tagName' |
+            while read -r tag; do
+              gh release download "$tag" --dir "$tag" --pattern '*.deb' --pattern 'SHA256SUMS*'
+              minisign -V -P "$PUBLIC_KEY" -m "$tag/SHA256SUMS"
+              (cd "$tag" && diff <(sha256sum -- *.deb) <(grep '\.deb$' SHA256SUMS))
+              mv "$tag"/*.deb dist
+            done
+      - name: Sign the repository
+        if: hashFiles('dist/*') != ''
+        env:
+          APT_KEY: ${{ secrets.APT_KEY }}
+          URL: ${{ steps.pages.outputs.base_url }}
+        run: |
+          printenv APT_KEY | gpg --batch --import
+          key=$(gpg --list-secret-keys --with-colons | awk -F: '$1 == "fpr" && !seen++ { print $10 }')
+          packaging/apt-repo --key "$key" --to _site --url "$URL"
+      - if: hashFiles('dist/*') != ''
+        uses: actions/upload-pages-artifact@v3
+      - if: hashFiles('dist/*') != ''
+        uses: actions/deploy-pages@v4

@@ -1,0 +1,10 @@
+# From the output of packaging/sbom to the format of cargo-auditable, in which a crate names its
+# dependencies by their positions in the list.
+(.dependencies | INDEX(.ref)) as $graph
+| [.metadata.component, (.components[] | select(.purl))]
+| map(.purl) as $order
+| {packages: map(
+    {name, version, dependencies: [$graph[.purl].dependsOn[] as $purl | $order | index($purl)]}
+    + if .type == "application" then {source: "local", root: true} else {source: "crates.io"} end
+    + if .scope == "excluded" then {kind: "build"} else {} end
+)}
