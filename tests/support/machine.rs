@@ -26,12 +26,12 @@ exec unshare --mount --pid --uts --ipc --net --cgroup --fork --kill-child=KILL \
 const BOOT: &str = r#"
 own=$1 sandbox=$4 renew=$5 unit=$6
 ip link set lo up
-mkdir -p "$own/layers" "$own/root"
-mount -t tmpfs tmpfs "$own/layers"
-mkdir "$own/layers/upper" "$own/layers/work"
+mkdir -p "$own/data" "$own/root"
+mountpoint -q "$own/data" || mount -t tmpfs tmpfs "$own/data"
+mkdir -p "$own/data/upper" "$own/data/work"
 root=$own/root
 mount -t overlay overlay \
-    -o "lowerdir=/,upperdir=$own/layers/upper,workdir=$own/layers/work" "$root"
+    -o "lowerdir=/,upperdir=$own/data/upper,workdir=$own/data/work" "$root"
 mount -t proc proc "$root/proc"
 mount --bind "$root/proc/sys" "$root/proc/sys"
 mount -o remount,bind,ro "$root/proc/sys"
@@ -49,22 +49,24 @@ mount -t tmpfs tmpfs "$root/run"
 mount -t tmpfs tmpfs "$root/tmp"
 mkdir -p "$root$sandbox"
 mount --rbind "$sandbox" "$root$sandbox"
-units=$root/etc/systemd/system
-rm -rf "$units"
-mkdir -p "$units/multi-user.target.wants" "$root/etc/renew"
-for service in getty.target console-getty.service systemd-logind.service systemd-udevd.service; do
-    ln -s /dev/null "$units/$service"
-done
-: >"$root/etc/machine-id"
-: >"$root/etc/fstab"
-cp "$renew" "$root/usr/local/bin/renew"
-cp "$unit" "$units/renew.service"
-ln -s "$own/renew.json" "$root/etc/renew/renew.json"
-cp -r "$own/units/." "$units/"
-for service in docker renew; do
-    ln -s "../$service.service" "$units/multi-user.target.wants/$service.service"
-done
-mkdir -p "$root/old"
+if [ ! -d "$own/data/upper/old" ]; then # the first boot from this disk
+    units=$root/etc/systemd/system
+    rm -rf "$units"
+    mkdir -p "$units/multi-user.target.wants" "$root/etc/renew"
+    for service in getty.target console-getty.service systemd-logind.service systemd-udevd.service; do
+        ln -s /dev/null "$units/$service"
+    done
+    : >"$root/etc/machine-id"
+    : >"$root/etc/fstab"
+    cp "$renew" "$root/usr/local/bin/renew"
+    cp "$unit" "$units/renew.service"
+    ln -s "$own/renew.json" "$root/etc/renew/renew.json"
+    cp -r "$own/units/." "$units/"
+    for service in docker renew; do
+        ln -s "../$service.service" "$units/multi-user.target.wants/$service.service"
+    done
+    mkdir -p "$root/old"
+fi
 cd "$root"
 pivot_root . old
 exec env -i container=renew-test PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C \
@@ -88,6 +90,15 @@ pub struct Machine {
 }
 
 impl Sandbox {
+    /// Gives the machine a disk that outlasts a reboot. Only the first boot sets it up.
+    pub fn keep_machine_disk(&self) {
+        let disk = self.root().join("machine/data");
+        fs::create_dir_all(&disk).expect("a folder");
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "tmpfs"]).arg(disk);
+        run(mount).expect(0);
+    }
+
     /// Switches a machine on that has this sandbox's own engine, which was killed before, and `renew` as
     /// it is packaged, with `config` in `/etc/renew` and `drop_in` beside its unit. Waits for the boot.
     #[track_caller]
@@ -124,6 +135,21 @@ impl Machine {
         let mut inside = Command::new("nsenter");
         inside.args(["--all", "--target", children.unwrap_or_default().trim(), "--"]).args(command);
         run(inside)
+    }
+
+    /// Runs a shell script in the machine, which has to succeed, and returns its trimmed output.
+    #[track_caller]
+    pub fn script(&self, script: &str) -> String {
+        self.call(&["sh", "-euc", script]).expect(0).stdout.trim().to_owned()
+    }
+
+    /// Waits until a shell script succeeds in the machine.
+    #[track_caller]
+    pub fn until(&self, script: &str) {
+        wait_for(script, 300, || {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            (self.call(&["sh", "-euc", script]).code == 0).then_some(())
+        });
     }
 
     /// A property of renew's unit.
