@@ -44,8 +44,8 @@ fn limits(info: &Info, host: &str) -> Vec<Problem> {
     if info.is_podman {
         limits.push(Problem::engine(
             Cause::EnginePodman,
-            "the engine is podman: deploying, healing and going back work; networks, health checks \
-             and events are untested; pods, quadlets and podman-compose are not supported",
+            "the engine is podman: deploying, networks, healing and going back work; health \
+             checks need systemd; pods, quadlets and podman-compose are not supported",
             "start stacks with `docker compose`, and read `renew plan` before the first sync",
         ));
     }

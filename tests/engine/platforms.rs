@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::doctor::{ONE, finds, one_pulled, shell};
+use crate::package;
 use crate::support::{Sandbox, wait_for};
 
 const PODMAN: &str = r#"
@@ -80,6 +81,45 @@ pub fn goes_back(sandbox: &Sandbox) {
 #[test]
 fn podman_is_named_and_works() {
     works_on(PODMAN, "ok engine, warn platform engine_podman");
+}
+
+/// Podman as Debian installs it: systemd holds its socket and runs its health checks.
+const PODMAN_SOCKET: &str = r#"
+umask 022
+mkdir -p /var/lib/containers
+mount -t tmpfs tmpfs /var/lib/containers
+mount --bind /proc/sys/net /proc/sys/net
+mount -o remount,bind,rw /proc/sys/net
+printf '[containers]\ndefault_ulimits=["nofile=1024:1024","nproc=1024:1024"]\npids_limit=0\n' \
+    >/etc/containers/containers.conf
+systemctl start podman.socket
+ln -s podman/podman.sock /run/docker.sock
+"#;
+
+#[test]
+fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
+    let Some(sandbox) = package::sandbox() else { return };
+    let machine = package::boot(&sandbox);
+    machine.script(PODMAN_SOCKET);
+    let stack = "services:\n  web: {image: localhost/box, ports: ['8080:80'], stop_signal: SIGKILL, \
+                 command: /busybox httpd -f -h /etc, \
+                 healthcheck: {test: [CMD, /busybox, 'true'], interval: 1s, retries: 1}}";
+    package::prepare(&sandbox, &machine, stack);
+    machine.script("mv /srv/renew.json /etc/renew; renew sync");
+    let serves = "busybox wget -Y off -qO- http://127.0.0.1:8080/hosts";
+    machine.until(serves);
+
+    // No run is due, so only an event can lead to the repair.
+    machine.script("systemctl start renew; renew plan --exit-code");
+    for harm in ["kill", "rm --force"] {
+        machine.script(&format!("docker {harm} tree-web-1"));
+        machine.until(serves);
+    }
+
+    machine.script("systemctl stop renew");
+    package::commit(&machine, &stack.replace("'true'", "'false'"));
+    machine.call(&["renew", "sync", "--json"]).expect(2).shows(&["rolled_back", "unhealthy"]);
+    machine.until(serves);
 }
 
 #[test]

@@ -193,11 +193,13 @@ impl From<NetworkSettings> for Vec<types::Network> {
     fn from(raw: NetworkSettings) -> Vec<types::Network> {
         let mut networks = Vec::new();
         for (name, end) in raw.networks {
+            let addresses = parse_addresses(&[end.ip_address, end.global_ipv6_address]);
             networks.push(types::Network {
                 name,
                 id: end.network_id,
-                is_connected: !end.endpoint_id.is_empty(),
-                addresses: parse_addresses(&[end.ip_address, end.global_ipv6_address]),
+                // Podman gives an endpoint no id.
+                is_connected: !end.endpoint_id.is_empty() || !addresses.is_empty(),
+                addresses,
                 chosen: parse_addresses(&[
                     end.ipam_config.ipv4_address,
                     end.ipam_config.ipv6_address,

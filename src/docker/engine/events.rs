@@ -45,7 +45,7 @@ pub fn project_events(
 ) -> Result<Vec<ContainerEvent>, EngineError> {
     let filters = serde_json::json!({
         "type": ["container"],
-        "event": ["die", "start"],
+        "event": ["die", "died", "start"], // Podman filters `die` by the name `died`.
         "label": [format!("{PROJECT}={project}")],
     });
     let body = fetch(engine, &filtered_path(&filters, since, until))?;

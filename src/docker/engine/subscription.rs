@@ -43,7 +43,11 @@ impl<'e> EngineSubscription<'e> {
     pub fn open(engine: &'e Engine) -> Result<EngineSubscription<'e>, EngineError> {
         let filters = serde_json::json!({
             "type": ["container", "network"],
-            "event": ["start", "kill", "die", "destroy", "health_status", "disconnect"],
+            "event": [
+                "start", "kill", "die", "destroy", "health_status", "disconnect",
+                // Podman's names for `die` and `destroy`.
+                "died", "remove",
+            ],
         });
         Ok(EngineSubscription { engine, connection: engine.subscribe(&filters.to_string())? })
     }
@@ -70,7 +74,7 @@ impl<'e> EngineSubscription<'e> {
             "start" => Lifecycle::Started,
             "kill" => Lifecycle::Signalled,
             "die" => Lifecycle::Died,
-            "destroy" => Lifecycle::Removed,
+            "destroy" | "remove" => Lifecycle::Removed,
             "health_status: unhealthy" => Lifecycle::Unhealthy,
             "disconnect" => return self.disconnected(&attributes),
             _ => return Ok(None),
