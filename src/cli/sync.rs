@@ -91,6 +91,8 @@ pub struct SyncArgs {
     pub attended: bool,
     /// The starter that `renew status` names; by default that of this process.
     pub runner: Option<Runner>,
+    /// The command that the history names as the trigger, if it is not `sync`.
+    pub trigger: Option<&'static str>,
 }
 
 impl From<&Args> for SyncArgs {
@@ -149,6 +151,7 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
     sys::temp::sweep_shared();
     let clock = SystemClock::default();
     let mut clients = clients(&clock, &first.config, signals.stop.clone());
+    clients.trigger = args.trigger.unwrap_or(clients.trigger);
     let is_asked_for = args.now || args.attended || logging::has_terminal();
     clients.urgency =
         Urgency { asked_at: is_asked_for.then(|| clock.now()), ignores_windows: args.now };

@@ -62,7 +62,8 @@ pub fn record_and_sync(
     record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
 ) -> Usage<u8> {
     let name = args.service()?;
-    let (signals, args) = (Signals::listen(), SyncArgs { attended: true, ..SyncArgs::from(args) });
+    let signals = Signals::listen();
+    let args = SyncArgs { attended: true, trigger: Some(args.command), ..SyncArgs::from(args) };
     let recorded = load::load(file).and_then(|usable| {
         check_and_record(&usable, name, record).map_err(|problem| vec![problem])
     });

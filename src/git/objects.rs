@@ -107,7 +107,7 @@ impl Git<'_> {
         Ok((author.to_owned(), subject.to_owned()))
     }
 
-    /// The last commits up to this one that changed any of these paths, newest first.
+    /// The last commits up to this one, or of a range, that changed any of these paths, newest first.
     ///
     /// # Errors
     /// When git cannot read them.

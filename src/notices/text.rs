@@ -40,7 +40,11 @@ fn describe_change(change: &HistoryEntry, lines: &mut Vec<String>) {
     if !change.beside_git {
         let about = change.author.as_ref().zip(change.subject.as_ref());
         let about = about.map(|(author, subject)| format!(" by {author}: {subject}"));
-        lines.push(format!("Commit: {}{}", short(&change.commit), about.unwrap_or_default()));
+        lines.push(format!(
+            "Commit: {}{}",
+            short(change.cause_commit()),
+            about.unwrap_or_default()
+        ));
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
     for evidence in &change.evidence {

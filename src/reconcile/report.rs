@@ -80,6 +80,8 @@ pub struct Baseline {
     pub used: BTreeSet<String>,
     /// Files that compose read and git does not have.
     pub untracked: Vec<String>,
+    /// Those of them, and the env file, that were written after the release before.
+    pub edited: Vec<String>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
     /// Compose services of which more containers are declared than before.
@@ -145,7 +147,7 @@ impl ServiceReport {
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Baseline { from, commit, used, untracked, images, grown } = self.baseline;
+        let Baseline { from, commit, used, untracked, edited, images, grown } = self.baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, LookupFailure { why, resolution })| {
@@ -161,7 +163,7 @@ impl ServiceReport {
             error: self.error.map(Problem::without_secrets),
             actions: self.actions.into_iter().map(action_without_secrets).collect(),
             notes: self.notes.iter().map(|note| hide(note)).collect(),
-            baseline: Baseline { from, commit, used, untracked, images, grown },
+            baseline: Baseline { from, commit, used, untracked, edited, images, grown },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
             evidence: self.evidence,
             remarks,

@@ -155,7 +155,10 @@ pub struct HistoryEntry {
     pub commit: String,
     /// The commit of the previous release, if there was one.
     pub from: Option<String>,
-    /// The author of the commit.
+    /// The last commit that changed the files of the service, if that is not the target itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caused_by: Option<String>,
+    /// The author of that commit, or else of the target.
     pub author: Option<String>,
     /// The first line of its message.
     pub subject: Option<String>,
@@ -237,6 +240,12 @@ pub struct ImageChange {
 }
 
 impl HistoryEntry {
+    /// The commit that `author` and `subject` describe.
+    #[must_use]
+    pub fn cause_commit(&self) -> &str {
+        self.caused_by.as_ref().unwrap_or(&self.commit)
+    }
+
     /// Lists the causes of the change. The commit is among them only if it asked for it.
     #[must_use]
     pub fn all_causes(&self) -> Vec<String> {

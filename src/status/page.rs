@@ -108,7 +108,7 @@ fn conditions(
 
 fn row(status: &HostStatus, stored: &ServiceStatus) -> String {
     let (state, commit) = (stored.state(), &stored.record.commit);
-    let entry = stored.history.entries.iter().rfind(|entry| entry.commit == *commit);
+    let entry = stored.history.entries.iter().rfind(|entry| entry.cause_commit() == commit);
     let author = escape(entry.and_then(|entry| entry.author.as_deref()).unwrap_or_default());
     let commit = match commit.is_empty() {
         true => "none".to_owned(),
@@ -178,7 +178,7 @@ fn summary(entry: &HistoryEntry) -> String {
     let mut causes = entry.causes.clone();
     if !entry.beside_git {
         let subject = entry.subject.as_deref().unwrap_or_default();
-        causes.insert(0, format!("{} {subject}", short_id(&entry.commit)));
+        causes.insert(0, format!("{} {subject}", short_id(entry.cause_commit())));
     }
     let result = entry.result.to_string().replace('_', " ");
     escape(&format!("{}, {result}: {}", minute(entry.last_at), causes.join("; ")))

@@ -151,3 +151,26 @@ fn the_screen_is_not_overfilled_and_watch_redraws_it() {
     let twice = "status --watch & until [ $(grep -c '^Last run' screen) -ge 2 ]; do sleep 0.2; done; kill $!; wait $!";
     sandbox.on_terminal((80, 24), twice, &[("SCREEN", "screen")]).expect(0).shows(&["\u{1b}[2J"]);
 }
+
+#[test]
+fn each_cause_of_a_change_is_named_and_no_commit_that_only_came_along() {
+    let Some(sandbox) = web_running() else { return };
+    let cause = sandbox.commit(&[("compose.yaml", &web("environment: [A=1, B]"))], "A setting");
+    let tip = sandbox.commit(&[("README", "words")], "Only words");
+    sandbox.publish("web:latest");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["why", "app"]).shows(&[
+        "the tag moved in the registry",
+        &format!("commit {} by Ada: A setting deployed with commit {}", &cause[..12], &tip[..12]),
+    ]);
+    let history = sandbox.renew(["history"]).shows(&["commit by Ada: A setting"]);
+    assert!(!history.stdout.contains("Only words"), "{history}");
+
+    fs::write(sandbox.host.join(".env"), "B=2\n").expect("a file");
+    sandbox.publish("web:latest");
+    sandbox.renew(["sync"]).expect(0);
+    let why = sandbox.renew(["why", "app"]).shows(&["the tag moved", ".env changed on this host"]);
+    assert!(!why.stdout.contains("by Ada"), "{why}");
+    sandbox.renew(["rollback", "app"]).expect(0);
+    sandbox.renew(["why", "app"]).shows(&["by rollback: held"]);
+}

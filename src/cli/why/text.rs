@@ -96,7 +96,7 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
         let last = minute(entry.last_at);
         lines.push(format!("  done {} times, the last time {last}", entry.times));
     }
-    let commit = short(&entry.commit);
+    let commit = short(entry.cause_commit());
     lines.extend(entry.causes.iter().map(|cause| format!("  {cause}")));
     lines.push(match (&entry.author, &entry.subject) {
         // The commit did not cause this change, so its author is not named.
@@ -104,6 +104,9 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
         (Some(author), Some(subject)) => format!("  commit {commit} by {author}: {subject}"),
         _ => format!("  commit {commit}"),
     });
+    if entry.caused_by.is_some() {
+        lines.push(format!("  deployed with commit {}", short(&entry.commit)));
+    }
     let from = entry.from.as_ref().filter(|from| **from != entry.commit && !entry.beside_git);
     if let Some(from) = from {
         lines.push(format!("  the previous release was at commit {}", short(from)));
@@ -144,7 +147,10 @@ fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
 fn push_error(error: Option<&StoredProblem>, lines: &mut Vec<String>) {
     let Some(error) = error else { return };
     lines.extend(untrusted_text::lines(&error.message).map(|line| format!("  {line}")));
-    lines.push(format!("  -> {}", error.resolution));
+    // The reader has just typed that command.
+    let advice = error.resolution.split("; ").filter(|part| !part.starts_with("`renew why "));
+    let advice = advice.collect::<Vec<_>>().join("; ");
+    lines.extend((!advice.is_empty()).then(|| format!("  -> {advice}")));
 }
 
 fn push_action(done: &PastAction, lines: &mut Vec<String>) {

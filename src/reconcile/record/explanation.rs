@@ -1,7 +1,7 @@
 //! Explains a change as caused by a commit or by an event outside git. Does no I/O.
 //! A commit is not the cause merely because it is the newest.
 
-use crate::decide::plan::{Action, DetailKind, Reason};
+use crate::decide::plan::{Action, DetailKind, Reason, changed_keys_in};
 use crate::reconcile::report::Baseline;
 
 /// The most files that an explanation lists as candidates.
@@ -13,16 +13,25 @@ const FILES_MAX: usize = 3;
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
     for action in tried {
-        let other = match beside_git(action, baseline) {
-            Some(other) => other,
-            None if moved => {
-                by_commit = true;
-                continue;
+        let mut found = Vec::from_iter(beside_git(action, baseline));
+        let is_unexplained = found.is_empty();
+        // An action has one reason, but a moved tag may arrive together with a new definition.
+        let is_redefined = action.reason == Reason::Image
+            && DetailKind::from_text(&action.detail) != DetailKind::WentBack
+            && changed_keys_in(&action.detail).is_some();
+        if is_unexplained || is_redefined {
+            by_commit |= moved;
+            if action.reason != Reason::Files {
+                found.extend(baseline.edited.chunks(1).map(outside));
             }
-            None => outside(&baseline.untracked),
-        };
-        if !others.contains(&other) {
-            others.push(other);
+        }
+        if found.is_empty() && !moved {
+            found.push(outside(&baseline.untracked));
+        }
+        for other in found {
+            if !others.contains(&other) {
+                others.push(other);
+            }
         }
     }
     (by_commit, others)

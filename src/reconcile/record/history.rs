@@ -171,12 +171,13 @@ fn entry(
     began: DateTime<Utc>,
 ) -> HistoryEntry {
     let baseline = &report.baseline;
-    let about = cx.git.author_and_subject(&baseline.commit);
+    let (by_commit, causes) = causes(&report.tried, baseline, moved(cx, baseline));
+    let caused_by = by_commit.then(|| earlier_cause(cx, baseline)).flatten();
+    let about = cx.git.author_and_subject(caused_by.as_ref().unwrap_or(&baseline.commit));
     let about = about.inspect_err(|problem| log::debug!("{problem}")).ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
     let effects = Effects::observe(cx.clients, &report.tried, began, status.since);
     let record = cx.state.record(&report.name).unwrap_or_default();
-    let (by_commit, causes) = causes(&report.tried, baseline, moved(cx, baseline));
     let actions = report.tried.iter().map(|action| PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
@@ -199,6 +200,7 @@ fn entry(
         times: 1,
         commit: baseline.commit.clone(),
         from: Some(baseline.from.clone()).filter(|from| !from.is_empty()),
+        caused_by,
         author,
         subject,
         trigger: cx.clients.trigger.to_owned(),
@@ -218,6 +220,17 @@ fn moved(cx: &Context<'_>, baseline: &Baseline) -> bool {
     let (from, to) = (baseline.from.as_str(), baseline.commit.as_str());
     // If git fails, the commit is the most likely cause.
     from.is_empty() || from != to && cx.git.differ_in((from, to), &baseline.used).unwrap_or(true)
+}
+
+/// The last commit that changed the files of the service, if the target came on top of it. In a
+/// first deployment no single commit stands out.
+fn earlier_cause(cx: &Context<'_>, baseline: &Baseline) -> Option<String> {
+    let Baseline { from, commit, used, .. } = baseline;
+    if from.is_empty() {
+        return None;
+    }
+    let last = cx.git.last_changes(&format!("{from}..{commit}"), used, 1).ok()?.pop()?;
+    Some(last.id).filter(|id| id != commit)
 }
 
 /// The image that the action tried, if it was quarantined since the run `began`.

@@ -1,6 +1,8 @@
 //! The report of a run: its beginning, its end with `clean_script`, and findings that need no
 //! action.
 
+use chrono::{DateTime, Utc};
+
 use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::RunScope;
@@ -119,10 +121,17 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
             baseline.images.insert(key, service.image.clone());
         }
     }
-    for (path, _) in target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked) {
-        if path.exists() {
-            let shown = path.strip_prefix(scope.top()).unwrap_or(path);
-            baseline.untracked.push(shown.display().to_string());
+    let untracked = target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked);
+    let env_file = scope.service.env_file.as_ref();
+    for path in untracked.map(|(path, _)| path).chain(env_file) {
+        let Ok(meta) = path.metadata() else { continue };
+        let shown = path.strip_prefix(scope.top()).unwrap_or(path).display().to_string();
+        let written = meta.modified().ok().map(DateTime::<Utc>::from);
+        if meta.is_file() && record.at.is_some() && written > record.at {
+            baseline.edited.push(shown.clone());
+        }
+        if Some(path) != env_file {
+            baseline.untracked.push(shown);
         }
     }
     baseline

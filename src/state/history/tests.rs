@@ -52,6 +52,7 @@ fn entry(commit: &str, result: &str, minutes: i64) -> HistoryEntry {
         quarantined: Vec::new(),
         causes: Vec::new(),
         beside_git: false,
+        caused_by: None,
         evidence: Vec::new(),
     }
 }
