@@ -1,7 +1,8 @@
 //! `renew status`: the state of each service after its last run, and the problems that need a
-//! human. Reads stored state and asks a running daemon for live facts; waits for no run.
+//! human. Reads stored state and asks the daemon, or else the engine; waits for no run.
 
 mod headline;
+mod outages;
 mod text;
 
 use std::io::{self, IsTerminal, Write};
@@ -43,7 +44,7 @@ const HELP: &str = "Usage: renew [--config PATH] status [NAME]... [--check] [--a
 Shows when renew last ran, and each service as that run left it: its state, the
 commit and images that run, and the changes that are pending. Then it lists the
 problems that need a human, each with its remedy. It asks the daemon, if one is
-running, but neither docker nor git nor the network.
+running, and else docker; never git or the network.
 
 {options}
 
@@ -126,7 +127,11 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
 }
 
 fn load_and_read(file: Option<&ConfigFile>, names: &[String]) -> HostStatus {
-    let status = load::load(file).and_then(|usable| read(&usable, names));
+    let status = load::load(file).and_then(|usable| {
+        let mut status = read(&usable, names)?;
+        outages::add(&mut status, usable.config);
+        Ok(status)
+    });
     let at = SystemClock::default().now();
     status.unwrap_or_else(|problems| HostStatus { problems, at, ..HostStatus::default() })
 }

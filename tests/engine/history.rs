@@ -144,7 +144,11 @@ fn what_was_not_renew_is_told_apart_from_what_was() {
         assert!(why.stdout.contains(part), "{part}\n{why}");
     }
     let status = sandbox.on_terminal((80, 50), "status", &[("NO_COLOR", "1")]).expect(0);
-    assert!(status.stdout.contains("Nothing needs a human."), "{status}");
+    let status = status.shows(&[
+        "Warnings: app: cache is down: stopped",
+        "Needs a human: app: db is down",
+        "web is down: exit 137",
+    ]);
     assert!(status.stdout.lines().all(|line| line.chars().count() <= 80), "{status}");
     let changed = before.difference(&sandbox.snapshot());
     assert!(changed.is_empty(), "they look and change nothing\n{changed}");

@@ -83,6 +83,10 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
     sandbox.commit(&[("compose.yaml", &bad)], "A bad web");
     sandbox.renew(["sync"]).expect(2);
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    let down = sandbox.renew(["status"]).shows(&["web is down: its container is gone"]);
+    assert!(!down.stdout.contains("you need do nothing"), "{down}");
+    let blind = sandbox.renew_with(["status"], &[("DOCKER_HOST", "unix:///nowhere")]).expect(0);
+    assert!(!blind.shows(&["engine_not_running"]).stdout.contains("you need do nothing"));
     // One run heals it, and the next finds only the quarantine.
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);

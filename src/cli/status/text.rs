@@ -16,12 +16,12 @@ use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus};
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
-/// their images, then their rows. Problems are never left out.
+/// their images, then their rows. The other images go last, if that helps. Problems always stay.
 #[must_use]
 pub fn text(status: &HostStatus, screen: Screen) -> String {
     let all: Vec<&ServiceStatus> = status.services.iter().collect();
     let (well, others): (Vec<_>, Vec<_>) =
-        all.iter().copied().partition(|service| tone(service) == Tone::Good);
+        all.iter().copied().partition(|service| tone(status, service) == Tone::Good);
     let mut text = page(status, screen, &all, &all, None);
     let without_rows = format!("{} of {} services are ok and left out", well.len(), all.len());
     for (rows, omission) in
@@ -31,7 +31,13 @@ pub fn text(status: &HostStatus, screen: Screen) -> String {
             text = page(status, screen, rows, &others, Some(omission));
         }
     }
-    text
+    if text.lines().count() < screen.height {
+        return text;
+    }
+    let omission = format!("Images are left out, and {} services that are ok", well.len());
+    let omission = if well.is_empty() { "Images are left out" } else { &omission };
+    let shortest = page(status, screen, &others, &[], Some(omission));
+    if shortest.lines().count() < screen.height { shortest } else { text }
 }
 
 fn page(
@@ -66,9 +72,11 @@ fn pushed(PushStatus { commit, at, message, .. }: &PushStatus) -> String {
     format!("The target is {} ({}): {message}.", short(commit), minute(*at))
 }
 
-fn tone(service: &ServiceStatus) -> Tone {
+fn tone(status: &HostStatus, service: &ServiceStatus) -> Tone {
+    let needs_human =
+        status.needs_human.iter().any(|part| part.service.as_ref() == Some(&service.name));
     match service.state().parse() {
-        Ok(Outcome::Ok) => Tone::Good,
+        Ok(Outcome::Ok) if !needs_human => Tone::Good,
         _ if service.error().is_some() => Tone::Bad,
         _ => Tone::Waiting,
     }
@@ -88,17 +96,29 @@ fn table(status: &HostStatus, services: &[&ServiceStatus], screen: Screen) -> St
             service.name.clone(),
             service.state().replace('_', " "),
             past(service.since()),
-            short(&service.record.commit).to_owned(),
+            Some(short(&service.record.commit))
+                .filter(|id| !id.is_empty())
+                .unwrap_or("-")
+                .to_owned(),
             past(service.last_change().map(|entry| entry.last_at)),
-            past(service.history.last_failure.as_ref().map(|failure| failure.since)),
+            past(failed_at(service)),
             next(status, service, status.at),
         ]);
     }
     let mut blocks = table.blocks(screen.width);
     for (block, service) in blocks.iter_mut().skip(1).zip(services) {
-        *block = screen.paint(block, tone(service));
+        *block = screen.paint(block, tone(status, service));
     }
     blocks.concat()
+}
+
+/// The time of the last failure. A run that only finds a quarantine is no new one.
+fn failed_at(service: &ServiceStatus) -> Option<DateTime<Utc>> {
+    let failure = service.history.last_failure.as_ref()?;
+    match service.history.entries.iter().rfind(|entry| !entry.quarantined.is_empty()) {
+        Some(entry) if failure.result == Known(Outcome::Quarantined) => Some(entry.last_at),
+        Some(_) | None => Some(failure.since),
+    }
 }
 
 /// The NEXT column: the time of the next run, or the run in progress.
@@ -156,6 +176,11 @@ fn pending(status: &HostStatus) -> Vec<String> {
         }
         if waits.iter().any(|wait| wait.reason == Known(Reason::Deferred)) {
             lines.push(format!("    -> `renew sync {name} --now` does not wait for the window"));
+        }
+        if waits.iter().any(|wait| wait.reason == Known(Reason::Observed)) {
+            lines.push(
+                "    -> remove `\"mode\": \"observe\"` from renew.json to let renew act".to_owned(),
+            );
         }
         for note in record.delays.notes(name, status.at) {
             lines.push(format!("  {name}: {}", record.hide_secrets(&note)));

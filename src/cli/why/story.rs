@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::decide::outcome::Outcome;
 use crate::problem::Problem;
-use crate::reconcile::{Incident, IncidentKind};
+use crate::reconcile::Incident;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::history::{HistoryEntry, StoredProblem};
@@ -57,7 +57,7 @@ impl<'s> Story<'s> {
             if finding.at.zip(change).is_none_or(|(at, entry)| at > entry.last_at) {
                 incidents.push(LaterIncident {
                     compose_service: finding.compose_service.clone(),
-                    message: describe_incident(finding),
+                    message: finding.what.describe(),
                     at: finding.at,
                     by_renew: by_renew(finding, service),
                 });
@@ -91,25 +91,4 @@ fn by_renew(finding: &Incident, service: &ServiceStatus) -> Option<&'static str>
     let failed = !matches!(newest.result, Known(Outcome::Ok | Outcome::Changed));
     let tried = newest.actions.iter().any(|done| done.compose_service == *name);
     (failed && tried).then_some("it failed after the last change")
-}
-
-/// Describes an incident, as in `exit 137, OOM`.
-fn describe_incident(finding: &Incident) -> String {
-    match finding.what {
-        IncidentKind::Exited { code, oom, restarts, runs } => {
-            let mut what = format!("exit {code}");
-            if oom {
-                what.push_str(", OOM");
-            }
-            if restarts > 0 {
-                let now = if runs { "runs again" } else { "is being started again" };
-                what.push_str(&format!(", {now} after {restarts} restarts by docker"));
-            }
-            what
-        }
-        IncidentKind::Stopped => "stopped by a person or a program".to_owned(),
-        IncidentKind::Paused => "frozen by `docker pause`".to_owned(),
-        IncidentKind::Unhealthy => "its health check fails".to_owned(),
-        IncidentKind::Gone => "its container is gone".to_owned(),
-    }
 }

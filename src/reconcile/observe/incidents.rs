@@ -45,6 +45,30 @@ pub enum IncidentKind {
     Gone,
 }
 
+impl IncidentKind {
+    /// Describes an incident, as in `exit 137, OOM`.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        match *self {
+            IncidentKind::Exited { code, oom, restarts, runs } => {
+                let mut what = format!("exit {code}");
+                if oom {
+                    what.push_str(", OOM");
+                }
+                if restarts > 0 {
+                    let now = if runs { "runs again" } else { "is being started again" };
+                    what.push_str(&format!(", {now} after {restarts} restarts by docker"));
+                }
+                what
+            }
+            IncidentKind::Stopped => "stopped by a person or a program".to_owned(),
+            IncidentKind::Paused => "frozen by `docker pause`".to_owned(),
+            IncidentKind::Unhealthy => "its health check fails".to_owned(),
+            IncidentKind::Gone => "its container is gone".to_owned(),
+        }
+    }
+}
+
 /// Inspects the containers of every compose service in the record.
 ///
 /// # Errors

@@ -1,0 +1,88 @@
+//! Checks the stored status against the engine. Without a daemon, nobody has looked at the
+//! containers since the last run. Changes nothing, and does not wait long for the engine.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use crate::cli::clients::clients;
+use crate::config::Config;
+use crate::decide::outcome::Outcome;
+use crate::docker::engine::State;
+use crate::problem::Problem;
+use crate::reconcile::{Incident, IncidentKind, find_incidents};
+use crate::state::Record;
+use crate::status::{Attention, HostStatus, ServiceStatus};
+use crate::sys::clock::SystemClock;
+use crate::sys::stop::Stop;
+
+/// After this time the stored status is shown as it is.
+const DEADLINE: Duration = Duration::from_secs(3);
+
+/// Adds the containers that are down now, and takes back the assurance that their service runs.
+pub fn add(status: &mut HostStatus, config: Config) {
+    let services = status.services.iter().filter(|service| is_believed_to_run(service));
+    let records: Vec<_> = services.map(|one| (one.name.clone(), one.record.clone())).collect();
+    if status.live.is_some() || records.is_empty() {
+        return;
+    }
+    let (sender, receiver) = mpsc::sync_channel(1);
+    thread::spawn(move || drop(sender.send(find(&config, &records))));
+    match receiver.recv_timeout(DEADLINE) {
+        Ok(Ok(found)) => found.iter().for_each(|(name, incident)| report(status, name, incident)),
+        Ok(Err(problem)) => {
+            status.needs_human.iter_mut().for_each(|part| part.meanwhile = None);
+            status.warnings.push(problem.into());
+        }
+        Err(cause) => log::debug!("no answer from the engine: {cause}"),
+    }
+}
+
+fn is_believed_to_run(service: &ServiceStatus) -> bool {
+    let mut attempts = service.record.attempts.values().flatten();
+    !service.record.projects.is_empty()
+        && attempts.all(|(_, attempt)| attempt.ended)
+        && !matches!(service.state().parse(), Ok(Outcome::Failed | Outcome::Paused))
+}
+
+/// Lists the incidents with the names of their services. One request is enough if all containers run.
+fn find(config: &Config, records: &[(String, Record)]) -> Result<Vec<(String, Incident)>, Problem> {
+    let clock = SystemClock::default();
+    let clients = clients(&clock, config, Stop::default());
+    let listed = clients.engine()?.running_containers()?.into_iter();
+    let running: BTreeSet<_> =
+        listed.filter(|one| one.state == State::Running).map(|one| one.id.0).collect();
+    let mut found = Vec::new();
+    for (name, record) in records {
+        let mut suspects = BTreeSet::new();
+        for (member, known) in record.projects.values().flat_map(|project| &project.services) {
+            if !known.completed && !known.containers.is_subset(&running) {
+                suspects.insert(member);
+            }
+        }
+        if !suspects.is_empty() {
+            let mut incidents = find_incidents(&clients, record)?;
+            incidents.retain(|incident| suspects.contains(&incident.compose_service));
+            found.extend(incidents.into_iter().map(|incident| (name.clone(), incident)));
+        }
+    }
+    Ok(found)
+}
+
+/// An outage needs a human unless a person caused it, or a timer will heal it.
+fn report(status: &mut HostStatus, name: &str, incident: &Incident) {
+    let can_wait = match incident.what {
+        IncidentKind::Exited { runs: true, .. } | IncidentKind::Unhealthy => return,
+        IncidentKind::Stopped | IncidentKind::Paused => true,
+        IncidentKind::Exited { .. } | IncidentKind::Gone => status.timer.is_some(),
+    };
+    for part in status.needs_human.iter_mut().filter(|part| part.service.as_deref() == Some(name)) {
+        part.meanwhile = None;
+    }
+    let message = format!("{} is down: {}", incident.compose_service, incident.what.describe());
+    let resolution = format!("`renew sync {name}` heals it, as far as `heal` and `mode` allow");
+    let part = Attention::new(Some(name), "down", message, resolution);
+    let list = if can_wait { &mut status.warnings } else { &mut status.needs_human };
+    list.push(Attention { since: incident.at, ..part });
+}
