@@ -14,7 +14,7 @@ use crate::sys::trust::{self, Owners, ReadError};
 /// The name that is searched.
 pub const FILE_NAME: &str = "renew.json";
 /// The path that the packages use.
-const SYSTEM_FILE: &str = "/etc/renew/renew.json";
+pub const SYSTEM_FILE: &str = "/etc/renew/renew.json";
 
 /// The failure to load a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,6 +95,14 @@ impl ConfigFile {
         let path = upwards.chain([PathBuf::from(SYSTEM_FILE)]).find(|path| path.is_file())?;
         Some(ConfigFile { path, is_named: false, owners: Owners::Root })
     }
+}
+
+/// The packaged unit that reads the configuration at `path`, if there is one.
+#[must_use]
+pub fn unit_of(path: &Path) -> Option<String> {
+    let name = path.file_name()?.to_str()?.strip_suffix(".json")?;
+    let unit = if name == "renew" { name.to_owned() } else { format!("renew@{name}") };
+    (path.parent() == Path::new(SYSTEM_FILE).parent()).then_some(unit)
 }
 
 /// Loads a configuration file.

@@ -49,6 +49,7 @@ pub mod risks;
 pub mod schema;
 pub mod value;
 
+pub mod callers;
 mod cross_checks;
 #[cfg(test)]
 pub(crate) mod fuzz;

@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 
 use super::finding::output_of;
 use crate::reconcile::Clients;
-use crate::sys::fs::{is_executable, text_or_empty};
+use crate::sys::shell_text::{calls, code};
 use crate::sys::timers::{self, TimedCommand};
 
-/// Larger files are programs, not scripts.
-const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 const PROPERTIES: &str =
     "--property=Id,ExecStart,WorkingDirectory,Restart,ActiveState,UnitFileState,TriggeredBy";
 
@@ -42,26 +40,6 @@ pub enum Starter {
     Cron(PathBuf),
 }
 
-impl HostJob {
-    /// The command, followed by the text of the scripts that it names.
-    pub fn with_scripts(&self) -> String {
-        let mut text = self.command.clone();
-        let mut folder = PathBuf::from("/");
-        for word in words(&self.command) {
-            let path = folder.join(word);
-            if path.is_dir() {
-                folder = path;
-                continue;
-            }
-            let script = text_or_empty(&path, SCRIPT_BYTES_MAX);
-            if script.starts_with("#!") || word.ends_with(".sh") {
-                text = format!("{text}\n{script}");
-            }
-        }
-        text
-    }
-}
-
 /// Lists the jobs that this user can see. The units of users' own systemd are not among them.
 pub fn list(clients: &Clients<'_>) -> Vec<HostJob> {
     // A pattern matches only loaded units, and a disabled one is not loaded.
@@ -71,9 +49,6 @@ pub fn list(clients: &Clients<'_>) -> Vec<HostJob> {
     for TimedCommand { timer, line } in timers::commands(Path::new("/")) {
         let file = PathBuf::from(&timer);
         jobs.push(match file.is_absolute() {
-            true if is_executable(&file) => {
-                HostJob { starter: Starter::Cron(file), command: timer }
-            }
             true => HostJob { starter: Starter::Cron(file), command: line },
             false => HostJob { starter: Starter::Timer(timer), command: line },
         });
@@ -118,22 +93,6 @@ pub fn deploys(script: &str) -> bool {
     code(&script.replace("\\\n", " ").to_lowercase()).any(|line| {
         calls(line, "compose", &["up"]) || calls(line, "git", &["pull", "reset", "merge"])
     })
-}
-
-/// Returns true if one of `verbs` follows a word that ends in `program`.
-pub fn calls(line: &str, program: &str, verbs: &[&str]) -> bool {
-    words(line).skip_while(|word| !word.ends_with(program)).any(|word| verbs.contains(&word))
-}
-
-/// Splits shell text into words, roughly: it is searched, never run.
-pub fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| c.is_whitespace() || "\"'=;&|(){}".contains(c))
-        .filter(|word| !word.is_empty())
-}
-
-/// The lines that are neither empty nor comments.
-pub fn code(text: &str) -> impl Iterator<Item = &str> {
-    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
 #[cfg(test)]

@@ -3,12 +3,14 @@
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use super::jobs::{self, HostJob, Starter, calls, code, deploys, words};
-use crate::config::{Config, ConfigFile, tree_top};
+use super::jobs::{self, HostJob, Starter, deploys};
+use crate::config::load::{SYSTEM_FILE, unit_of};
+use crate::config::{Config, callers, tree_top};
 use crate::control;
 use crate::harmless::shell_word;
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::real;
+use crate::sys::shell_text::{calls, code, with_scripts, words};
 
 /// Checks renew's own unit and the timers of others.
 pub fn check(host: Host<'_>) -> Vec<Finding> {
@@ -62,7 +64,7 @@ fn deploying(jobs: &[HostJob], config: &Config) -> Vec<Problem> {
                 format!("remove that job: `editor {}`", shell_word(file)),
             ),
         };
-        let text = job.with_scripts();
+        let text = with_scripts(&job.command);
         // The default of a variable follows `:-`.
         let named = code(&text).flat_map(words).flat_map(|word| word.split(":-"));
         let mut paths = named.map(Path::new).filter(|path| path.is_absolute());
@@ -79,26 +81,16 @@ fn deploying(jobs: &[HostJob], config: &Config) -> Vec<Problem> {
 
 /// Returns true if a job runs the daemon or a scheduled sync with this configuration.
 fn runs_renew(job: &HostJob, config: &Config) -> bool {
-    let text = job.with_scripts();
-    let syncs = code(&text).any(|line| calls(line, "renew", &["sync"]));
-    let is_renew = match job.starter {
+    let HostJob { starter, command } = job;
+    match starter {
         Starter::Unit { .. } => {
-            let mut programs = job.command.split(' ').filter(|word| word.starts_with("path="));
-            !syncs && programs.any(|program| program.ends_with("/renew"))
+            let mut programs = command.split(' ').filter(|word| word.starts_with("path="));
+            programs.any(|program| program.ends_with("/renew"))
+                && !calls(command, "renew", &["sync"])
+                && callers::selects("", command, &config.path)
         }
-        Starter::Timer(_) | Starter::Cron(_) => syncs,
-    };
-    if !is_renew {
-        return false;
+        Starter::Timer(_) | Starter::Cron(_) => callers::syncs(command, &config.path),
     }
-    let folder = words(&text).map(Path::new).find(|path| path.is_absolute() && path.is_dir());
-    let folder = folder.unwrap_or(Path::new("/"));
-    let args = words(&text).skip_while(|word| !word.ends_with("renew"));
-    let path = match args.skip_while(|word| !["--config", "-c"].contains(word)).nth(1) {
-        Some(named) => Some(folder.join(named)),
-        None => ConfigFile::find(folder).map(|file| file.path),
-    };
-    path.is_some_and(|path| real(&path) == real(&config.path))
 }
 
 fn judge(starter: &Starter) -> Result<String, Problem> {
@@ -125,10 +117,20 @@ fn judge(starter: &Starter) -> Result<String, Problem> {
 }
 
 fn no_unit(config: &Config) -> Problem {
-    Problem::setup(
-        Cause::UnitMissing,
-        format!("no unit, timer or cron job runs renew with {}", config.path.display()),
-        "with renew's package: `systemctl enable --now renew` for /etc/renew/renew.json, or \
-         `systemctl enable --now renew@NAME` for /etc/renew/NAME.json",
-    )
+    let path = real(&config.path);
+    let resolution = match unit_of(&path) {
+        Some(unit) => {
+            format!("with renew's package, run `systemctl enable --now {}`", shell_word(unit))
+        }
+        None => format!(
+            "add `*/3 * * * * {} -c {} sync` with `crontab -e`; or, for the daemon of renew's \
+             package, move the file to {SYSTEM_FILE}, set repo.dir to {} and run \
+             `systemctl enable --now renew`",
+            shell_word(std::env::current_exe().unwrap_or_else(|_| "renew".into())),
+            shell_word(&path),
+            real(&config.repo.dir).display()
+        ),
+    };
+    let message = format!("no unit, timer or cron job runs renew with {}", path.display());
+    Problem::setup(Cause::UnitMissing, message, resolution)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
 use crate::docker::engine::{Container, DEFAULT_HOST};
 use crate::git::{self, Git};
@@ -20,8 +21,6 @@ use crate::sys::sha256::sha256;
 pub const GIT_DEADLINE: Duration = Duration::from_secs(600);
 /// Larger compose files and scripts are not searched.
 pub const TEXT_BYTES_MAX: u64 = 1 << 20;
-/// The folder from which the packaged units read their configuration.
-const PACKAGED_DIR: &str = "/etc/renew";
 
 /// Fields of renew.json whose values are text.
 type Fields = BTreeMap<&'static str, String>;
@@ -84,11 +83,7 @@ impl Draft {
         file.check_place().map_err(|distrust| {
             let message =
                 format!("root would not trust {}: it {}", file.path.display(), distrust.why);
-            Problem::setup(
-                Cause::Config,
-                message,
-                format!("add `--config {PACKAGED_DIR}/renew.json`"),
-            )
+            Problem::setup(Cause::Config, message, format!("add `--config {SYSTEM_FILE}`"))
         })
     }
 
@@ -127,10 +122,9 @@ impl Draft {
         }
         let usual = top.join(".renew");
         let mut mounts = running.iter().filter_map(|container| container.mount_around(&usual));
-        if self.path.parent() == Some(Path::new(PACKAGED_DIR)) {
+        if let Some(unit) = unit_of(&self.path) {
             // The folders that renew.service and renew@.service create.
-            let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
-            let name = if stem == "renew" { stem.into_owned() } else { format!("renew-{stem}") };
+            let name = unit.replacen('@', "-", 1);
             self.control.insert("socket", format!("/run/{name}/renew.sock"));
             self.state_dir = Some(Path::new("/var/lib").join(name));
         } else if StateDir::at(&usual).check().is_err() || mounts.any(|mount| mount.source != "/") {

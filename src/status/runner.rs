@@ -6,9 +6,8 @@ use chrono::{DateTime, Local, TimeDelta, Utc};
 
 use super::needs_human::Attention;
 use super::service::ServiceStatus;
-use crate::config::{Config, Service};
+use crate::config::{Config, Service, callers};
 use crate::state::last_run::Runner;
-use crate::sys::fs::real;
 use crate::sys::timers;
 
 /// The silence after which runs count as stopped: an hourly timer has missed two by then.
@@ -23,25 +22,16 @@ pub(super) fn timer(
     now: DateTime<Utc>,
 ) -> Option<String> {
     let mut jobs = timers::commands(Path::new("/")).into_iter();
-    if let Some(job) = jobs.find(|job| syncs(&job.line, &config.path)) {
+    if let Some(job) = jobs.find(|job| callers::syncs(&job.line, &config.path)) {
         return Some(job.timer);
     }
-    // A job that calls renew from a script shows only by its runs.
+    // A job that calls renew in a roundabout way shows only by its runs.
     let runs = services.iter().flat_map(|service| &service.last_runs);
     runs.filter(|run| now - run.at < SILENCE_MAX).find_map(|run| match run.by {
         Runner::Systemd => Some("a systemd unit".to_owned()),
         Runner::Cron => Some("a cron job".to_owned()),
         Runner::Daemon | Runner::Script | Runner::Hand => None,
     })
-}
-
-/// Returns true if a command line runs `renew sync`, and names no other configuration.
-fn syncs(line: &str, config: &Path) -> bool {
-    let words = line.split([' ', '\t', '=', ';', '\'', '"']).filter(|word| !word.is_empty());
-    let words: Vec<&str> = words.skip_while(|word| !Path::new(word).ends_with("renew")).collect();
-    let named = words.iter().skip_while(|word| !matches!(**word, "--config" | "-c")).nth(1);
-    let named = named.map(Path::new).filter(|path| path.is_absolute());
-    words.contains(&"sync") && named.is_none_or(|path| real(path) == real(config))
 }
 
 /// Returns the time since which a service has had no run, if it has missed two ticks of its
@@ -70,22 +60,4 @@ pub(super) fn stopped(timer: Option<&str>, names: &str, since: DateTime<Utc>) ->
     };
     let message = format!("nobody updates or heals {names}");
     Attention { since: Some(since), ..Attention::new(None, "not_running", message, resolution) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Path, syncs};
-
-    #[test]
-    fn a_job_counts_if_it_syncs_this_configuration() {
-        for (line, expected) in [
-            ("/usr/bin/renew --config /etc/renew/renew.json sync", true),
-            ("*/3 * * * * root sh -c 'cd /srv; renew sync'", true),
-            ("renew sync --config=/etc/renew/other.json", false),
-            ("@daily root certbot -q renew", false),
-            ("@daily root sync; renew status", false),
-        ] {
-            assert_eq!(syncs(line, Path::new("/etc/renew/renew.json")), expected, "{line}");
-        }
-    }
 }

@@ -25,6 +25,7 @@ pub mod pipes;
 pub mod ports;
 pub mod processes;
 pub mod sha256;
+pub mod shell_text;
 pub mod signal;
 pub mod spool;
 pub mod stop;

@@ -4,7 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use super::files::Files;
-use super::fs::text_or_empty;
+use super::fs::{is_executable, text_or_empty};
+use super::shell_text::code;
 
 /// The folders of system units, the one that wins first (systemd.unit(5)).
 const UNITS: &[&str] = &[
@@ -26,7 +27,7 @@ const BYTES_MAX: u64 = 256 << 10;
 pub struct TimedCommand {
     /// The name of the timer, or the path of the crontab.
     pub timer: String,
-    /// The line that holds the command.
+    /// The line that holds the command, after its working directory if it has one.
     pub line: String,
 }
 
@@ -38,40 +39,60 @@ pub fn commands(root: &Path) -> Vec<TimedCommand> {
         let timer = link.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let service = values(root, &timer, "Unit=").pop();
         let service = service.unwrap_or_else(|| timer.replace(".timer", ".service"));
-        for line in values(root, &service, "ExecStart=") {
+        let folder = values(root, &service, "WorkingDirectory=").pop().unwrap_or_default();
+        for command in values(root, &service, "ExecStart=") {
+            let line = format!("{folder} {command}").trim().to_owned();
             found.push(TimedCommand { timer: timer.clone(), line });
         }
     }
-    for crontab in crontabs(root).chain(cron_scripts(root)) {
-        let text = text_or_empty(&crontab, BYTES_MAX);
-        for line in text.lines().filter(|line| !line.trim_start().starts_with('#')) {
-            found
-                .push(TimedCommand { timer: crontab.display().to_string(), line: line.to_owned() });
+    let accounts = text_or_empty(&root.join("etc/passwd"), BYTES_MAX);
+    let tables = CRON_TABLES.iter().flat_map(|folder| list(&root.join(folder)));
+    for crontab in tables.chain([root.join("etc/crontab")]) {
+        let owner = crontab.file_name().filter(|_| crontab.starts_with(root.join("var")));
+        for line in code(&text_or_empty(&crontab, BYTES_MAX)) {
+            let line = with_home(line, owner.and_then(|name| name.to_str()), &accounts);
+            found.push(TimedCommand { timer: crontab.display().to_string(), line });
         }
+    }
+    let scripts = CRON_SCRIPTS.iter().flat_map(|folder| list(&root.join(folder)));
+    for script in scripts.filter(|script| is_executable(script)) {
+        let path = script.display().to_string();
+        found.push(TimedCommand { timer: path.clone(), line: path });
     }
     found
 }
 
-/// Lists the tables of cron below `root`.
-pub fn crontabs(root: &Path) -> impl Iterator<Item = PathBuf> {
-    CRON_TABLES.iter().flat_map(|folder| list(&root.join(folder))).chain([root.join("etc/crontab")])
-}
-
-/// Lists the periodic scripts of cron below `root`.
-pub fn cron_scripts(root: &Path) -> impl Iterator<Item = PathBuf> {
-    CRON_SCRIPTS.iter().flat_map(|folder| list(&root.join(folder)))
+/// Spells out the home directory in a line of cron. A table without an `owner` names the user
+/// after the schedule (crontab(5)).
+fn with_home(line: &str, owner: Option<&str>, accounts: &str) -> String {
+    let user =
+        owner.or_else(|| line.split_whitespace().nth(if line.starts_with('@') { 1 } else { 5 }));
+    let account = accounts.lines().find(|account| account.split(':').next() == user);
+    let Some(home) = account.and_then(|account| account.split(':').nth(5)) else {
+        return line.to_owned();
+    };
+    line.replace("~/", "$HOME/").replace("${HOME}", home).replace("$HOME", home)
 }
 
 /// The values that a unit and its drop-ins give to a setting.
 fn values(root: &Path, unit: &str, setting: &str) -> Vec<String> {
     let places = UNITS.iter().map(|units| root.join(units));
-    let file = places.clone().map(|place| place.join(unit)).find(|path| path.exists());
+    // `name@instance.service` is made from `name@.service`.
+    let instance = unit.split_once('@').and_then(|(_, rest)| rest.rsplit_once('.'));
+    let (instance, _) = instance.unwrap_or_default();
+    let template = unit.replacen(&format!("@{instance}"), "@", 1);
+    let mut files = places.clone().flat_map(|place| [place.join(unit), place.join(&template)]);
+    let file = files.find(|path| path.exists());
     let drop_ins = places.flat_map(|place| list(&place.join(format!("{unit}.d"))));
     let mut values = Vec::new();
     for path in file.into_iter().chain(drop_ins) {
         let text = text_or_empty(&path, BYTES_MAX).replace("\\\n", " ");
         for value in text.lines().filter_map(|line| line.strip_prefix(setting)) {
-            if value.is_empty() { values.clear() } else { values.push(value.to_owned()) }
+            if value.is_empty() {
+                values.clear()
+            } else {
+                values.push(value.replace("%i", instance))
+            }
         }
     }
     values
@@ -95,15 +116,22 @@ mod tests {
             ("lib/systemd/system/a.timer", "Unit=b.service\n"),
             ("lib/systemd/system/b.service", "ExecStart=replaced\n"),
             ("etc/systemd/system/b.service.d/own.conf", "ExecStart=\nExecStart=one\\\ntwo\n"),
+            ("etc/systemd/system/timers.target.wants/c@shop.timer", ""),
+            ("lib/systemd/system/c@.service", "WorkingDirectory=/srv/%i\nExecStart=four\n"),
+            ("etc/passwd", "root:x:0:0::/r:\nann:x:9:9::/a:\n"),
+            ("var/spool/cron/crontabs/ann", "* * * * * cd ~/five\n"),
             ("lib/systemd/system/off.timer", ""),
             ("lib/systemd/system/off.service", "ExecStart=disabled\n"),
-            ("etc/cron.d/jobs", " # @daily root old\n@daily root three\n"),
+            ("etc/cron.d/jobs", " # @daily root old\n@daily root $HOME/three\n"),
         ] {
             let path = root.path().join(path);
             Files::OWN.create_dirs(path.parent().unwrap()).unwrap();
             Files::OWN.write(&path, text.as_bytes()).unwrap();
         }
         let lines: Vec<String> = commands(root.path()).into_iter().map(|job| job.line).collect();
-        assert_eq!(lines, ["one two", "@daily root three"]);
+        assert_eq!(
+            lines,
+            ["one two", "/srv/shop four", "@daily root /r/three", "* * * * * cd /a/five"]
+        );
     }
 }

@@ -37,7 +37,7 @@ pub fn lines(status: &HostStatus) -> Vec<String> {
     let mut lines = vec![format!("{} at {}", hostname(), minute(now)), run];
     lines.extend(status.live.as_ref().map(|live| daemon(live, now)));
     if status.live.is_none() && status.timer.is_none() {
-        lines.push("  -> `renew doctor` names the unit to enable".to_owned());
+        lines.push("  -> `renew doctor` says how to schedule the runs".to_owned());
     }
     lines
 }
