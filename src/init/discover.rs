@@ -23,17 +23,21 @@ pub fn stacks(git: &Git<'_>) -> Result<Vec<Vec<PathBuf>>, Problem> {
     let folders: BTreeSet<&Path> = files.iter().filter_map(|file| file.parent()).collect();
     let mut stacks = Vec::new();
     for folder in folders {
-        let first_of = |names: &[&str]| {
-            names.iter().map(|name| folder.join(name)).find(|file| files.contains(file))
-        };
         let dotenv = assignments(&text_of(git, &folder.join(".env")));
         if let Some(named) = dotenv.iter().rfind(|variable| variable.key == "COMPOSE_FILE") {
             stacks.push(named.value.split(':').map(|name| normal(&folder.join(name))).collect());
-        } else if let Some(first) = first_of(DEFAULT_NAMES) {
-            stacks.push([first].into_iter().chain(first_of(OVERRIDES)).collect());
+        } else {
+            stacks.extend(default_files(folder, |file| files.contains(file)));
         }
     }
     Ok(stacks)
+}
+
+/// The compose file and the override that compose reads in a folder if it is given no file.
+pub fn default_files(folder: &Path, exists: impl Fn(&Path) -> bool) -> Option<Vec<PathBuf>> {
+    let first_of =
+        |names: &[&str]| names.iter().map(|name| folder.join(name)).find(|file| exists(file));
+    Some([first_of(DEFAULT_NAMES)?].into_iter().chain(first_of(OVERRIDES)).collect())
 }
 
 /// Adds a service for each stack, named after its folder.

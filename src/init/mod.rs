@@ -51,6 +51,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
         running::add_services(clients, &git, &usable, draft)?;
         discover::note_idle(&git, draft)?;
         settle::until_quiet(clients, draft)?;
+        running::note_local_images(draft);
     } else {
         discover::add_services(&git, draft)?;
     }

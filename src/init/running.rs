@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::discover::default_files;
 use super::draft::{Draft, DraftService, listed};
 use crate::config::tree_top;
 use crate::docker::compose::Scope;
@@ -20,6 +21,7 @@ use crate::sys::fs::real;
 
 /// The time limit of `docker compose config`.
 const DEADLINE: Duration = Duration::from_secs(60);
+const IMAGE_CHECK: &str = "image_check";
 
 /// The containers of a project that have the same first compose file.
 pub struct RunningStack {
@@ -34,30 +36,51 @@ pub struct RunningStack {
 /// Groups containers into stacks, and drops those in which nothing runs.
 pub fn stacks(mut containers: Vec<Container>) -> Vec<RunningStack> {
     // Compose relabels only the containers that it recreates, so the newest knows the last call.
-    containers.sort_by_cached_key(|one| Reverse((one.created, one.compose_files().len())));
-    let mut stacks = BTreeMap::new();
+    containers.sort_by_cached_key(|one| {
+        Reverse((names_its_files(one), one.created, one.compose_files().len()))
+    });
+    let mut stacks: BTreeMap<_, RunningStack> = BTreeMap::new();
     for container in containers {
-        let files: Vec<PathBuf> =
-            container.compose_files().iter().map(|file| in_real_folder(file)).collect();
-        let project = container.project.clone();
-        let stack = stacks.entry((project.clone(), files.first().cloned())).or_insert_with(|| {
-            let directory = real(Path::new(container.working_dir.as_deref().unwrap_or("/")));
-            let tree = Some(tree_top(&directory)).filter(|top| top.join(".git").exists());
-            let env_files = container.env_files().iter().map(|file| in_real_folder(file)).collect();
-            let scope = Scope {
-                project: Some(project.clone()),
-                directory,
-                files,
-                env_files,
-                ..Scope::default()
-            };
-            RunningStack { tree, project, scope, containers: Vec::new() }
-        });
+        let (project, mut scope) = (container.project.clone(), scope_of(&container));
+        if !names_its_files(&container) {
+            let sibling = stacks
+                .values()
+                .find(|one| one.project == project && one.scope.directory == scope.directory);
+            let guess = sibling.map(|one| one.scope.files.clone());
+            let guess = guess.or_else(|| default_files(&scope.directory, Path::is_file));
+            scope.files = guess.unwrap_or(scope.files);
+        }
+        let stack =
+            stacks.entry((project.clone(), scope.files.first().cloned())).or_insert_with(|| {
+                let tree = Some(tree_top(&scope.directory)).filter(|top| top.join(".git").exists());
+                RunningStack { tree, project, scope, containers: Vec::new() }
+            });
         stack.containers.push(container);
     }
     let alive = [State::Running, State::Restarting, State::Paused];
     stacks.retain(|_, stack| stack.containers.iter().any(|one| alive.contains(&one.state)));
     stacks.into_values().collect()
+}
+
+/// The options of the call that created a container.
+fn scope_of(container: &Container) -> Scope {
+    Scope {
+        project: Some(container.project.clone()),
+        directory: real(Path::new(container.working_dir.as_deref().unwrap_or("/"))),
+        files: container.compose_files().iter().map(|file| in_real_folder(file)).collect(),
+        env_files: container.env_files().iter().map(|file| in_real_folder(file)).collect(),
+        ..Scope::default()
+    }
+}
+
+/// Returns false if the first file in the label has been renamed since, or is a model of renew.
+fn names_its_files(container: &Container) -> bool {
+    container.compose_files().first().is_some_and(|file| file.is_file() && !is_model(file))
+}
+
+fn is_model(file: &Path) -> bool {
+    file.parent().is_some_and(|folder| folder.ends_with("models"))
+        && file.extension().is_some_and(|ending| ending == "json")
 }
 
 /// Resolves the links above a file. A link to the file itself does not move the project directory.
@@ -85,7 +108,7 @@ pub fn usable(
 
 fn obstacle(stack: &RunningStack, top: Option<&Path>) -> Option<String> {
     let Scope { directory, files, .. } = &stack.scope;
-    let Some(first) = files.first() else {
+    let Some(first) = files.first().filter(|file| !is_model(file)) else {
         return Some("its containers do not name their compose files".to_owned());
     };
     if let Some(gone) = files.iter().find(|file| !file.is_file()) {
@@ -107,7 +130,11 @@ fn obstacle(stack: &RunningStack, top: Option<&Path>) -> Option<String> {
         return Some(format!("its file {} is outside the repository", outside.display()));
     }
     (first.parent() != Some(directory)).then(|| {
-        format!("its project directory is not the folder of its first file, {}", first.display())
+        format!(
+            "renew has no --project-directory; move {} into {} first",
+            first.display(),
+            directory.display()
+        )
     })
 }
 
@@ -119,6 +146,7 @@ pub fn add_services(
     draft: &mut Draft,
 ) -> Result<(), Problem> {
     let (compose, tracked) = (clients.compose()?, git::tracked::list(git)?);
+    let mut joining = Vec::new();
     for stack in stacks {
         let inside = stack.scope.files.iter().filter_map(|file| git.inside(file));
         let files: Vec<PathBuf> = inside.map(PathBuf::from).collect();
@@ -126,7 +154,11 @@ pub fn add_services(
         for file in files.iter().filter(|file| !tracked.has(file)) {
             notes.push(format!("{} is not in git, so only this host has it", file.display()));
         }
-        let calls: BTreeSet<_> = stack.containers.iter().map(|one| &one.config_files).collect();
+        let labelled = stack.containers.iter().filter(|one| names_its_files(one));
+        let calls: BTreeSet<_> = labelled.map(|one| &one.config_files).collect();
+        if calls.is_empty() {
+            notes.push("its compose files are a guess: its containers name others".into());
+        }
         if calls.len() > 1 {
             notes.push("its containers name different compose files; the newest decided".into());
         }
@@ -147,16 +179,39 @@ pub fn add_services(
             notes.push("its profiles are a guess from the containers that exist".into());
         }
         for name in built_here(clients, stack, &model["services"])? {
-            notes.push(format!(
-                "the image of {name} was built or loaded here. renew never builds: it deploys the \
-                 local image when you have built it again"
-            ));
-            service.per_service.entry(name).or_default().insert("image_check", "local".into());
+            service.per_service.entry(name).or_default().insert(IMAGE_CHECK, "local".into());
         }
         draft.notes.extend(notes.iter().map(|note| format!("{}: {note}", service.name)));
+        joining.extend(joins_a_container(&model["services"]).then(|| service.name.clone()));
         draft.services.push(service);
     }
+    // A sync goes through the services in order, and these must follow the container that they join.
+    draft.services.sort_by_key(|service| joining.contains(&service.name));
     Ok(())
+}
+
+/// Returns true if a compose service shares a namespace with a container that it names.
+fn joins_a_container(services: &Value) -> bool {
+    let services = services.as_object().into_iter().flatten();
+    let mut modes = services.flat_map(|(_, one)| [&one["network_mode"], &one["ipc"], &one["pid"]]);
+    modes.any(|mode| mode.as_str().is_some_and(|mode| mode.starts_with("container:")))
+}
+
+/// Notes, in one line, the compose services whose image no registry is asked for.
+pub fn note_local_images(draft: &mut Draft) {
+    let mut names = Vec::new();
+    for service in &draft.services {
+        let local =
+            service.per_service.iter().filter(|(_, fields)| fields.contains_key(IMAGE_CHECK));
+        names.extend(local.map(|(member, _)| format!("{}/{member}", service.name)));
+    }
+    if !names.is_empty() {
+        draft.notes.push(format!(
+            "built or loaded here: the images of {}. renew never builds: it deploys such an image \
+             when you have built it again",
+            names.join(", ")
+        ));
+    }
 }
 
 /// The last `--env-file` other than the project's own `.env`.

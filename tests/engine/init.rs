@@ -96,3 +96,46 @@ fn whatever_a_first_sync_would_change_is_only_observed() {
     sandbox.only_changed(&before, &[]);
     assert_eq!(sandbox.the("cache")["State"]["Running"], false);
 }
+
+#[test]
+fn a_stack_is_found_after_its_file_was_renamed_and_after_renew_rolled_it_back() {
+    let Some(sandbox) = one_pulled() else { return };
+    shell(
+        &sandbox,
+        "cd SANDBOX; cp compose.yaml old.yml; docker compose -f old.yml up -d; rm old.yml",
+    );
+    let (config, said) = init(&sandbox);
+    assert_eq!(config["services"][0]["compose_files"], json!(["compose.yaml"]));
+    assert!(said.contains("compose files are a guess"), "{said}");
+
+    let two = format!("{ONE}  side: {{image: 'IMAGES/web:1', network_mode: none}}\n");
+    sandbox.commit(&[("compose.yaml", &two)], "A second one");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(
+        &[("compose.yaml", &two.replacen("none", "none, command: [sh, -c, exit 3]", 1))],
+        "Bad",
+    );
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.renew(["leave"]).expect(0);
+    let (again, said) = init(&sandbox);
+    assert_eq!(again["services"], config["services"], "{said}");
+}
+
+#[test]
+fn a_stack_in_the_network_of_another_follows_it_in_the_same_sync() {
+    let Some(sandbox) = one_pulled() else { return };
+    let client = ONE.replace("web: ", "client: ").replace("none", "'container:SANDBOX-z-web-1'");
+    sandbox.commit(&[("a/compose.yaml", &client)], "A client");
+    sandbox.host_pull();
+    shell(
+        &sandbox,
+        "cd SANDBOX; docker compose -p SANDBOX-z up -d; cd a; docker compose -p SANDBOX-a up -d",
+    );
+    init(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    sandbox
+        .commit(&[("compose.yaml", &ONE.replace("none", "none, environment: [A=1]"))], "A setting");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &["client", "web"]);
+}
