@@ -7,7 +7,7 @@ const SWITCHES: &[&str] =
 /// Substrings, word endings and whole words that mark a variable's name as secret.
 const SECRET_PARTS: &[&str] = &["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL", "PRIVATE"];
 const SECRET_ENDS: &[&str] = &["PASS", "PWD", "KEY", "AUTH", "SALT", "CERT", "CRED"];
-const SECRET_WORDS: &[&str] = &["PIN", "PSK", "OTP", "SEED"];
+const SECRET_WORDS: &[&str] = &["PIN", "PW", "PSK", "OTP", "SEED"];
 /// Words in the name of a variable that holds the path of a secret.
 const PLACES: &[&str] = &["FILE", "DIR", "PATH", "SOCK"];
 /// Words in the name of a variable that identifies a build. Its value may contain commit ids.
@@ -166,6 +166,7 @@ mod tests {
             ("dbPassword", "secret", false),
             ("api_key", "1234", false),
             ("PIN", "123", false),
+            ("DB_PW", "sesame", false),
             ("SHIPPING", "slow", true),
             ("KEYCLOAK_HOST", "sso.example.org", true),
             ("DSN", "postgres://u:p@db", false),

@@ -108,6 +108,9 @@ fn a_command_that_gives_no_whole_env_file_deploys_nothing() {
     sandbox.config(json!([config]));
     for (script, expected) in [
         ("", "printed no variable"),
+        ("echo null", "printed no variable"),
+        ("echo TOKEN=$(false)", "printed no variable"),
+        ("echo 'A=ENC[AES256_GCM,data:eA==,type:str]'", "still encrypted"),
         ("echo '# A=1'", "printed no variable"),
         ("echo A=hunter2x9; echo hunter3x9 >&2; exit 4", "exited with code 4"),
         ("echo A=1; kill -9 $$", "signal 9"),
@@ -122,6 +125,8 @@ fn a_command_that_gives_no_whole_env_file_deploys_nothing() {
     }
     for (key, value, expected) in [
         ("env_command", json!(["no-such-program"]), "is not installed"),
+        ("env_command", json!(["sops -d file"]), "there is no shell"),
+        ("env_command", json!(["env", "A=1", "false"]), "`false` exited with code 1"),
         ("env_command", json!(["./untracked"]), "not an executable file of the commit"),
         ("contained", json!({ "allow": [] }), "`contained` does not allow"),
         ("env_file", json!("app.env"), "cannot be combined"),

@@ -9,3 +9,9 @@ const NO_KEY: &[&str] =
 pub fn lacks_key(output: &str) -> bool {
     NO_KEY.iter().any(|phrase| output.contains(phrase))
 }
+
+/// Returns true for a value as sops stores it.
+#[must_use]
+pub fn is_encrypted(value: &str) -> bool {
+    value.starts_with("ENC[AES256_GCM,")
+}

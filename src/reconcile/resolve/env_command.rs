@@ -9,7 +9,7 @@ use super::export::Export;
 use crate::config::Service;
 use crate::docker::dotenv::assignments;
 use crate::git::EntryKind;
-use crate::problem::foreign::decrypt::lacks_key;
+use crate::problem::foreign::decrypt::{is_encrypted, lacks_key};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::sys;
@@ -31,9 +31,15 @@ pub fn env_of(
     let mut outputs = resolver.memory.env_outputs.borrow_mut();
     let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
         let job = job(service, program, resolver)?.args(args);
-        variables(program, clients.exec.run(&job))
+        variables(real_program(&service.env_command).unwrap_or(program), clients.exec.run(&job))
     });
     Env::from_command(output.clone()?)
+}
+
+/// The program that `env NAME=VALUE PROGRAM` starts, for messages.
+fn real_program(command: &[String]) -> Option<&String> {
+    let (_, args) = command.split_first().filter(|(first, _)| Path::new(first).ends_with("env"))?;
+    args.iter().find(|word| !word.contains('=')).filter(|word| !word.starts_with('-'))
 }
 
 fn job(service: &Service, program: &str, resolver: &Resolver<'_>) -> Result<Job, Problem> {
@@ -81,6 +87,9 @@ fn variables(program: &str, result: Result<Done, ExecError>) -> Result<Vec<u8>, 
     let by_hand = "run it in repo.dir as renew's user to see its messages, which may hold secrets";
     let done = result.map_err(|error| match error {
         ExecError::Cancelled => Problem::interrupted(),
+        ExecError::NotFound(_) if program.contains(' ') => {
+            failure(program, "is no program", "there is no shell: give each word its own string")
+        }
         ExecError::NotFound(_) => {
             failure(program, "is not installed", "install it, or give its path")
         }
@@ -91,17 +100,25 @@ fn variables(program: &str, result: Result<Done, ExecError>) -> Result<Vec<u8>, 
         ExecError::Io(_, cause) => failure(program, &format!("cannot be run: {cause}"), by_hand),
         ExecError::TooMuchOutput(_) => failure(program, "printed more than 1 MiB", by_hand),
     })?;
-    let text = done.text();
+    let values: Vec<String> = assignments(&done.text()).into_iter().map(|one| one.value).collect();
     let what = match done.exit {
         // A script may go on after one of several files has failed.
         _ if lacks_key(&done.complaint()) => {
-            let resolution = "put the key on this host, or encrypt the file for this host's key";
+            let resolution = "put the key on this host, or encrypt the file for this host's key; \
+                              variables such as SOPS_AGE_KEY_FILE count only in env_command itself, \
+                              after `env`";
             return Err(failure(program, "has no key that decrypts the file", resolution));
         }
         Exit::Code(0) if done.stdout.len() as u64 > BYTES_MAX => {
             "printed more than 1 MiB".to_owned()
         }
-        Exit::Code(0) if assignments(&text).is_empty() => "printed no variable".to_owned(),
+        // Compose would take a lone word, such as the `null` of jq, for a name.
+        Exit::Code(0) if values.iter().all(String::is_empty) => {
+            "printed no variable as NAME=value".to_owned()
+        }
+        Exit::Code(0) if values.iter().any(|value| is_encrypted(value)) => {
+            "printed values that are still encrypted".to_owned()
+        }
         Exit::Code(0) => return Ok(done.stdout),
         Exit::Code(code) => format!("exited with code {code}"),
         Exit::Signal(signal) => format!("was ended by signal {signal}"),
