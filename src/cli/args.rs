@@ -32,6 +32,8 @@ pub enum Invocation {
 
 /// The one command that the parser handles itself.
 const HELP: &str = "help";
+/// The commands that people know from compose, and try here too.
+const COMPOSE_VERBS: &[&str] = &["logs", "ps", "exec", "restart", "stop"];
 
 /// Parses a command line without the program's name. The first of `commands` is the default.
 ///
@@ -92,6 +94,8 @@ fn find_command(commands: &'static [Command], word: &str) -> Usage<Option<&'stat
     }
     let shown = one_line(word);
     let near = nearest(word, commands.iter().map(|command| command.name).chain([HELP]));
+    let by_compose = COMPOSE_VERBS.contains(&word).then(|| format!("compose NAME -- {word}"));
+    let near = by_compose.as_deref().or(near);
     Err(format!("there is no command `{shown}`{}", did_you_mean(near)))
 }
 

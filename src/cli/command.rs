@@ -164,8 +164,8 @@ pub struct Args {
 pub enum ServiceChoice<'a> {
     /// All services.
     All,
-    /// The service of this name.
-    Named(&'a str),
+    /// The services of these names.
+    Named(&'a [String]),
 }
 
 impl Args {
@@ -217,14 +217,14 @@ impl Args {
         self.operand().ok_or_else(|| format!("{command} needs the name of a service"))
     }
 
-    /// The named service, or all services with `--all`.
+    /// The named services, or all services with `--all`.
     ///
     /// # Errors
     /// Fails if neither or both were given.
     pub fn service_or_all(&self) -> Usage<ServiceChoice<'_>> {
         let command = self.command;
         match (self.operand(), self.has(ALL)) {
-            (Some(name), false) => Ok(ServiceChoice::Named(name)),
+            (Some(_), false) => Ok(ServiceChoice::Named(&self.operands)),
             (None, true) => Ok(ServiceChoice::All),
             (None, false) => Err(format!("{command} needs the name of a service, or --all")),
             (Some(_), true) => Err(format!("{command} takes the name of a service or --all")),

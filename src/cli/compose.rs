@@ -61,7 +61,9 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let service = narrowed(config.service_here(name)?, args.value(STACK))?;
     let record = StateDir::at(&config.state_dir).record(name).unwrap_or_default();
-    if record.hold.is_some() || !record.quarantine.is_empty() {
+    let creates =
+        args.rest.iter().any(|word| ["up", "create", "run"].iter().any(|verb| word == verb));
+    if creates && (record.hold.is_some() || !record.quarantine.is_empty()) {
         log::warn!("{name} went back to an earlier version: `up` may deploy the newer one again");
     }
     let clock = SystemClock::default();

@@ -22,7 +22,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "leave a service alone for a while",
     help: HELP,
     options: &[FOR, REASON, ALL, JSON],
-    operands: Operands::Service,
+    operands: Operands::Services,
     run,
 };
 
@@ -39,7 +39,7 @@ const REASON: Flag = Flag::with_value(
     "a note that `renew status` shows with the pause",
 );
 
-const HELP: &str = "Usage: renew [--config PATH] pause NAME [--for 2h] [--reason TEXT] [--json]
+const HELP: &str = "Usage: renew [--config PATH] pause NAME... [--for 2h] [--reason TEXT] [--json]
        renew [--config PATH] pause --all [--for 2h] [--reason TEXT] [--json]
 
 Leaves service NAME alone: until the pause ends no run pulls, moves a file,
@@ -137,8 +137,11 @@ fn pause_all<'p>(
 ) -> Result<Vec<Paused<'p>>, Problem> {
     let names: Vec<&str> = match choice {
         ServiceChoice::All => usable.config.here().map(|service| service.name.as_str()).collect(),
-        ServiceChoice::Named(name) => vec![usable.config.service_here(name)?.name.as_str()],
+        ServiceChoice::Named(names) => names.iter().map(String::as_str).collect(),
     };
+    for name in &names {
+        usable.config.service_here(name)?;
+    }
     let state = state(usable)?;
     let mut services = Vec::new();
     for name in names {

@@ -1,11 +1,12 @@
-//! Renders the report of a pass as one JSON document, or as text that fits 80 columns.
+//! Renders the report of a pass as one JSON document, or as text that fits the terminal.
 
 use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 
 use super::last_output;
-use super::table::{Table, WIDTH};
+use super::screen::Screen;
+use super::table::Table;
 use super::untrusted_text::{self, one_line};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
@@ -108,10 +109,11 @@ pub fn plan(out: &mut impl Write, report: &Report) -> io::Result<()> {
         return Ok(());
     }
     commit_line(out, report)?;
-    write!(out, "{}", table(report, |_| true, |_, action| planned_step(action)).render(WIDTH))?;
+    let table = table(report, |_| true, |_, action| planned_step(action));
+    write!(out, "{}", table.render(Screen::of_stdout().width))?;
     let notes = report.services.iter().flat_map(|service| &service.notes);
     for note in notes.chain(&report.notes) {
-        writeln!(out, "note: {}", one_line(&for_reader(note)))?;
+        write_line(out, &format!("note: {note}"))?;
     }
     writeln!(out, "{}", totals(report))
 }
@@ -190,14 +192,14 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
         commit_line(out, report)?;
     }
     if !table.is_empty() {
-        write!(out, "{}", table.render(WIDTH))?;
+        write!(out, "{}", table.render(Screen::of_stdout().width))?;
     }
     for service in &report.services {
         let result = service.result.map_or("not run", Outcome::name);
         writeln!(out, "{}: {result}", service.name)?;
         if service.result == Some(Outcome::Paused) || service.actions.iter().any(is_news) {
             for note in &service.notes {
-                writeln!(out, "  -> {}", one_line(&for_reader(note)))?;
+                write_line(out, &format!("  -> {note}"))?;
             }
         }
     }
@@ -248,11 +250,7 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
         }
     }
     for (problem, names) in groups {
-        let subject = match names.len() {
-            0..=NAMES_MAX => names.join(", "),
-            count => format!("{count} services"),
-        };
-        write_problem(err, &subject, problem)?;
+        write_problem(err, &subject(&names), problem)?;
     }
     for service in &report.services {
         for line in last_output::lines(&service.evidence, "  ") {
@@ -260,6 +258,14 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Names the services that share a problem, or counts them.
+pub fn subject(names: &[&str]) -> String {
+    match names.len() {
+        0..=NAMES_MAX => names.join(", "),
+        count => format!("{count} services"),
+    }
 }
 
 /// On a terminal, puts the times of a message into the local zone and completes its commands. A log
@@ -271,15 +277,22 @@ fn for_reader(message: &str) -> String {
     hints::with_config(&time::localize(message))
 }
 
+/// Writes a line, which a terminal gets wrapped between words.
+fn write_line(out: &mut impl Write, line: &str) -> io::Result<()> {
+    match io::stderr().is_terminal() {
+        true => write!(out, "{}", Screen::unwrapped_in_pipes().say(&[line.to_owned()])),
+        false => writeln!(out, "{}", one_line(line)),
+    }
+}
+
 fn write_problem(err: &mut impl Write, subject: &str, problem: &Problem) -> io::Result<()> {
-    let message = for_reader(&problem.message);
-    let mut lines = untrusted_text::lines(&message);
-    writeln!(err, "{subject}: {}", lines.next().unwrap_or_default())?;
+    let mut lines = untrusted_text::lines(&problem.message);
+    write_line(err, &format!("{subject}: {}", lines.next().unwrap_or_default()))?;
     for line in lines {
-        writeln!(err, "    {line}")?;
+        write_line(err, &format!("    {line}"))?;
     }
     if !problem.resolution.is_empty() {
-        writeln!(err, "  -> {}", one_line(&for_reader(&problem.resolution)))?;
+        write_line(err, &format!("  -> {}", problem.resolution))?;
     }
     Ok(())
 }

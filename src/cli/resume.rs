@@ -20,11 +20,11 @@ pub(super) const COMMAND: Command = Command {
         ALL.described("every paused service, even one that is no longer in renew.json"),
         JSON,
     ],
-    operands: Operands::Service,
+    operands: Operands::Services,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] resume NAME [--json]
+const HELP: &str = "Usage: renew [--config PATH] resume NAME... [--json]
        renew [--config PATH] resume --all [--json]
 
 Ends the pause of service NAME. Changes nothing itself: the next `renew sync`
@@ -59,10 +59,12 @@ fn resume(
     let paused = pause::services(&state)?;
     let names = match choice {
         ServiceChoice::All => paused,
-        ServiceChoice::Named(name) if paused.iter().any(|other| other == name) => {
-            vec![name.to_owned()]
+        ServiceChoice::Named(names) => {
+            for name in names.iter().filter(|name| !paused.contains(name)) {
+                usable.config.service_here(name)?;
+            }
+            names.to_vec()
         }
-        ServiceChoice::Named(name) => vec![usable.config.service_here(name)?.name.to_string()],
     };
     let mut services = Vec::new();
     for name in names {

@@ -47,11 +47,13 @@ fn accept_takes_one_name() {
 }
 
 #[test]
-fn pause_and_resume_take_one_name_or_all() {
-    let (shop, all) = (ServiceChoice::Named("shop"), ServiceChoice::All);
+fn pause_and_resume_take_names_or_all() {
+    let names = ["shop", "blog"].map(str::to_owned);
+    let (shop, all) = (ServiceChoice::Named(&names[..1]), ServiceChoice::All);
     let two_hours = Some(Duration::from_secs(2 * 3600));
     for (text, choice, duration, reason) in [
         ("pause shop", shop, None, None),
+        ("pause shop blog", ServiceChoice::Named(&names), None, None),
         ("pause --for 2h shop --reason disk", shop, two_hours, Some("disk".to_owned())),
         ("pause --all --for 1h --for 2h", all, two_hours, None),
     ] {
@@ -107,6 +109,7 @@ fn wrong_lines_are_told_apart() {
         ("rollback a --to x", "--to needs the number of a release, not x"),
         ("accept a b", "`accept` takes no b"),
         ("status --watch --check", "status takes --check or --watch"),
+        ("logs shop", "there is no command `logs`; did you mean `compose NAME -- logs`?"),
         ("run extra", "`run` takes no extra"),
         ("--json", "--json goes after the command: `renew COMMAND --json`"),
         ("--confg a", "there is no option --confg; did you mean `--config`?"),

@@ -321,7 +321,7 @@ fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top: &P
     let Origin { stack, declared, .. } = target;
     let files = unrecorded.containers.iter().find_map(|c| c.config_files.as_deref());
     let files = files.filter(|files| *files != stack.files_label(top));
-    let differs = if keys.is_empty() { String::new() } else { format!(" (other: {keys})") };
+    let differs = if keys.is_empty() { String::new() } else { format!(" (differs in {keys})") };
     let Some(files) = files else { return format!("from another definition{differs}") };
     let mut names = Vec::new();
     for path in files.split(',').map(Path::new) {

@@ -484,7 +484,10 @@ fn who_only_observes_changes_nothing() {
     );
     run.result("app", "observed");
     let said = detail(&sandbox, "web");
-    assert!(said.starts_with("wanted: recreate (image), another image than"), "{said}");
+    assert!(
+        said.starts_with("wanted: recreate (image), ") && said.ends_with("is not on this host yet"),
+        "{said}"
+    );
     sandbox.runs(&["web"]);
     let compose = std::fs::read_to_string(sandbox.host.join("compose.yaml")).unwrap_or_default();
     assert!(compose.contains("web:1"), "its files do not move");

@@ -98,7 +98,7 @@ fn the_same_trouble_again_writes_nothing() {
     // A person gets the whole answer, and a plan says the same.
     let typed = "script -qec \"$*\" /dev/null </dev/null";
     let typed = sandbox.renew_by_shell(typed, ["sync"]).expect(2);
-    assert!(typed.stdout.contains("restarts over and over"), "{typed}");
+    typed.shows(&["restarts over and over"]);
     let run = sandbox.plan_then_sync(2);
     let mut done = Vec::new();
     for service in &run.sync.services {

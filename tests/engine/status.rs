@@ -142,6 +142,8 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
         let shown = sandbox.on_terminal((columns, 24), "status", PLAIN).stdout;
         assert!(!shown.contains('\u{1b}') && expected.contains(&widest(shown.clone())), "{shown}");
     }
+    let synced = sandbox.on_terminal((80, 24), "sync", PLAIN).shows(&[retry]);
+    assert!(widest(synced.stdout.clone()) <= 80, "{synced}");
     sandbox.on_terminal((80, 24), "status", &[]).shows(&["\u{1b}[31mNeeds a human:"]);
 }
 

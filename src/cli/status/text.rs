@@ -3,6 +3,7 @@
 use chrono::{DateTime, Utc};
 
 use super::headline;
+use crate::cli::render::subject;
 use crate::cli::screen::{Screen, Tone};
 use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
@@ -235,9 +236,6 @@ fn put_aside(all: &[SavedWorkEntry]) -> Vec<String> {
     lines
 }
 
-/// Number of services that are named if they share a problem; more are counted.
-const NAMES_MAX: usize = 4;
-
 /// Lists problems and their resolutions under a heading. One that services share is listed once.
 fn list(heading: &str, tone: Tone, parts: &[Attention], screen: Screen) -> String {
     let mut groups: Vec<(&Attention, Vec<&str>)> = Vec::new();
@@ -250,10 +248,7 @@ fn list(heading: &str, tone: Tone, parts: &[Attention], screen: Screen) -> Strin
     }
     let mut text = screen.paint(if parts.is_empty() { "" } else { heading }, tone);
     for (part, names) in groups {
-        let name = match names.len() {
-            0..=NAMES_MAX => names.join(", "),
-            count => format!("{count} services"),
-        };
+        let name = subject(&names);
         let since = part.since.map(|at| format!(", since {}", minute(at))).unwrap_or_default();
         let message: Vec<String> = untrusted_text::lines(&part.message).collect();
         let entry = format!("  {name}: {} ({}{since})", message.join("\n    "), part.reason);

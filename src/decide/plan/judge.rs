@@ -137,8 +137,7 @@ fn image_drift(
     match (&image.local_id, &image.registry) {
         (None, _) if service.build => None,
         (None, _) => {
-            let detail =
-                format!("another image than {} runs, which is not here yet", service.image);
+            let detail = format!("{} is not on this host yet", service.image);
             Some(Decision::new(Step::Recreate, Reason::Image, detail).pulling(true))
         }
         (Some(_), Registry::Newer) if service.policy.fetch.follows() => {
