@@ -180,3 +180,15 @@ fn each_cause_of_a_change_is_named_and_no_commit_that_only_came_along() {
     sandbox.renew(["rollback", "app"]).expect(0);
     sandbox.renew(["why", "app"]).shows(&["by rollback: held"]);
 }
+
+#[test]
+fn after_a_revert_why_no_longer_asks_for_a_fix() {
+    let Some(sandbox) = web_running() else { return };
+    for (more, code) in [("command: [sh, -c, exit 3]", 2), ("", 0)] {
+        sandbox.commit(&[("compose.yaml", &web(more))], "Another web");
+        sandbox.renew(["sync"]).expect(code);
+        let why = sandbox.renew(["why", "app"]).shows(&["exited with code 3"]);
+        assert_eq!(why.stdout.contains("`renew retry"), code == 2, "{why}");
+        assert!(!why.stdout.contains("`renew why"), "{why}");
+    }
+}

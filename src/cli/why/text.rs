@@ -36,11 +36,14 @@ pub fn explain(story: &Story<'_>, now: DateTime<Utc>, screen: Screen) -> String 
         let HistoryEntry { at, trigger, result, .. } = entry;
         let mut lines = vec![format!("{heading}: {}, by {trigger}: {result}", minute(*at))];
         push_change(entry, &mut lines);
-        push_error(
-            entry.error.as_ref().filter(|error| service.error() != Some(*error)),
-            &mut lines,
-        );
-        push_quarantine(entry, &service.name, &mut lines);
+        let error = entry.error.as_ref().filter(|error| service.error() != Some(*error));
+        if service.history.last.as_ref().is_some_and(|last| last.result == Known(Outcome::Ok)) {
+            // A revert has ended the failure, so the advice no longer applies.
+            lines.extend(error.map(|error| format!("  over by now: {}", error.message)));
+        } else {
+            push_error(error, &mut lines);
+            push_quarantine(entry, &service.name, &mut lines);
+        }
         text.push_str(&screen.say(&lines));
         text.push_str(&screen.quote(&last_output::lines(&entry.evidence, "  ")));
     }
