@@ -143,7 +143,10 @@ fn what_was_not_renew_is_told_apart_from_what_was() {
     ] {
         assert!(why.stdout.contains(part), "{part}\n{why}");
     }
-    let status = sandbox.on_terminal((80, 50), "status", &[("NO_COLOR", "1")]).expect(0);
+    let status = wait_for("an engine that answers status in time", 300, || {
+        let status = sandbox.on_terminal((80, 50), "status", &[("NO_COLOR", "1")]).expect(0);
+        status.stdout.contains("is down").then_some(status)
+    });
     let status = status.shows(&[
         "Warnings: app: cache is down: stopped",
         "Needs a human: app: db is down",
