@@ -69,6 +69,7 @@ fn main() {
     let known = SECTIONS.map(|(name, _)| name);
     let unknown = named.iter().find(|name| !known.contains(&name.as_str()));
     assert!(unknown.is_none(), "{unknown:?} is no section: there are {known:?}");
+    println!("measuring {}", memory::binary().display());
     for (name, section) in SECTIONS {
         if named.is_empty() || named.iter().any(|wanted| wanted == name) {
             let mut table = Table::default();

@@ -30,21 +30,30 @@ pub fn measure(table: &mut Table, sandbox: &Sandbox) {
     }
 }
 
-/// This build, and the one that ships if it is there.
-pub fn binaries() -> impl Iterator<Item = (&'static str, PathBuf)> {
+/// The binary that `RENEW_BENCH_BINARY` names, which has the budgets of the one that ships.
+/// Otherwise this build, and the one that ships if it is there.
+pub fn binaries() -> Vec<(&'static str, PathBuf)> {
+    if let Some(named) = std::env::var_os("RENEW_BENCH_BINARY") {
+        return vec![("shipped", fs::canonicalize(named).expect("RENEW_BENCH_BINARY"))];
+    }
     let built = PathBuf::from(env!("CARGO_BIN_EXE_renew"));
     let shipped = built.ancestors().nth(2).map(|target| {
         let machine = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
         target.join(machine).join("release/renew")
     });
-    let shipped = shipped.filter(|path| path.is_file());
-    std::iter::once(("this build", built)).chain(shipped.map(|path| ("shipped", path)))
+    let mut all = vec![("this build", built)];
+    all.extend(shipped.filter(|path| path.is_file()).map(|path| ("shipped", path)));
+    all
 }
 
-/// A sandbox in which the renew plays that ships, if it is there.
+/// The binary that is timed: the one that ships, if it is there.
+pub fn binary() -> PathBuf {
+    binaries().pop().expect("a binary").1
+}
+
+/// A sandbox in which that binary plays.
 pub fn sandbox() -> Option<Sandbox> {
-    let (_, binary) = binaries().last()?;
-    Some(Sandbox::open()?.played_by(binary))
+    Some(Sandbox::open()?.played_by(binary()))
 }
 
 /// The high-water mark of the resident set (proc_pid_status(5)), read until the process ends: it

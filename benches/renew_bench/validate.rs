@@ -30,7 +30,7 @@ pub fn measure(table: &mut Table) {
     let config = dir.path().join("renew.json");
     fs::write(&config, format!("{{\"services\": [{}]}}", entries.join(",\n"))).expect("a file");
     let run = || {
-        let mut renew = Command::new(env!("CARGO_BIN_EXE_renew"));
+        let mut renew = Command::new(crate::memory::binary());
         renew.arg("validate").arg("--config").arg(&config).stdout(Stdio::null());
         let (took, status) = timed(|| renew.status().expect("renew"));
         assert!(status.success(), "renew validate ended with {status}");
