@@ -109,6 +109,10 @@ pub fn check_format(text: &[u8], known: u32, path: &Path) -> Result<(), Problem>
     struct Version {
         format: u32,
     }
+    // renew writes the format on the second line, which spares parsing the file twice.
+    if text.split(|byte| *byte == b'\n').nth(1) == Some(br#"  "format": 1,"#.as_slice()) {
+        return Ok(());
+    }
     let path = path.display();
     match serde_json::from_slice(text) {
         Ok(Version { format }) if format > known => Err(Problem::setup(

@@ -11,7 +11,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
-use super::file::{FileFormat, StateFile};
+use super::file::{self, FileFormat, StateFile};
 use super::locks::ServiceLock;
 use super::stored_key::StoredKey;
 pub use super::unchecked_images::UncheckedImage;
@@ -295,6 +295,24 @@ impl History {
     /// Fails if the file is unreadable or too new.
     pub fn read(state: &StateDir, service: &str) -> Result<History, Problem> {
         Ok(History::load(&state.file_of("history", service))?.unwrap_or_default())
+    }
+
+    /// Like [`History::read`], but may leave out the entries. They are the last field and most of
+    /// the file, and a settled run does not need them.
+    ///
+    /// # Errors
+    /// As [`History::read`].
+    pub fn read_status(state: &StateDir, service: &str) -> Result<History, Problem> {
+        const ENTRIES: &[u8] = b",\n  \"entries\": [";
+        let path = state.file_of("history", service);
+        let Some(mut text) = file::read(&path)? else { return Ok(History::default()) };
+        if text.ends_with(b"]\n}\n")
+            && let Some(at) = text.windows(ENTRIES.len()).position(|part| part == ENTRIES)
+        {
+            text.truncate(at);
+            text.push(b'}');
+        }
+        <History as StateFile>::parse(&text, &path)
     }
 
     /// Stores the history of the locked service.

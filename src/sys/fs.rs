@@ -82,7 +82,8 @@ fn handle_of(path: &Path) -> io::Result<File> {
 /// As [`read_bounded`], of the file at `path` that an `O_PATH` handle names already.
 pub(super) fn read_handle(handle: &File, path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let file = open_regular(handle, path)?;
-    let mut content = Vec::new();
+    // Most files fit, which spares the small reads of a growing buffer.
+    let mut content = Vec::with_capacity(1024);
     file.take(limit + 1).read_to_end(&mut content)?;
     check_size(content.len() as u64, limit)?;
     Ok(content)

@@ -68,7 +68,7 @@ impl Pipes {
         if self.all_closed() && self.to.is_none() {
             // Only the exit is left to wait for, and it usually follows at once. A child that
             // closed its output and keeps running is checked every 32 ms.
-            let tv_nsec = 1_000_000 << self.idle_turns.min(5);
+            let tv_nsec = 250_000 << self.idle_turns.min(7);
             self.idle_turns += 1;
             let _ = rustix::thread::nanosleep(&Timespec { tv_sec: 0, tv_nsec });
             return Ok(());

@@ -33,7 +33,10 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         // An interruption says nothing about the service.
         return;
     }
-    let stored = History::read(&cx.state, lock.service());
+    let has_acted = !report.tried.is_empty()
+        || report.actions.iter().any(|action| action.reason == Reason::Adopted);
+    let read = if has_acted { History::read } else { History::read_status };
+    let stored = read(&cx.state, lock.service());
     let before = stored.inspect_err(|problem| log::debug!("{problem}")).ok();
     let (mut history, now) = (before.clone().unwrap_or_default(), cx.clients.clock.now());
     let ending = ending(result);
@@ -55,9 +58,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     }
     publish::run(cx.clients, cx.config, report, &status.waits, change.as_ref());
     history.end(status, ending);
-    if !report.tried.is_empty()
-        || report.actions.iter().any(|action| action.reason == Reason::Adopted)
-    {
+    if has_acted {
         let record = cx.state.record(&report.name).unwrap_or_default();
         history.record_release(record.release, now);
         history.built = build_times(cx, &record, &history.built);
@@ -75,6 +76,10 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     }
     if before.is_none_or(|before| before == history) {
         return;
+    }
+    if !has_acted {
+        let Ok(whole) = History::read(&cx.state, lock.service()) else { return };
+        history.entries = whole.entries;
     }
     if let Err(problem) = history.write(&cx.state, lock) {
         log::debug!("{problem}");
