@@ -54,6 +54,10 @@ fn an_image_that_is_too_large_leaves_what_runs_and_gives_the_space_back() {
     sandbox.commit(&[("compose.yaml", &ONE.replace("web:1", "web:4"))], "A web that fits");
     sandbox.fill_engine_disk(2 << 20);
     sandbox.complains(2, &[]).says("disk_full", &["web:4", &disk], "docker image prune");
+    for _ in 0..3 {
+        sandbox.renew(["sync"]).expect(2);
+    }
+    assert_eq!(sandbox.record()["delays"][0]["failures"], 2, "a look at the disk is no try");
     sandbox.only_changed(&before, &[]);
     sandbox.free_engine_disk();
     sandbox.plan_then_sync(0).did("web recreate image").result("app", "changed");
