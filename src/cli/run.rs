@@ -2,6 +2,7 @@
 //! engine.
 
 use std::fmt;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use super::clients::clients;
@@ -12,6 +13,7 @@ use super::sync::{self, SyncArgs};
 use super::{load, logging, output, starter};
 use crate::config::{self, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup};
+use crate::decide::scheduler::{Trigger, WaitReason, Wakeup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{
@@ -132,28 +134,43 @@ fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobRes
     {
         return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
     }
-    let mut clients = clients(&CLOCK, &job.config, job.stop.clone());
-    clients.run.clone_from(&job.run);
-    let clients = clients.triggered_by(job.trigger.name()).sharing(cache);
-    let round = round.of(&job.config);
-    Box::new(ServicePass { job: job.clone(), clients, round, pass: Pass::on_worker() }).resume()
+    // The looks of the round may be older than the fault.
+    let round = round.of(&job.config).filter(|_| !job.fault.load(Ordering::SeqCst));
+    let own = ServicePass::new(job, job.trigger, cache, round);
+    Box::new(ServiceRun { job: job.clone(), cache: Arc::clone(cache), own, healing: None }).resume()
 }
 
-/// The pass of one service, with all that it needs to continue on any worker.
-struct ServicePass {
+/// The run of one service, with all that it needs to continue on any worker.
+struct ServiceRun {
     job: RunJob,
-    clients: Clients<'static>,
-    round: Option<Arc<Round>>,
-    pass: Pass,
+    cache: Arc<ProcessCache>,
+    own: ServicePass,
+    /// The pass that heals a fault while the run's own pass waits for the remote.
+    healing: Option<Box<ServicePass>>,
 }
 
-impl ParkedRun for ServicePass {
+impl ServiceRun {
+    fn advance(&mut self) -> Result<Synced, Wakeup> {
+        loop {
+            if let Some(healing) = &mut self.healing {
+                // It has published its result, and the run's own pass observes everything again.
+                healing.advance(&self.job)?;
+                self.healing = None;
+            }
+            let turn = self.own.advance(&self.job);
+            let awaits_remote = matches!(turn, Err(Wakeup { reason: WaitReason::Remote, .. }));
+            if !awaits_remote || !self.job.fault.swap(false, Ordering::SeqCst) {
+                return turn;
+            }
+            let healing = ServicePass::new(&self.job, Trigger::Engine, &self.cache, None);
+            self.healing = Some(Box::new(healing));
+        }
+    }
+}
+
+impl ParkedRun for ServiceRun {
     fn resume(mut self: Box<Self>) -> JobResult {
-        let RunJob { config, service, restart, moved, .. } = &self.job;
-        let services = config.service(service).into_iter().collect();
-        let (moved, round) = (Arc::clone(moved), self.round.clone());
-        let request = PassRequest { config, services, restart: *restart, moved, round };
-        match self.pass.advance(&self.clients, &request) {
+        match self.advance() {
             Ok(Synced::Done(report)) => JobResult::Done(report),
             Ok(Synced::ConfigMoved(_)) => JobResult::ConfigMoved,
             Err(wakeup) => JobResult::Parked(wakeup, self),
@@ -161,8 +178,38 @@ impl ParkedRun for ServicePass {
     }
 }
 
-impl fmt::Debug for ServicePass {
+impl fmt::Debug for ServiceRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "run {} of {}", self.job.run, self.job.service)
+    }
+}
+
+/// A pass over one service, with its clients.
+struct ServicePass {
+    clients: Clients<'static>,
+    round: Option<Arc<Round>>,
+    pass: Pass,
+}
+
+impl ServicePass {
+    fn new(
+        job: &RunJob,
+        trigger: Trigger,
+        cache: &Arc<ProcessCache>,
+        round: Option<Arc<Round>>,
+    ) -> ServicePass {
+        let mut clients = clients(&CLOCK, &job.config, job.stop.clone());
+        clients.run.clone_from(&job.run);
+        (clients.doorbell, clients.fault) = (Some(job.doorbell.clone()), Arc::clone(&job.fault));
+        let clients = clients.triggered_by(trigger.name()).sharing(cache);
+        ServicePass { clients, round, pass: Pass::default() }
+    }
+
+    fn advance(&mut self, job: &RunJob) -> Result<Synced, Wakeup> {
+        let RunJob { config, service, restart, moved, .. } = job;
+        let services = config.service(service).into_iter().collect();
+        let (moved, round) = (Arc::clone(moved), self.round.clone());
+        let request = PassRequest { config, services, restart: *restart, moved, round };
+        self.pass.advance(&self.clients, &request)
     }
 }

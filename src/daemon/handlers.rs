@@ -166,6 +166,10 @@ impl Daemon<'_> {
             log::info!("stopping: waiting for {}", self.running_services());
         }
         self.on(SchedulerEvent::Stop);
+        let running: Vec<String> = self.jobs.keys().cloned().collect();
+        for service in running {
+            self.on(SchedulerEvent::Ready(service));
+        }
     }
 
     /// Moves on to the next phase of the shutdown once the deadline of the current one has passed.

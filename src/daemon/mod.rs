@@ -23,7 +23,7 @@ mod systemd;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
@@ -39,6 +39,7 @@ use crate::push::host::{PushHost, PushPasses};
 use crate::reconcile::{Outcome, Restart};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
+use crate::sys::doorbell::Doorbell;
 use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 use listener::WebListener;
@@ -125,6 +126,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         scheduler: Scheduler::new(Local),
         jobs: BTreeMap::new(),
         parked: BTreeMap::new(),
+        faults: BTreeMap::new(),
         orders: BTreeMap::new(),
         runs: RunTracker::begin(since),
         shared,
@@ -154,7 +156,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         daemon.poll_config();
         daemon.on(SchedulerEvent::Woken);
         daemon.enforce_deadline();
-        if pace.is_due(daemon.scheduler.waiting(), daemon.clock.monotonic()) {
+        if pace.is_due(daemon.scheduler.waiting() + daemon.parked.len(), daemon.clock.monotonic()) {
             daemon.publish();
         }
         daemon.count_tick(due);
@@ -197,6 +199,8 @@ struct Daemon<'a> {
     jobs: BTreeMap<String, ActiveRun>,
     /// The state of those that wait.
     parked: BTreeMap<String, Box<dyn ParkedRun>>,
+    /// The flag by which each of them learns of a fault.
+    faults: BTreeMap<String, Arc<AtomicBool>>,
     /// The order that waits for the next run of each service.
     orders: BTreeMap<String, ServiceOrder>,
     runs: RunTracker,
@@ -254,7 +258,13 @@ impl Daemon<'_> {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Ended(ended) => self.ended(ended),
-            Message::Fault(service) => self.on(SchedulerEvent::Fault(service)),
+            Message::Ready(service) => self.on(SchedulerEvent::Ready(service)),
+            Message::Fault(service) => {
+                if let Some(fault) = self.faults.get(&service) {
+                    fault.store(true, Ordering::SeqCst);
+                }
+                self.on(SchedulerEvent::Fault(service));
+            }
             Message::Reload => drop(self.reload()),
             Message::Stop => self.stop(),
             Message::Control(request) => self.handle_request(request),
@@ -295,7 +305,23 @@ impl Daemon<'_> {
         let config = Arc::clone(&self.config);
         let moved = Arc::clone(&self.moved);
         let order = self.orders.remove(&service);
-        self.pool.run(RunJob { service, run: id, order, config, trigger, restart, moved, stop });
+        let fault = Arc::new(AtomicBool::new(self.scheduler.heals(&service)));
+        self.faults.insert(service.clone(), Arc::clone(&fault));
+        let (inbox, name) = (self.sender.clone(), service.clone());
+        // The inbox is closed once the daemon has stopped.
+        let doorbell = Doorbell::new(move || drop(inbox.send(Message::Ready(name.clone()))));
+        self.pool.run(RunJob {
+            service,
+            run: id,
+            order,
+            config,
+            trigger,
+            restart,
+            moved,
+            stop,
+            doorbell,
+            fault,
+        });
     }
 
     fn resume(&mut self, service: String) {
@@ -334,7 +360,9 @@ impl Daemon<'_> {
                 let _ = self.reload();
                 self.moved = Arc::default();
                 self.runs.restarts(&service);
-                self.restarted.extend(active.map(|run| (service.clone(), run.trigger)));
+                // It may now stand in for a tick or a request, so it has to ask the remote.
+                let trigger = active.map(|run| run.trigger.max(Trigger::Schedule));
+                self.restarted.extend(trigger.map(|trigger| (service.clone(), trigger)));
                 self.on(SchedulerEvent::Wanted(service.clone()));
                 return self.on(SchedulerEvent::Ended(service));
             }
@@ -342,6 +370,7 @@ impl Daemon<'_> {
         for id in self.runs.take_requests(&service) {
             self.announce(Some(&id), events::Event::RunEnded { service: &service, result });
         }
+        self.faults.remove(&service);
         let duration = self.runs.age(&service, self.clock.now());
         locked(&self.shared.counters).count_run(&service, result, duration);
         self.runs.ended(&service, result, error.as_ref(), self.clock.now());

@@ -1,4 +1,4 @@
-//! Limits how often the status is published while runs queue up. It covers all services, so
+//! Limits how often the status is published while runs wait. It covers all services, so
 //! publishing it after each run would make a round grow with the square of their number.
 
 use std::time::Duration;
@@ -11,10 +11,10 @@ const LAG_MAX: Duration = Duration::from_millis(100);
 pub struct PublishPace(Option<Duration>);
 
 impl PublishPace {
-    /// Returns true if the status is to be published now, while so many runs are `queued`.
-    pub fn is_due(&mut self, queued: usize, now: Duration) -> bool {
+    /// Returns true if the status is to be published now, while so many runs are `waiting`.
+    pub fn is_due(&mut self, waiting: usize, now: Duration) -> bool {
         self.0.get_or_insert(now + LAG_MAX);
-        self.0.take_if(|due| queued == 0 || *due <= now).is_some()
+        self.0.take_if(|due| waiting == 0 || *due <= now).is_some()
     }
 
     /// Shortens a wait, so that it ends when a postponed publication is due.

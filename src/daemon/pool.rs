@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::control::ServiceOrder;
 use crate::decide::scheduler::{Trigger, Wakeup};
 use crate::reconcile::{Report, Restart};
+use crate::sys::doorbell::Doorbell;
 use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 
@@ -34,6 +35,10 @@ pub struct RunJob {
     pub moved: Arc<AtomicBool>,
     /// The handle that stops the run.
     pub stop: Stop,
+    /// Wakes the run while it is parked.
+    pub doorbell: Doorbell,
+    /// Set when the engine reports a fault of the service, before the run or during it.
+    pub fault: Arc<AtomicBool>,
 }
 
 /// A run that waits without a thread. It keeps its lock until it ends or is dropped.

@@ -25,6 +25,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum Message {
     /// A run has ended.
     Ended(Ended),
+    /// The doorbell of the run of this service has rung.
+    Ready(String),
     /// A container of this service may need healing.
     Fault(String),
     /// Stop; the second time, at once.

@@ -17,6 +17,9 @@ pub const STEP: TimeDelta = TimeDelta::seconds(2);
 /// commonly gets 1024 (systemd.exec(5), `LimitNOFILE=`).
 pub const PARKED_MAX: usize = 128;
 
+/// The room beyond [`PARKED_MAX`] for runs that heal.
+const HEALING_MAX: usize = 32;
+
 /// The time at which a parked run continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wakeup {
@@ -31,6 +34,8 @@ pub struct Wakeup {
 pub enum WaitReason {
     /// A lock that another run holds.
     Lock,
+    /// The answer of the git remote.
+    Remote,
     /// An image.
     Pull,
     /// The verdict on a change.
@@ -82,6 +87,8 @@ pub enum SchedulerEvent {
     Woken,
     /// The run of this service has to wait, and has left its worker.
     Parked(String, Wakeup),
+    /// The wait of the run of this service may be over before its time.
+    Ready(String),
     /// A run of this service is over, however it ended.
     Ended(String),
     /// A run of this service was requested.
@@ -95,10 +102,10 @@ pub enum SchedulerEvent {
 /// The reason for a run, in ascending priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trigger {
+    /// An event of the engine. Such a run does not ask the remote, so it cannot replace a tick.
+    Engine,
     /// Its schedule.
     Schedule,
-    /// An event of the engine.
-    Engine,
     /// The start of the daemon.
     Start,
     /// A request.
@@ -148,8 +155,14 @@ struct Running {
     again: Option<Trigger>,
     /// Ticks that came meanwhile.
     skipped: u64,
-    /// True once it has begun to watch a change.
-    is_watching: bool,
+    /// True if ticks become a later run: this one watches a change, or does not ask the remote.
+    keeps_ticks: bool,
+    /// True if a fault was reported before it began.
+    heals: bool,
+    /// Its last wake-up time.
+    parked_until: Duration,
+    /// True if it was to be woken while it still had its worker.
+    is_ready: bool,
 }
 
 /// The state of all services. Each has at most one active run and one place in the queue, so the
@@ -160,6 +173,8 @@ pub struct Scheduler<Z> {
     tasks: BTreeMap<String, Task>,
     agenda: Agenda<String>,
     queue: VecDeque<(String, Trigger)>,
+    /// The services with a fault that no run has begun to heal. They lead the queue.
+    faulty: BTreeSet<String>,
     running: BTreeMap<String, Running>,
     /// The running services that have no worker, by their monotonic wake-up time.
     parked: BTreeSet<(Duration, String)>,
@@ -177,6 +192,7 @@ impl<Z: TimeZone> Scheduler<Z> {
             tasks: BTreeMap::new(),
             agenda: Agenda::default(),
             queue: VecDeque::new(),
+            faulty: BTreeSet::new(),
             running: BTreeMap::new(),
             parked: BTreeSet::new(),
             workers: 1,
@@ -199,8 +215,10 @@ impl<Z: TimeZone> Scheduler<Z> {
             }
             SchedulerEvent::Parked(service, wakeup) => {
                 if let Some(running) = self.running.get_mut(&service) {
-                    running.is_watching |= wakeup.reason == WaitReason::Watch;
-                    self.parked.insert((wakeup.at, service));
+                    running.keeps_ticks |= wakeup.reason == WaitReason::Watch;
+                    let is_ready = std::mem::take(&mut running.is_ready);
+                    running.parked_until = if is_ready { now.monotonic } else { wakeup.at };
+                    self.parked.insert((running.parked_until, service));
                 }
             }
             SchedulerEvent::Ended(service) => {
@@ -209,7 +227,12 @@ impl<Z: TimeZone> Scheduler<Z> {
                 }
             }
             SchedulerEvent::Wanted(service) => self.want(&service, Trigger::Wanted),
-            SchedulerEvent::Fault(service) => self.want(&service, Trigger::Engine),
+            SchedulerEvent::Ready(service) => self.wake(now, service),
+            SchedulerEvent::Fault(service) => {
+                self.faulty.insert(service.clone());
+                self.want(&service, Trigger::Engine);
+                self.wake(now, service);
+            }
             SchedulerEvent::Stop => {
                 self.stopping = true;
                 self.queue.clear();
@@ -243,6 +266,11 @@ impl<Z: TimeZone> Scheduler<Z> {
         self.running.keys().map(String::as_str)
     }
 
+    /// Returns true if the run of a service began after a fault, whatever its trigger is.
+    pub fn heals(&self, service: &str) -> bool {
+        self.running.get(service).is_some_and(|running| running.heals)
+    }
+
     /// The number of services that wait for a worker.
     pub fn waiting(&self) -> usize {
         self.queue.len()
@@ -271,7 +299,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         for service in self.agenda.pop_due(now.wall) {
             self.set_next(now, &service);
             match self.running.get_mut(&service) {
-                Some(running) if !running.is_watching => {
+                Some(running) if !running.keeps_ticks => {
                     running.skipped += 1;
                     actions.push(SchedulerAction::Skipped { service, count: running.skipped });
                 }
@@ -297,6 +325,7 @@ impl<Z: TimeZone> Scheduler<Z> {
             self.agenda.remove(gone);
         }
         self.queue.retain(|(service, _)| self.tasks.contains_key(service));
+        self.faulty.retain(|service| self.tasks.contains_key(service));
         for service in order {
             let known = before.get(&service);
             if known != self.tasks.get(&service) {
@@ -324,6 +353,29 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
+    /// Makes a parked run due. A run that is about to be parked gets another turn at once.
+    fn wake(&mut self, now: Now, service: String) {
+        let Some(running) = self.running.get_mut(&service) else { return };
+        match self.parked.take(&(running.parked_until, service)) {
+            Some((at, service)) => {
+                running.parked_until = at.min(now.monotonic);
+                self.parked.insert((running.parked_until, service));
+            }
+            None => running.is_ready = true,
+        }
+    }
+
+    /// Takes the next service from the queue, if there is room for one more parked run.
+    fn pop_queue(&mut self) -> Option<(String, Trigger)> {
+        if !self.faulty.is_empty()
+            && self.parked.len() < PARKED_MAX + HEALING_MAX
+            && let Some(at) = self.queue.iter().position(|(name, _)| self.faulty.contains(name))
+        {
+            return self.queue.remove(at);
+        }
+        if self.parked.len() < PARKED_MAX { self.queue.pop_front() } else { None }
+    }
+
     fn has_free_worker(&self) -> bool {
         self.running.len() < self.workers + self.parked.len()
     }
@@ -336,10 +388,11 @@ impl<Z: TimeZone> Scheduler<Z> {
             actions.push(SchedulerAction::Resume(service));
         }
         while self.has_free_worker()
-            && self.parked.len() < PARKED_MAX
-            && let Some((service, trigger)) = self.queue.pop_front()
+            && let Some((service, trigger)) = self.pop_queue()
         {
-            self.running.insert(service.clone(), Running::default());
+            let (keeps_ticks, heals) = (trigger == Trigger::Engine, self.faulty.remove(&service));
+            self.running
+                .insert(service.clone(), Running { keeps_ticks, heals, ..Running::default() });
             actions.push(SchedulerAction::Run { service, trigger });
         }
     }

@@ -73,7 +73,10 @@ pub fn if_changed(
 }
 
 /// Asks the remote for the commit id of a branch.
-fn remote_id(git: &Git<'_>, remote: &str, branch: &str) -> Result<String, Problem> {
+///
+/// # Errors
+/// As [`remote_branch`].
+pub fn remote_id(git: &Git<'_>, remote: &str, branch: &str) -> Result<String, Problem> {
     git.check_remote_allowed()?;
     let full = format!("refs/heads/{branch}");
     let done = run_remote(git, remote, &["ls-remote", "--exit-code", "--", remote, &full])?;

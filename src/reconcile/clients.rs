@@ -4,6 +4,7 @@ pub mod engine_look;
 mod lookup_failure;
 pub mod process_cache;
 mod registries;
+pub mod remote;
 pub mod sharing;
 
 use std::cell::{OnceCell, RefCell};
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -27,10 +29,12 @@ use crate::lease::Slot;
 use crate::problem::Problem;
 use crate::state::{Silences, StateDir};
 use crate::sys::clock::Clock;
+use crate::sys::doorbell::Doorbell;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::overlap::overlap;
 use crate::sys::stop::Stop;
-use process_cache::{LastFetch, ProcessCache};
+use process_cache::ProcessCache;
+use remote::RemoteRequests;
 use sharing::{Freshness, Sharing};
 
 pub use lookup_failure::LookupFailure;
@@ -124,6 +128,10 @@ pub struct Clients<'a> {
     pub run: String,
     /// The facts that this pass takes from other runs.
     pub round: Sharing,
+    /// Wakes this pass while it is parked. Only a pass of the daemon has one.
+    pub doorbell: Option<Doorbell>,
+    /// Set while the engine has reported a fault of the service that this pass has not observed.
+    pub fault: Arc<AtomicBool>,
     /// The cache shared with other passes of this process, and the monotonic start time of this
     /// pass.
     shared: Option<(Arc<ProcessCache>, Duration)>,
@@ -157,6 +165,8 @@ impl<'a> Clients<'a> {
             trigger: "sync",
             run: format!("{}-p{}", clock.now().format("%Y%m%dT%H%M%SZ"), std::process::id()),
             round: Sharing::default(),
+            doorbell: None,
+            fault: Arc::default(),
             shared: None,
             place,
             engine: OnceCell::new(),
@@ -254,39 +264,17 @@ impl<'a> Clients<'a> {
         Clients { shared: Some((Arc::clone(shared), self.clock.monotonic())), ..self }
     }
 
-    /// Returns the last fetch of any pass of this process.
-    pub fn last_fetch(&self, config: &Config) -> Option<LastFetch> {
-        self.shared.as_ref()?.0.last_fetch(config)
+    /// Returns the daemon's requests to the remote, and the monotonic start time of this pass.
+    #[must_use]
+    pub fn remote(&self) -> Option<(&Arc<RemoteRequests>, Duration)> {
+        self.shared.as_ref().map(|(cache, began)| (&cache.remote, *began))
     }
 
-    /// Returns the result of another pass's fetch, if this pass may use it. Unless that result is
-    /// older than the pass, its facts count as [`Freshness::Own`] from here on.
-    pub fn fetched_meanwhile(&self, config: &Config) -> Option<Result<(), Problem>> {
-        let wanted = self.round.freshness.replace(Freshness::Own);
-        let (began, last) = (self.shared.as_ref()?.1, self.last_fetch(config)?);
-        // A container is down, and healing it needs no news from the remote.
-        if self.trigger == Trigger::Engine.name() {
-            return Some(last.outcome);
-        }
-        if last.ended + self.round.age_max.get() < began {
-            return None;
-        }
-        // A fetch that began earlier may have missed the push for which this pass was requested.
-        // A failure is shared regardless, so that a hanging remote delays healing only once.
-        if last.outcome.is_ok() && last.began < began {
-            if wanted == Freshness::Own {
-                return None;
-            }
-            self.round.freshness.set(wanted);
-        }
-        Some(last.outcome)
-    }
-
-    /// Shares the result of a fetch that `began` at this monotonic time and has just ended.
-    pub fn note_fetch(&self, config: &Config, began: Duration, outcome: Result<(), Problem>) {
-        if let Some((fetches, _)) = &self.shared {
-            fetches.note_fetch(config, LastFetch { began, ended: self.clock.monotonic(), outcome });
-        }
+    /// Returns true if an event of the engine woke this pass. A container is down, and healing it
+    /// needs no news from the remote or a registry.
+    #[must_use]
+    pub fn is_healing(&self) -> bool {
+        self.trigger == Trigger::Engine.name()
     }
 
     /// The compose plugin.

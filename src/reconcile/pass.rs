@@ -159,7 +159,8 @@ pub fn repository<'a>(
     let deadline = git_deadline(request);
     let (clock, lock_timeout) = (clients.clock, deadline + deadline.min(LOCK_GRACE));
     let (remote, branch, cancel) = (&repo.remote, &repo.branch, &clients.cancel);
-    Repository { git, clock, remote, branch, cancel, lock_timeout, child_record }
+    let doorbell = clients.doorbell.as_ref();
+    Repository { git, clock, remote, branch, cancel, doorbell, lock_timeout, child_record }
 }
 
 /// The longest time for which a terminated git may keep the repository locked.

@@ -99,7 +99,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 9. Apply
         Stage::Apply(applying) => {
             applying.advance(scope, plan, record, applied, report)?;
-            Stage::Verify(Soak::new(scope, plan, applied))
+            Stage::Verify(Soak::new(scope, plan, record, applied))
         }
         // 10. Verify
         Stage::Verify(soak) => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::decide::plan::{Lifetime, ServiceKey};
-use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected};
+use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -137,7 +137,8 @@ impl Inspector {
         }
         let mut all = Verdict::Good;
         for id in &subject.containers {
-            let Some(inspected) = clients.engine()?.inspect(id)? else {
+            let inspected = clients.engine()?.inspect(id)?;
+            let Some(inspected) = inspected.filter(|one| one.state != State::Removing) else {
                 let message = format!("a container of {} is gone again", subject.name);
                 return Ok(bad(Cause::Vanished, message, "somebody else works on this stack"));
             };

@@ -9,9 +9,11 @@ use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 
 /// The shortest pause between two looks at something that may end at any moment.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest pause, and so the longest time until a waiting run notices a stop.
 pub const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pause of a run whose doorbell rings when its wait is over. It only covers a lost ring.
+pub const PAUSE_WITH_DOORBELL: Duration = Duration::from_secs(10);
 
 /// The result of a step that may have to wait.
 pub type Resumable<T> = Result<T, Halt>;
@@ -31,10 +33,10 @@ impl Halt {
         Halt::Wait(Wakeup { at: clock.monotonic() + pause, reason })
     }
 
-    /// A pause in a wait of unknown length that `began` at this monotonic time. It is a tenth of
+    /// A pause in a wait of unknown length that `began` at this monotonic time. It is a twentieth of
     /// the time so far: a short wait ends promptly, and a long one costs few wake-ups.
     pub fn keep_waiting(clock: &dyn Clock, began: Duration, reason: WaitReason) -> Halt {
-        let pause = clock.monotonic().saturating_sub(began) / 10;
+        let pause = clock.monotonic().saturating_sub(began) / 20;
         Halt::wait(clock, pause.clamp(PAUSE_MIN, PAUSE_MAX), reason)
     }
 }
@@ -58,13 +60,19 @@ impl LockWait {
         self.began.is_some()
     }
 
+    /// Returns the rest of `patience`; `None` once it is used up or renew is asked to stop.
+    pub fn left(&mut self, patience: Duration, waits: (&dyn Clock, &Cancel)) -> Option<Duration> {
+        let (clock, cancel) = waits;
+        let now = clock.monotonic();
+        let left = patience.saturating_sub(now - *self.began.get_or_insert(now));
+        (!left.is_zero() && !cancel.is_set()).then_some(left)
+    }
+
     /// Asks for another try. Returns `Ok` once `patience` is used up or renew is asked to stop.
     pub fn retry(&mut self, patience: Duration, waits: (&dyn Clock, &Cancel)) -> Resumable<()> {
-        let (clock, cancel) = waits;
-        let began = *self.began.get_or_insert(clock.monotonic());
-        if clock.monotonic() - began >= patience || cancel.is_set() {
-            return Ok(());
+        match self.left(patience, waits).and(self.began) {
+            Some(began) => Err(Halt::keep_waiting(waits.0, began, WaitReason::Lock)),
+            None => Ok(()),
         }
-        Err(Halt::keep_waiting(clock, began, WaitReason::Lock))
     }
 }

@@ -10,6 +10,7 @@ use super::dir::{STACKS_MAX, StateDir};
 use super::file::{self, StateFile};
 use super::locks::ServiceLock;
 use crate::problem::Problem;
+use crate::sys::fs::Stamp;
 
 const NAME: &str = "entries.json";
 
@@ -65,6 +66,12 @@ pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) ->
         }
     }
     former
+}
+
+/// Returns a value that changes whenever names are stored.
+#[must_use]
+pub fn stamp(state: &StateDir) -> Stamp {
+    Stamp::of(&state.root().join(NAME))
 }
 
 /// Stores the service names of the configuration at `path`, if they changed.

@@ -8,10 +8,12 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use crate::sys::cancel::Cancel;
 use crate::sys::clock::Clock;
+use crate::sys::doorbell::Doorbell;
 use crate::sys::files::Files;
 use crate::sys::fs::open_plain;
 
@@ -76,7 +78,8 @@ impl Lock {
         waits: (&dyn Clock, &Cancel),
     ) -> Result<Lock, LockError> {
         let (clock, cancel) = waits;
-        let start = clock.monotonic();
+        let (start, caller) = (clock.monotonic(), thread::current());
+        let doorbell = Doorbell::new(move || caller.unpark());
         loop {
             let file = match Lock::attempt(path, files)? {
                 Ok(lock) => return Ok(lock),
@@ -86,17 +89,33 @@ impl Lock {
             if left.is_zero() || cancel.is_set() {
                 return Err(LockError::Busy(holder(&file)));
             }
-            if let Err(cause) = release::unpark_when_free(file) {
-                log::debug!("cannot watch {}: {cause}", path.display());
-            }
+            watch(file, path, &doorbell);
             cancel.park(left.min(REOPEN_INTERVAL));
         }
+    }
+
+    /// Takes the lock at `path` if it is free. Otherwise `doorbell` rings at its release.
+    ///
+    /// # Errors
+    /// Fails if the lock file cannot be opened or locked.
+    pub fn take_or_ring(
+        path: &Path,
+        files: Files,
+        doorbell: &Doorbell,
+    ) -> Result<Option<Lock>, LockError> {
+        Ok(Lock::attempt(path, files)?.map_err(|file| watch(file, path, doorbell)).ok())
     }
 
     /// The file that carries the lock.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+}
+
+fn watch(file: File, path: &Path, doorbell: &Doorbell) {
+    if let Err(cause) = release::ring_when_free(file, doorbell) {
+        log::debug!("cannot watch {}: {cause}", path.display());
     }
 }
 

@@ -6,6 +6,7 @@ pub mod cancel;
 pub mod child_record;
 pub mod clock;
 pub mod dns;
+pub mod doorbell;
 pub mod env;
 pub mod exec;
 pub mod files;

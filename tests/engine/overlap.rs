@@ -1,6 +1,7 @@
 //! Waiting holds no worker. Each wait here lasts until the story ends it, so speed does not matter.
 
 use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
@@ -195,4 +196,100 @@ fn the_stacks_of_one_service_start_together_and_a_terminal_shows_progress() {
         "{seen}"
     );
     sandbox.settled();
+}
+
+/// Removes the container of a service, and waits for its replacement.
+fn remove_and_await(sandbox: &Sandbox, name: &str) {
+    sandbox.docker(["rm", "-f", &sandbox.ids()[name][0]]);
+    sandbox.come_up(&[name]);
+}
+
+/// A service that runs only at the start of the daemon, and never gives up on git.
+fn once(name: &str) -> Value {
+    let mut service = service(name);
+    (service["schedule"], service["timeouts"]) = (json!("@yearly"), json!({ "git": "1h" }));
+    service
+}
+
+#[test]
+fn a_hanging_remote_holds_up_neither_healing_nor_a_stop_and_its_answer_is_not_lost() {
+    let Some(sandbox) = host() else { return };
+    let names = ["a", "b"];
+    names.iter().for_each(|name| push(&sandbox, name, PLAIN, ""));
+    one_worker(&sandbox, "0s", &names.map(once));
+    sandbox.renew(["sync"]).expect(0);
+    push(&sandbox, "a", "network_mode: none, environment: {V: 2}", "");
+    let [server, asked, hang] = ["server", "asked", "hang"].map(|name| sandbox.root().join(name));
+    let script = format!(
+        "#!/bin/sh\necho $$ >>{asked:?}\nwhile [ -e {hang:?} ]; do sleep 0.2; done\n\
+         exec git upload-pack \"$@\"\n"
+    );
+    sandbox.write("server", &script);
+    fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).expect("a mode");
+    sandbox.git(&sandbox.host, &["config", "remote.origin.uploadpack", &server.to_string_lossy()]);
+    let start = || {
+        sandbox.write("hang", "");
+        sandbox.write("asked", "");
+        let daemon = sandbox.start_renew(["run"]);
+        let pid: u32 =
+            wait_for("a request", 300, || fs::read_to_string(&asked).ok()?.trim().parse().ok());
+        wait_for("both runs", 300, || live(&sandbox, 1)["running"].is_object().then_some(()));
+        (daemon, pid)
+    };
+
+    let (daemon, pid) = start();
+    daemon.terminate();
+    let log = daemon.finish().expect(0).stderr;
+    assert!(!log.contains("still running"), "{log}");
+    wait_for("the end of the request", 60, || {
+        fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default().is_empty().then_some(())
+    });
+
+    let (daemon, pid) = start();
+    names.iter().for_each(|name| remove_and_await(&sandbox, name));
+    assert_eq!(fs::read_to_string(&asked).expect("a file"), format!("{pid}\n"), "one request");
+    fs::remove_file(&hang).expect("a file");
+    daemon.wait_for_log("recreate a");
+    daemon.terminate();
+    daemon.finish().expect(0);
+    assert!(sandbox.has_env("a", "V=2"));
+}
+
+#[test]
+fn the_soak_of_a_healed_container_delays_no_further_healing() {
+    let Some(sandbox) = host() else { return };
+    push(&sandbox, "a", PLAIN, &format!("  b: {{image: \"IMAGES/web:1\", {PLAIN}}}\n"));
+    one_worker(&sandbox, "0s", &[once("a")]);
+    sandbox.renew(["sync"]).expect(0);
+    one_worker(&sandbox, "1h", &[once("a")]);
+    let daemon = sandbox.start_renew(["run"]);
+    wait_for("the first run", 300, || live(&sandbox, 0)["last"].is_object().then_some(()));
+    // A back-off would outlast the event, and no tick comes.
+    for name in ["a", "b", "b", "b", "a"] {
+        remove_and_await(&sandbox, name);
+    }
+    daemon.kill_alone();
+}
+
+#[test]
+fn a_reload_beside_a_parked_run_loses_no_state() {
+    let Some(sandbox) = host() else { return };
+    push(&sandbox, "a", PLAIN, "");
+    push(&sandbox, "added", PLAIN, "");
+    one_worker(&sandbox, "0s", &[service("a")]);
+    sandbox.renew(["sync"]).expect(0);
+    push(&sandbox, "a", HELD, "");
+    let daemon = sandbox.start_renew(["run"]);
+    daemon.wait_for_log("recreate a");
+    let mut renamed = service("a");
+    renamed["name"] = json!("renamed");
+    one_worker(&sandbox, "0s", &[renamed, service("added")]);
+    sandbox.come_up(&["added"]);
+    sandbox.wait_for_runs(2);
+    release(&sandbox, "a");
+    daemon.wait_for_log("a was renamed to renamed and keeps its state");
+    daemon.terminate();
+    let log = daemon.finish().expect(0).stderr;
+    assert!(!log.contains("any more"), "the old run takes no service for removed:\n{log}");
+    sandbox.renew(["history", "added"]).expect(0).shows(&["missing"]);
 }

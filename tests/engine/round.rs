@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -212,4 +212,15 @@ fn a_lock_is_awaited_in_the_kernel() {
     patient.finish().expect(0);
     assert!(trace.with("renew.lock").len() <= 4, "{:#?}", trace.with("renew.lock"));
     assert!(trace.with("/proc/locks").is_empty());
+
+    // The daemon tries twice on its worker, once when it parks the run, and then every ten seconds.
+    lock.lock().unwrap();
+    let (daemon, trace) = Trace::of(&sandbox, "run");
+    let (daemon, began) = (Running::start(daemon), Instant::now());
+    wait_for("a try of the parked run", 120, || (trace.with("renew.lock").len() > 3).then_some(()));
+    assert!(began.elapsed().as_secs() >= 10, "{:#?}", trace.with("renew.lock"));
+    lock.unlock().unwrap();
+    wait_for_round(&sandbox);
+    daemon.terminate();
+    daemon.finish().expect(0);
 }

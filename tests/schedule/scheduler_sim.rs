@@ -33,7 +33,13 @@ struct Life {
     again: BTreeSet<String>,
     /// The wake-up times of the runs without a worker.
     parked: BTreeMap<String, Duration>,
-    /// The runs that have begun a watch.
+    /// The services whose fault no run has begun to heal.
+    faulty: BTreeSet<String>,
+    /// The services whose tick or request no run has begun to serve.
+    unserved: BTreeSet<String>,
+    /// The runs that were woken while they had a worker.
+    ready: BTreeSet<String>,
+    /// The runs that have begun a watch, or only heal.
     watching: BTreeSet<String>,
     stopping: bool,
     stopped: bool,
@@ -58,6 +64,9 @@ impl Life {
             running: BTreeSet::new(),
             again: BTreeSet::new(),
             parked: BTreeMap::new(),
+            faulty: BTreeSet::new(),
+            unserved: BTreeSet::new(),
+            ready: BTreeSet::new(),
             watching: BTreeSet::new(),
             stopping: false,
             stopped: false,
@@ -111,6 +120,7 @@ impl Life {
                 }
             }
             8 if self.random.below(40) == 0 => SchedulerEvent::Stop,
+            9 => SchedulerEvent::Ready((*self.random.pick(&NAMES)).to_owned()),
             _ => SchedulerEvent::Woken,
         }
     }
@@ -130,6 +140,19 @@ impl Life {
         let workers = usize::try_from(self.random.below(4)).expect("a valid value");
         let first = *self.random.pick(&[First::Now, First::Scheduled]);
         SchedulerEvent::Configured { tasks, workers, first }
+    }
+
+    fn wake(&mut self, service: &str) {
+        if let Some(at) = self.parked.get_mut(service) {
+            *at = self.now.monotonic.min(*at);
+        } else if self.running.contains(service) {
+            self.ready.insert(service.to_owned());
+        }
+    }
+
+    fn ask(&mut self, service: &str) {
+        self.unserved.extend(self.tasks.contains_key(service).then(|| service.to_owned()));
+        self.wait(service);
     }
 
     fn wait(&mut self, service: &str) {
@@ -156,7 +179,7 @@ impl Life {
             for (service, _) in due {
                 match self.running.contains(&service) && !self.watching.contains(&service) {
                     true => drop(skipped.insert(service.clone())),
-                    false => self.wait(&service),
+                    false => self.ask(&service),
                 }
                 let next = self.next_time(&self.tasks[&service]);
                 self.next.insert(service, next);
@@ -201,13 +224,21 @@ impl Life {
     fn expect(&mut self, event: &SchedulerEvent) {
         match event {
             SchedulerEvent::Woken => {}
-            SchedulerEvent::Wanted(service) | SchedulerEvent::Fault(service) => self.wait(service),
+            SchedulerEvent::Wanted(service) => self.ask(service),
+            SchedulerEvent::Ready(service) => self.wake(service),
+            SchedulerEvent::Fault(service) => {
+                self.faulty.insert(service.clone());
+                self.wait(service);
+                self.wake(service);
+            }
             SchedulerEvent::Parked(service, wakeup) => {
-                self.parked.insert(service.clone(), wakeup.at);
+                let at = if self.ready.remove(service) { self.now.monotonic } else { wakeup.at };
+                self.parked.insert(service.clone(), at);
                 self.watching.extend((wakeup.reason == WaitReason::Watch).then(|| service.clone()));
             }
             SchedulerEvent::Ended(service) => {
                 self.watching.remove(service);
+                self.ready.remove(service);
                 self.running.remove(service);
                 if self.again.remove(service) {
                     self.wait(service);
@@ -223,6 +254,8 @@ impl Life {
                 self.tasks = tasks.iter().map(|t| (t.service.clone(), t.clone())).collect();
                 self.next.retain(|service, _| self.tasks.contains_key(service));
                 self.waiting.retain(|service, _| self.tasks.contains_key(service));
+                self.faulty.retain(|service| self.tasks.contains_key(service));
+                self.unserved.retain(|service| self.tasks.contains_key(service));
                 self.workers = (*workers).max(1);
                 for task in tasks {
                     if before.get(&task.service) != Some(task) {
@@ -240,8 +273,17 @@ impl Life {
         assert!(!self.stopping, "{service} ran after the stop");
         let since = self.waiting.remove(service);
         let since = since.unwrap_or_else(|| panic!("{service} ran ({trigger:?}) and was not due"));
-        let earliest = self.waiting.values().min();
-        assert!(earliest.is_none_or(|other| *other >= since), "{service} went before its turn");
+        let heals = self.faulty.remove(service);
+        assert_eq!(self.scheduler.heals(service), heals);
+        for (other, theirs) in &self.waiting {
+            let rank = (!self.faulty.contains(other), *theirs);
+            assert!(rank >= (!heals, since), "{service} went before {other}");
+        }
+        let must_fetch = self.unserved.remove(service);
+        if trigger == Trigger::Engine {
+            assert!(!must_fetch, "a run of {service} that does not fetch has replaced a tick");
+            self.watching.insert(service.to_owned());
+        }
         assert!(self.running.insert(service.to_owned()), "{service} runs twice");
         assert!(self.working() <= self.workers, "more run than may");
         assert!(self.parked.values().all(|at| *at > self.now.monotonic), "a due run goes first");

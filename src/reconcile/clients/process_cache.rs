@@ -1,14 +1,12 @@
-//! The cache that the passes of one process share: the last fetch, recent digests, and registries
-//! that must not be asked. Passes that are due together fetch once, so a hanging remote delays them
-//! only once.
+//! The cache that the passes of one process share: the answer of the remote, recent digests, and
+//! registries that must not be asked.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::config::Config;
+use super::remote::RemoteRequests;
 use crate::docker::digest::Digest;
-use crate::problem::Problem;
 use crate::state::Silences;
 use crate::sys::mutex::locked;
 
@@ -24,7 +22,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// The results of fetches and registry requests that outlive a pass.
 #[derive(Debug, Default)]
 pub struct ProcessCache {
-    last: Mutex<Option<(String, LastFetch)>>,
+    pub(super) remote: Arc<RemoteRequests>,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
     answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,
@@ -46,29 +44,7 @@ struct RateLimit {
     wanted: Duration,
 }
 
-/// A request to the remote.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LastFetch {
-    /// The monotonic time at which it began.
-    pub began: Duration,
-    /// The monotonic time at which it ended.
-    pub ended: Duration,
-    /// Its result.
-    pub outcome: Result<(), Problem>,
-}
-
 impl ProcessCache {
-    /// Records a fetch.
-    pub fn note_fetch(&self, config: &Config, fetch: LastFetch) {
-        *locked(&self.last) = Some((fetch_key(config), fetch));
-    }
-
-    /// Returns the last fetch, if it was of the same branch.
-    pub fn last_fetch(&self, config: &Config) -> Option<LastFetch> {
-        let (key, fetch) = locked(&self.last).clone()?;
-        (key == fetch_key(config)).then_some(fetch)
-    }
-
     /// Returns the digest of a tag, if it was requested less than `every` ago. `here` is the id of
     /// the local image with that tag: if it has changed, somebody pulled, and the digest is stale.
     pub fn digest(
@@ -129,42 +105,12 @@ impl ProcessCache {
     }
 }
 
-/// Identifies a fetch by working tree, remote and branch.
-fn fetch_key(config: &Config) -> String {
-    let repo = &config.repo;
-    format!("{}\n{}\n{}", repo.dir.display(), repo.remote, repo.branch)
-}
-
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
     use std::time::Duration;
 
-    use super::{LastFetch, ProcessCache};
-    use crate::config::{self, Config};
+    use super::ProcessCache;
     use crate::docker::digest::Digest;
-    use crate::problem::Problem;
-
-    fn of(branch: &str) -> Config {
-        let text = format!(
-            r#"{{"repo": {{"branch": "{branch}"}},
-            "services": [{{"name": "a", "compose_files": ["a.yaml"]}}]}}"#
-        );
-        config::parse(text.as_bytes(), Path::new("/srv/renew.json")).unwrap().config
-    }
-
-    #[test]
-    fn only_a_fetch_of_the_same_branch_is_shared() {
-        let s = Duration::from_secs;
-        let (shared, main, other) = (ProcessCache::default(), of("main"), of("other"));
-        assert_eq!(shared.last_fetch(&main), None);
-        for outcome in [Ok(()), Err(Problem::interrupted())] {
-            let fetch = LastFetch { began: s(9), ended: s(10), outcome };
-            shared.note_fetch(&main, fetch.clone());
-            assert_eq!(shared.last_fetch(&main), Some(fetch));
-            assert_eq!(shared.last_fetch(&other), None);
-        }
-    }
 
     #[test]
     fn an_answer_holds_for_its_time_and_for_the_image_that_was_here() {

@@ -25,8 +25,8 @@ const NEIGHBOURS_MAX: usize = 4;
 
 impl Clients<'_> {
     /// Returns the digest of a tag, requested once in a pass. An answer in the process cache is
-    /// used if it is younger than `every`, unless an operator triggered the run. `here` is the id
-    /// of the local image with that tag.
+    /// used if it is younger than `every`, unless an operator triggered the run; healing uses one
+    /// of any age. `here` is the id of the local image with that tag.
     ///
     /// # Errors
     /// Fails if the registry gives no digest.
@@ -41,6 +41,7 @@ impl Clients<'_> {
         }
         let shared = self.shared.as_ref().filter(|_| self.trigger != Trigger::Wanted.name());
         let now = self.clock.monotonic();
+        let every = if self.is_healing() { Duration::MAX } else { every };
         let known =
             shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
         let answer = match (known, self.round.engine_look()) {
@@ -241,8 +242,7 @@ impl Clients<'_> {
     /// registry in vain.
     fn may_probe(&self, registry: &str) -> bool {
         let Some((shared, _)) = &self.shared else { return true };
-        self.trigger != Trigger::Engine.name()
-            && !shared.has_just_timed_out(registry, self.clock.monotonic())
+        !self.is_healing() && !shared.has_just_timed_out(registry, self.clock.monotonic())
     }
 
     fn keychain(&self) -> Keychain {

@@ -42,12 +42,26 @@ pub fn carry_over(config: &Config, state: &StateDir) -> BTreeMap<String, Problem
     failed
 }
 
+/// Like [`carry_over`], for a pass whose configuration may be out of date: moves nothing.
+pub fn postpone_renames(config: &Config, state: &StateDir) -> BTreeMap<String, Problem> {
+    let mut postponed = BTreeMap::new();
+    for (new, old) in former(config, state).renamed {
+        let message = format!("the state of {new} is stored under the name {old}");
+        postponed.insert(new, Problem::setup(Cause::NotReached, message, "wait for the next run"));
+    }
+    postponed
+}
+
 /// Warns about the containers of removed services and deletes their state. Call it after the runs
 /// of a pass, since one of them may take the containers over.
 pub fn clean_up(cx: &Context<'_>) {
     let (config, state) = (cx.config, &cx.state);
-    let mut names: BTreeSet<String> = config.files_here().into_keys().collect();
-    for name in former(config, state).removed {
+    let files = config.files_here();
+    let FormerServices { renamed, removed } = known_services::former(state, &config.path, &files);
+    // A rename is still open if a run had the lock of the old name. A later pass must find it again.
+    let mut names: BTreeSet<String> =
+        files.into_keys().map(|name| renamed.get(&name).cloned().unwrap_or(name)).collect();
+    for name in removed {
         let slot = cx.clients.slot(config, state, &name);
         if let Err(problem) = state.lock(&name).and_then(|_lock| slot.release()) {
             // The status names the slot until a later pass has given it back.

@@ -20,6 +20,7 @@ use crate::reconcile::clients::sharing::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
 use crate::reconcile::run::Run;
+use crate::reconcile::source::news::Fetched;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;
@@ -133,14 +134,11 @@ impl Round {
     }
 
     /// Shares the look of a pass. The caller holds the repository lock, which keeps looks in order.
-    pub(super) fn publish(&self, cx: &Context<'_>, compose: &Compose<'_>) {
-        let (Some(fetch), Ok(choice)) = (cx.clients.last_fetch(cx.config), cx.worktree.remaining())
-        else {
-            return self.withdraw();
-        };
+    pub(super) fn publish(&self, cx: &Context<'_>, compose: &Compose<'_>, fetched: &Fetched) {
+        let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
         self.replace(Some(RepositoryLook {
-            answered: fetch.ended,
-            fetch_error: fetch.outcome.err(),
+            answered: fetched.answered,
+            fetch_error: fetched.outcome.clone().err(),
             stored_head: commits::head(&cx.state),
             git: cx.git.with_exec(NoPrograms::unobserved()),
             compose: compose.with_exec(NoPrograms::unobserved()),
@@ -148,6 +146,12 @@ impl Round {
             ownership: cx.worktree.ownership().clone(),
             directories: cx.directories(),
         }));
+    }
+
+    /// Frees the workers that wait for a look, because the pass that takes it is parked.
+    pub(super) fn expect_no_look(&self) {
+        locked(&self.repository).expected_until = Duration::ZERO;
+        self.published.notify_all();
     }
 
     /// Has every pass look for itself, because one has met a problem or a new configuration.

@@ -2,7 +2,6 @@
 //! context anew from what the last one kept, and repeats no request for that.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use super::runs::Runs;
 use super::{PassRequest, Restart, Synced, git_deadline, removed_services, repository, stopped};
@@ -15,22 +14,20 @@ use crate::reconcile::clients::sharing::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::{history, publish};
 use crate::reconcile::report::Report;
+use crate::reconcile::source::news;
 use crate::reconcile::source::open::open_or_clone;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
 use crate::reconcile::source::target::{self, TargetChoice};
 use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
-use crate::state::{Silences, StateDir, silent_registries};
-
-/// The time that a worker waits for the repository before it parks its pass. The lock is usually
-/// held for less, and such a wait is cheaper than a second try.
-const WORKER_LOCK_WAIT: Duration = Duration::from_millis(250);
+use crate::state::{Silences, StateDir, known_services, silent_registries};
+use crate::sys::fs::Stamp;
 
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs
 /// wait.
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let mut pass = Pass { waiting: None, lock_in_place: Duration::MAX, has_skipped_fetch: false };
+    let mut pass = Pass::default();
     loop {
         match pass.advance(clients, request) {
             Ok(synced) => return synced,
@@ -40,12 +37,14 @@ pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
 }
 
 /// A sync in progress.
+#[derive(Default)]
 pub struct Pass {
+    /// `None` also while the pass waits for the remote: it then begins again.
     waiting: Option<Waiting>,
-    /// The longest time for which the repository lock blocks the thread.
-    lock_in_place: Duration,
-    /// True for the pass of a push beside a branch. It cannot tell if the remote's problems have ended.
+    /// True if the pass did not ask its remote. It cannot tell if the remote's problems have ended.
     has_skipped_fetch: bool,
+    /// The stored list of services when the pass began, and its configuration was still current.
+    known: Option<Stamp>,
 }
 
 /// The state of a pass between two turns.
@@ -66,12 +65,6 @@ struct Running {
 }
 
 impl Pass {
-    /// A pass whose thread has other work while it waits.
-    #[must_use]
-    pub fn on_worker() -> Pass {
-        Pass { waiting: None, lock_in_place: WORKER_LOCK_WAIT, has_skipped_fetch: false }
-    }
-
     /// Works until the pass ends or has to wait.
     ///
     /// # Errors
@@ -89,7 +82,14 @@ impl Pass {
         let synced = match turn {
             Ok(synced) => Ok(synced),
             Err(Halt::Failed(problem)) => Err(problem),
-            Err(Halt::Wait(wakeup)) => return Err(wakeup),
+            Err(Halt::Wait(wakeup)) => {
+                if let (Some(round), None | Some(Waiting::ForRepository(..))) =
+                    (&request.round, &self.waiting)
+                {
+                    round.expect_no_look();
+                }
+                return Err(wakeup);
+            }
         };
         if let (Some(round), Err(_)) = (&request.round, &synced) {
             round.withdraw();
@@ -138,8 +138,11 @@ impl Pass {
 
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         let state = StateDir::at(&request.config.state_dir);
+        self.known.get_or_insert_with(|| known_services::stamp(&state));
+        news::await_pending(clients, &request.config.repo)?;
         let git = open_or_clone(clients, request.config, git_deadline(request))?;
         state.prepare()?;
+        news::await_answer(clients, request.config, &git)?;
         self.fetch(clients, request, git.recorded_at(state.running_git()), LockWait::default())
     }
 
@@ -155,15 +158,18 @@ impl Pass {
         let (child_record, kept_git) =
             (state.running_git(), git.with_exec(NoPrograms::unobserved()));
         let repository = repository(clients, request, &git, &child_record);
-        let lock = match repository.lock_or_wait(self.lock_in_place, &mut wait) {
+        let lock = match repository.lock_or_wait(&mut wait) {
             Err(waiting @ Halt::Wait(_)) => {
                 self.waiting = Some(Waiting::ForRepository(Box::new(kept_git), wait));
                 return Err(waiting);
             }
             taken => taken?,
         };
-        let rename_errors = removed_services::carry_over(config, &state);
-        let (choice, fetch_error) =
+        let rename_errors = match self.is_overtaken(&state) {
+            true => removed_services::postpone_renames(config, &state),
+            false => removed_services::carry_over(config, &state),
+        };
+        let (choice, fetched) =
             target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
         let compose = clients.compose()?;
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
@@ -185,7 +191,7 @@ impl Pass {
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
         match &request.round {
             Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),
-            Some(round) => round.publish(&cx, &compose),
+            Some(round) => round.publish(&cx, &compose, &fetched),
             None => {}
         }
         drop(lock);
@@ -197,13 +203,13 @@ impl Pass {
             compose: compose.with_exec(NoPrograms::unobserved()),
             choice: cx.worktree.choice.clone(),
             runs: Runs::new(&cx, &request.services, rename_errors),
-            report: cx.report(fetch_error),
+            report: cx.report(fetched.outcome.err()),
             silent: silent_registries::load(&state),
         });
         // The list of all files can be large, and is rarely needed after the first turn.
         running.choice.listing = None;
-        self.has_skipped_fetch =
-            clients.trigger == PUSH_TRIGGER && pushed::has_upstream(config, &choice.position);
+        self.has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
+            && pushed::has_upstream(config, &choice.position);
         if !self.has_skipped_fetch {
             publish::pass(clients, config, &running.report);
         }
@@ -228,6 +234,12 @@ impl Pass {
         self.run(Context::new(worktree, &compose).recall(memory), request, running)
     }
 
+    /// Returns true if another pass has changed the stored list of services meanwhile. Its
+    /// configuration may be newer, and this pass would take an added service for a removed one.
+    fn is_overtaken(&self, state: &StateDir) -> bool {
+        self.known != Some(known_services::stamp(state))
+    }
+
     /// Gives the runs their turns, and ends the pass after the last of them.
     fn run(
         &mut self,
@@ -245,7 +257,9 @@ impl Pass {
         if clients.cancel.is_set() && report.services.len() < request.services.len() {
             report.problems.push(Problem::interrupted());
         } else {
-            removed_services::clean_up(&cx);
+            if !self.is_overtaken(&cx.state) {
+                removed_services::clean_up(&cx);
+            }
             cx.worktree.remember_if_clean();
         }
         if let Some(updated) = clients.silence().filter(|now| *now != silent)

@@ -181,14 +181,15 @@ fn overtaken(
     changed
 }
 
-/// Returns true if this run tried a compose service, and neither renew, the engine nor a dependency
-/// is to blame for its problem.
+/// Returns true if this run tried a compose service, and neither renew, the engine, a dependency
+/// nor somebody who removed its container is to blame for its problem.
 fn failed_by_itself(plan: &Plan, applied: &Applied, key: &ServiceKey, problem: &Problem) -> bool {
     let is_unready =
         |other: &ServiceKey| applied.verdicts.contains_key(other) && !applied.is_good(other);
     applied.action(key).is_some()
         && problem.trouble == Trouble::Engine
         && problem.cause.owner() != Owner::Engine
+        && problem.cause != Cause::Vanished
         && !plan.target.dependencies_of(key).iter().any(is_unready)
 }
 

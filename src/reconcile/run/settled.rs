@@ -1,6 +1,8 @@
 //! The observe step of a run. Facts that other runs have collected are good enough to find that
 //! there is nothing to do, and for nothing else. Changes nothing.
 
+use std::sync::atomic::Ordering;
+
 use super::scope::RunScope;
 use super::target::Target;
 use crate::decide::plan::{Step, plan};
@@ -23,6 +25,7 @@ pub(super) fn observe(
     record: &Record,
 ) -> Result<Observation, Problem> {
     let sharing = &scope.cx.clients.round;
+    scope.cx.clients.fault.store(false, Ordering::SeqCst);
     let is_shared = sharing.engine_look().is_some();
     let observation = target.observe(scope, record);
     sharing.end_engine_look();

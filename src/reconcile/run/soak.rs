@@ -2,9 +2,11 @@
 //! URL must answer. Changes no container.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::applied::Applied;
+use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
@@ -24,13 +26,15 @@ pub(super) struct Soak {
     /// Those among them that have new containers.
     created: BTreeSet<ServiceKey>,
     watch: Watch,
+    /// True if the run only heals, so that no rollback and no lease slot depend on the watch.
+    yields_to_fault: bool,
     /// The monotonic time since which `health.local_url` is asked.
     asking_since: Option<Duration>,
 }
 
 impl Soak {
     /// Begins to watch the containers that were created or started.
-    pub fn new(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Soak {
+    pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Soak {
         let mut created: BTreeSet<ServiceKey> = plan.observation.unproven.iter().cloned().collect();
         created.extend(applied.tried.iter().filter(|action| action.makes()).map(Action::key));
         let mut watched: Vec<ServiceKey> = created.iter().cloned().collect();
@@ -43,7 +47,12 @@ impl Soak {
         watched.retain(|key| applied.is_good(key) && !plan.observation.is_completed(key));
         created.retain(|key| watched.contains(key));
         let subjects = watched.iter().map(|key| subject(plan, applied, key)).collect();
-        Soak { watched, created, watch: Watch::new(scope.cx.clients, subjects), asking_since: None }
+        let yields_to_fault = !scope.is_rollback
+            && scope.service.lease.is_none()
+            && watched.iter().all(|key| record.service(key).is_some())
+            && Comparison::new(plan, record).changed(applied).is_empty();
+        let watch = Watch::new(scope.cx.clients, subjects);
+        Soak { watched, created, watch, yields_to_fault, asking_since: None }
     }
 
     /// Watches for `verify.soak`, then asks `health.local_url`. The silence of a URL that never
@@ -57,10 +66,12 @@ impl Soak {
         plan: &Plan,
         applied: &mut Applied,
     ) -> Resumable<()> {
-        let Soak { watched, created, watch, asking_since } = self;
+        let Soak { watched, created, watch, yields_to_fault, asking_since } = self;
         let (clients, verify) = (scope.cx.clients, scope.service.verify);
         if asking_since.is_none() && !watched.is_empty() && !verify.soak.is_zero() {
-            watch.soak(clients, verify.soak)?;
+            // Another container waits for the next run.
+            let is_cut_short = *yields_to_fault && clients.fault.load(Ordering::SeqCst);
+            watch.soak(clients, if is_cut_short { Duration::ZERO } else { verify.soak })?;
             let verdicts = watch.verdicts().map(|(_, verdict)| verdict);
             applied.verdicts.extend(watched.iter().cloned().zip(verdicts));
         }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::wait::{LockWait, Resumable};
+use crate::reconcile::wait::{Halt, LockWait, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
+use crate::sys::doorbell::Doorbell;
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
@@ -27,6 +28,8 @@ pub struct Repository<'a> {
     pub branch: &'a str,
     /// Set when renew is asked to stop.
     pub cancel: &'a Cancel,
+    /// Wakes the pass while it is parked. Only a pass of the daemon has one.
+    pub doorbell: Option<&'a Doorbell>,
     /// The longest wait for another renew to release the lock.
     pub lock_timeout: Duration,
     /// The file that records the running git process.
@@ -35,6 +38,10 @@ pub struct Repository<'a> {
 
 /// The time that the git of a killed run gets after SIGTERM to remove its locks and exit.
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time that a worker waits for the lock before it parks its pass. The lock is usually held for
+/// less, and such a wait is cheaper than a second try.
+const WORKER_WAIT: Duration = Duration::from_millis(250);
 
 impl Repository<'_> {
     /// Takes the repository lock, a file in the git directory that belongs to the tree's owner.
@@ -46,25 +53,44 @@ impl Repository<'_> {
         Ok(self.recover(self.take(self.lock_timeout).map_err(|error| self.explain(&error))?))
     }
 
-    /// Like [`Repository::lock`], but blocks only once, for at most `in_place`.
+    /// Like [`Repository::lock`], but blocks a worker of the daemon only briefly.
     ///
     /// # Errors
     /// As [`Repository::lock`].
-    pub fn lock_or_wait(&self, in_place: Duration, wait: &mut LockWait) -> Resumable<Lock> {
-        let in_place = in_place.min(self.lock_timeout);
-        let taken = self.take(if wait.has_begun() { Duration::ZERO } else { in_place });
-        if let Err(LockError::Busy(_)) = taken {
-            wait.retry(self.lock_timeout - in_place, (self.clock, self.cancel))?;
+    pub fn lock_or_wait(&self, wait: &mut LockWait) -> Resumable<Lock> {
+        if self.doorbell.is_none() {
+            return Ok(self.lock()?);
         }
+        if !wait.has_begun()
+            && let Ok(lock) = self.take(WORKER_WAIT)
+        {
+            return Ok(self.recover(lock));
+        }
+        let taken = self.take_or_park(wait)?.map_or_else(|| self.take(Duration::ZERO), Ok);
         Ok(self.recover(taken.map_err(|error| self.explain(&error))?))
     }
 
     /// Waits until the lock is free or its timeout is over. Does not keep the lock.
     pub fn await_free(&self, wait: &mut LockWait) -> Resumable<()> {
-        match self.take(Duration::ZERO) {
-            Err(LockError::Busy(_)) => wait.retry(self.lock_timeout, (self.clock, self.cancel)),
-            Ok(_) | Err(LockError::Io(..)) => Ok(()),
+        self.take_or_park(wait).map(drop)
+    }
+
+    /// Takes the lock without blocking. Returns `None` if waiting longer is of no use.
+    fn take_or_park(&self, wait: &mut LockWait) -> Resumable<Option<Lock>> {
+        let waits = (self.clock, self.cancel);
+        let Some(doorbell) = self.doorbell else {
+            return match self.take(Duration::ZERO) {
+                Err(LockError::Busy(_)) => wait.retry(self.lock_timeout, waits).map(|()| None),
+                taken => Ok(taken.ok()),
+            };
+        };
+        let taken = self.with_lock_file(|path, files| Lock::take_or_ring(path, files, doorbell));
+        if matches!(taken, Ok(None))
+            && let Some(left) = wait.left(self.lock_timeout, waits)
+        {
+            return Err(Halt::wait(self.clock, left.min(PAUSE_WITH_DOORBELL), WaitReason::Lock));
         }
+        Ok(taken.ok().flatten())
     }
 
     fn recover(&self, lock: Lock) -> Lock {
@@ -136,19 +162,27 @@ impl Repository<'_> {
         }
     }
 
+    fn take(&self, patience: Duration) -> Result<Lock, LockError> {
+        self.with_lock_file(|path, files| {
+            Lock::take(path, files, patience, (self.clock, self.cancel))
+        })
+    }
+
     /// Takes the lock as the tree's owner. If the repository is distrusted or the owner lacks
     /// permission, locks a file in the state directory instead, so that healing still works.
-    fn take(&self, patience: Duration) -> Result<Lock, LockError> {
-        let waits = (self.clock, self.cancel);
+    fn with_lock_file<T>(
+        &self,
+        take: impl Fn(&Path, Files) -> Result<T, LockError>,
+    ) -> Result<T, LockError> {
         if self.git.distrust().is_none() {
-            match Lock::take(&self.lock_path(), self.git.files(), patience, waits) {
+            match take(&self.lock_path(), self.git.files()) {
                 Err(LockError::Io(_, cause))
                     if cause.kind() == ErrorKind::PermissionDenied
                         && self.git.identity().is_some() => {}
                 outcome => return outcome,
             }
         }
-        Lock::take(&self.child_record.with_extension("lock"), Files::OWN, patience, waits)
+        take(&self.child_record.with_extension("lock"), Files::OWN)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::clean_tree;
+use super::news::{self, Fetched};
 use super::open::open;
 use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
@@ -57,7 +58,7 @@ impl TargetChoice {
     }
 }
 
-/// Fetches and chooses the target of a sync. Also returns the error of the fetch if it failed.
+/// Fetches and chooses the target of a sync.
 ///
 /// # Errors
 /// Fails if the position of the tree cannot be read, another branch is checked out, renew is asked
@@ -68,7 +69,7 @@ pub fn fetch_and_choose(
     state: &StateDir,
     repository: &Repository<'_>,
     lock: &Lock,
-) -> Result<(TargetChoice, Option<Problem>), Problem> {
+) -> Result<(TargetChoice, Fetched), Problem> {
     let repo = &config.repo;
     let (remote, branch) = (&repo.remote, &repo.branch);
     let read_position =
@@ -76,27 +77,17 @@ pub fn fetch_and_choose(
     let settled = clean_tree::position(config, state, repository.git);
     let was_settled = settled.is_some();
     let mut position = settled.map_or_else(read_position, Ok)?;
-    let known = position.upstream.as_ref();
     let fetches = clients.trigger != PUSH_TRIGGER
         && (pushed::has_upstream(config, &position)
             || pushed::follows_branch(config, repository.git)?);
-    let shared = if fetches { clients.fetched_meanwhile(config) } else { None };
-    let (is_shared, began) = (shared.is_some(), clients.clock.monotonic());
-    let fetched = match shared {
-        // That fetch ended before this pass took the lock and read the position.
-        Some(outcome) => outcome.map(|()| FetchOutcome::Unchanged),
-        None if !fetches => Ok(FetchOutcome::Unchanged),
-        None => {
-            repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
-        }
+    let fetched = match fetches {
+        true => news::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
+        false => news::without_remote(clients),
     };
     if clients.cancel.is_set() {
         return Err(Problem::interrupted());
     }
-    if !is_shared {
-        clients.note_fetch(config, began, fetched.as_ref().map(|_| ()).map_err(Problem::clone));
-    }
-    if fetched == Ok(FetchOutcome::Fetched) {
+    if fetched.outcome == Ok(FetchOutcome::Fetched) {
         position = read_position()?;
     }
     check_branch(repository.git, &position, branch)?;
@@ -115,7 +106,7 @@ pub fn fetch_and_choose(
     {
         log::debug!("{problem}");
     }
-    Ok((choice, fetched.err()))
+    Ok((choice, fetched))
 }
 
 /// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up

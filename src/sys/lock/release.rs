@@ -1,4 +1,4 @@
-//! Wakes threads when a file lock is released. flock(2) has no timeout and cannot be cancelled, so
+//! Wakes waiters when a file lock is released. flock(2) has no timeout and cannot be cancelled, so
 //! a helper thread blocks in it for all waiters. There is at most one for each lock file.
 
 use std::collections::BTreeMap;
@@ -7,30 +7,30 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Mutex;
-use std::thread::{self, Thread};
+use std::thread;
 
+use crate::sys::doorbell::{Doorbell, Waiters};
 use crate::sys::mutex::locked;
 
-/// The threads to wake, by device and inode of the lock file. Each entry has its helper.
-static WAITERS: Mutex<BTreeMap<(u64, u64), Vec<Thread>>> = Mutex::new(BTreeMap::new());
+/// The waiters by device and inode of the lock file. Each entry has its helper.
+static WAITERS: Mutex<BTreeMap<(u64, u64), Waiters>> = Mutex::new(BTreeMap::new());
 
-/// Has the calling thread unparked once the lock on `file` has been free.
+/// Rings `doorbell` once the lock on `file` has been free.
 ///
 /// # Errors
 /// Fails if the system has no thread for the helper.
-pub(super) fn unpark_when_free(file: File) -> io::Result<()> {
+pub(super) fn ring_when_free(file: File, doorbell: &Doorbell) -> io::Result<()> {
     let meta = file.metadata()?;
-    let (key, caller) = ((meta.dev(), meta.ino()), thread::current());
+    let key = (meta.dev(), meta.ino());
     let mut all = locked(&WAITERS);
     let waiters = match all.entry(key) {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => {
             thread::Builder::new().name("lock".to_owned()).spawn(move || watch(&file, key))?;
-            entry.insert(Vec::new())
+            entry.insert(Waiters::default())
         }
     };
-    waiters.retain(|waiter| waiter.id() != caller.id());
-    waiters.push(caller);
+    waiters.add(doorbell);
     Ok(())
 }
 
@@ -39,6 +39,6 @@ fn watch(file: &File, key: (u64, u64)) {
     let was_free = file.lock().and_then(|()| file.unlock()).is_ok();
     let waiters = locked(&WAITERS).remove(&key).unwrap_or_default();
     if was_free {
-        waiters.iter().for_each(Thread::unpark);
+        waiters.ring();
     }
 }

@@ -1,0 +1,124 @@
+//! Brings the news of the remote into the repository. The passes of a daemon share its answers; any
+//! other pass asks for itself. Chooses no commit.
+
+use std::time::Duration;
+
+use super::pushed::follows_branch;
+use super::repository::Repository;
+use crate::config::{Config, Repo};
+use crate::git::{self, Commit, FetchOutcome, Git};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::remote::RemoteAnswer;
+use crate::reconcile::clients::sharing::Freshness;
+use crate::reconcile::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use crate::sys::lock::Lock;
+
+/// The result of [`fetch`].
+pub struct Fetched {
+    /// The effect on the remote-tracking branch.
+    pub outcome: Result<FetchOutcome, Problem>,
+    /// The monotonic time at which the remote answered, or failed to.
+    pub answered: Duration,
+}
+
+/// Has a pass of the daemon wait for the request that is under way, if it lacks an answer.
+///
+/// # Errors
+/// Never fails.
+pub fn await_pending(clients: &Clients<'_>, repo: &Repo) -> Resumable<()> {
+    if let (Some((requests, _)), Some(doorbell)) = (clients.remote(), &clients.doorbell)
+        && lacks_answer(clients, repo)
+        && !requests.wait(doorbell, &clients.cancel, clients.clock)
+    {
+        return Err(Halt::wait(clients.clock, PAUSE_WITH_DOORBELL, WaitReason::Remote));
+    }
+    Ok(())
+}
+
+/// Gets a pass of the daemon an answer, before it takes the repository lock.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or git cannot be run.
+pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Resumable<()> {
+    let Some((requests, _)) = clients.remote() else { return Ok(()) };
+    let repo = &config.repo;
+    // Finding out whether a host that takes pushes has a remote costs a git process.
+    let has_answered = requests.last(repo).is_some_and(|last| last.tip.is_ok());
+    let is_followed = has_answered && config.push.follow.is_none() || follows_branch(config, git)?;
+    if !is_followed {
+        return Ok(());
+    }
+    // The first request may have begun before this pass. The second has not.
+    for _ in 0..2 {
+        if clients.cancel.is_set() {
+            return Err(Problem::interrupted().into());
+        }
+        if lacks_answer(clients, repo) && requests.start(repo, git, clients.clock) {
+            await_pending(clients, repo)?;
+        }
+    }
+    Ok(())
+}
+
+/// Fetches the branch unless it is still at `known`. The facts of the pass count as
+/// [`Freshness::Own`] from here on, unless it relies on a request that is older than itself.
+pub fn fetch(
+    clients: &Clients<'_>,
+    repo: &Repo,
+    (repository, lock): (&Repository<'_>, &Lock),
+    known: Option<&Commit>,
+) -> Fetched {
+    let (Repo { remote, branch, .. }, began) = (repo, clients.clock.monotonic());
+    if clients.is_healing() {
+        let last = clients.remote().and_then(|(requests, _)| requests.last(repo));
+        let error = last.and_then(|last| last.tip.err());
+        return Fetched {
+            outcome: error.map_or(Ok(FetchOutcome::Unchanged), Err),
+            answered: began,
+        };
+    }
+    let (answer, freshness) = usable_answer(clients, repo).unzip();
+    clients.round.freshness.set(freshness.unwrap_or(Freshness::Own));
+    let outcome = match answer {
+        Some(RemoteAnswer { tip: Ok(tip), .. }) if known.is_none_or(|known| known.id != tip) => {
+            repository
+                .with_repair(lock, |git| git::fetch::remote_branch(git, remote, branch))
+                .map(|()| FetchOutcome::Fetched)
+        }
+        Some(RemoteAnswer { tip, ended, .. }) => {
+            return Fetched { outcome: tip.map(|_| FetchOutcome::Unchanged), answered: ended };
+        }
+        None => {
+            repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
+        }
+    };
+    let ended = clients.clock.monotonic();
+    if let (Some((requests, _)), Err(problem)) = (clients.remote(), &outcome) {
+        requests.note(repo, RemoteAnswer { began: ended, ended, tip: Err(problem.clone()) });
+    }
+    Fetched { outcome, answered: ended }
+}
+
+/// The result for a pass that follows no remote. It cannot miss any news.
+pub fn without_remote(clients: &Clients<'_>) -> Fetched {
+    clients.round.freshness.set(Freshness::Own);
+    Fetched { outcome: Ok(FetchOutcome::Unchanged), answered: clients.clock.monotonic() }
+}
+
+fn lacks_answer(clients: &Clients<'_>, repo: &Repo) -> bool {
+    !clients.is_healing() && usable_answer(clients, repo).is_none()
+}
+
+/// Returns the last answer if this pass may use it, and the freshness that it gives the pass.
+fn usable_answer(clients: &Clients<'_>, repo: &Repo) -> Option<(RemoteAnswer, Freshness)> {
+    let (requests, began) = clients.remote()?;
+    let last =
+        requests.last(repo).filter(|last| last.ended + clients.round.age_max.get() >= began)?;
+    // A request that began earlier may have missed the push for which this pass was requested.
+    // A failure is shared regardless, so that a hanging remote delays a round only once.
+    if last.tip.is_err() || last.began >= began {
+        return Some((last, Freshness::Own));
+    }
+    (clients.round.freshness.get() != Freshness::Own).then_some((last, Freshness::Local))
+}
