@@ -1,7 +1,7 @@
 //! Turns the engine's events into a few wake-ups. Reads no clock: all times are monotonic times
 //! from the caller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::backoff::{DISTURBANCE, HEAL};
@@ -62,6 +62,8 @@ pub struct SuspectedFault<T> {
     pub details: T,
     origin: Origin,
     since: Duration,
+    /// The time from which it may join another fault of its project.
+    ready: Duration,
     due: Duration,
 }
 
@@ -114,7 +116,14 @@ impl<T> Debounce<T> {
         let since = self.faults.remove(&replica).map_or(now, |earlier| earlier.since);
         let due = (now + QUIET).max(self.earliest(&replica, origin));
         if self.faults.len() < ENTRIES_MAX {
-            let fault = SuspectedFault { replica: replica.clone(), details, origin, since, due };
+            let fault = SuspectedFault {
+                replica: replica.clone(),
+                details,
+                origin,
+                since,
+                ready: due,
+                due,
+            };
             self.faults.insert(replica, fault);
         }
     }
@@ -125,10 +134,16 @@ impl<T> Debounce<T> {
         self.faults.values().map(|fault| fault.due).min()
     }
 
-    /// Removes and returns the faults that are due.
+    /// Removes and returns the faults that are due, with the others of their projects that were only
+    /// put off: one run heals them all.
     pub fn take_due(&mut self, now: Duration) -> Vec<SuspectedFault<T>> {
+        let due = self.faults.values().filter(|fault| fault.due <= now);
+        let projects: BTreeSet<String> =
+            due.map(|fault| fault.replica.key.project.clone()).collect();
         let all = std::mem::take(&mut self.faults).into_iter();
-        let (due, later): (BTreeMap<_, _>, _) = all.partition(|(_, fault)| fault.due <= now);
+        let (due, later): (BTreeMap<_, _>, _) = all.partition(|(replica, fault)| {
+            fault.ready <= now && projects.contains(&replica.key.project)
+        });
         self.faults = later;
         due.into_values().collect()
     }
@@ -204,6 +219,17 @@ mod tests {
         }
         assert_eq!(all.take_due(Duration::from_millis(4950) + QUIET).len(), 100);
         assert_eq!(all.next_due(), None);
+    }
+
+    #[test]
+    fn faults_that_were_put_off_for_different_times_are_due_together() {
+        let (mut all, s) = (Debounce::default(), Duration::from_secs);
+        note(&mut all, 1, &[Removed], s(0));
+        note(&mut all, 2, &[Removed], s(50));
+        for fault in all.take_due(s(60)) {
+            all.put_off(fault, s(60));
+        }
+        assert_eq!(all.take_due(s(61)).len(), 2);
     }
 
     #[test]

@@ -48,7 +48,7 @@ fn release(sandbox: &Sandbox, name: &str) {
 
 /// The daemon's entry for the service at this position.
 fn live(sandbox: &Sandbox, index: usize) -> Value {
-    sandbox.renew(["status", "--json"]).json()["daemon"]["services"][index].take()
+    sandbox.renew(["status", "--json"]).json()["daemon"]["services"][index].clone()
 }
 
 fn results(report: &Value) -> Vec<&str> {
