@@ -51,9 +51,7 @@ fn configure(sandbox: &Sandbox, policy: Value) {
 
 /// One value of each replica, in the order of their names.
 fn of_replicas(sandbox: &Sandbox, read: impl Fn(&Value) -> String) -> Vec<String> {
-    let mut replicas = sandbox.inspect("db");
-    replicas.sort_by_key(|one| text(one, "/Name").to_owned());
-    replicas.iter().map(read).collect()
+    sandbox.inspect("db").iter().map(read).collect()
 }
 
 fn ids(sandbox: &Sandbox) -> Vec<String> {
@@ -183,4 +181,47 @@ fn a_replica_that_dies_in_its_soak_is_the_only_one_replaced() {
     sandbox.renew(["sync"]).expect(2);
     let now = ids(&sandbox);
     assert!(now[0] != first[0] && now[1] == first[1]);
+}
+
+#[test]
+fn after_a_kill_the_replica_that_was_never_verified_goes_first() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("db:1");
+    configure(&sandbox, json!({ "update_order": "one_by_one" }));
+    let stack = "services:\n  db:\n    image: IMAGES/db:1\n    scale: 3\n    network_mode: none\n";
+    sandbox.commit(&[("compose.yaml", stack)], "Replicas");
+    sandbox.renew(["sync"]).expect(0);
+    let check = "    healthcheck: { test: '[ -e /ready ]', interval: 1s, retries: 999 }\n";
+    sandbox.commit(&[("compose.yaml", &format!("{stack}{check}"))], "A health check");
+
+    let sync = sandbox.start_renew(["sync"]);
+    let first = starting_replica(&sandbox);
+    make_ready(&sandbox, &first);
+    let second = starting_replica(&sandbox);
+    sync.kill_alone();
+    make_ready(&sandbox, &second);
+
+    let sync = sandbox.start_renew(["sync"]);
+    for expected in [second, first, sandbox.fill("SANDBOX-db-3")] {
+        assert_eq!(starting_replica(&sandbox), expected);
+        make_ready(&sandbox, &expected);
+    }
+    sync.finish().expect(0);
+}
+
+/// Names the replicas in this state of health, one on each line.
+fn with_health(sandbox: &Sandbox, health: &str) -> String {
+    let (name, health) = (sandbox.fill("name=SANDBOX-db"), format!("health={health}"));
+    sandbox.docker(["ps", "-f", &name, "-f", &health, "--format", "{{.Names}}"]).trim().to_owned()
+}
+
+fn starting_replica(sandbox: &Sandbox) -> String {
+    wait_for("a replica to start", 240, || {
+        Some(with_health(sandbox, "starting")).filter(|names| !names.is_empty())
+    })
+}
+
+fn make_ready(sandbox: &Sandbox, name: &str) {
+    sandbox.trigger(name, ": >/ready");
+    wait_for("its health", 120, || with_health(sandbox, "healthy").contains(name).then_some(()));
 }

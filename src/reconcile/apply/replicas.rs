@@ -1,6 +1,7 @@
 //! Replaces the replicas of a compose service one by one, for `update_order: "one_by_one"`.
 //! Nothing is stored: an interrupted change begins again.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::batch::containers_of;
@@ -113,9 +114,8 @@ impl OneByOne {
         let name = self.action.compose_service.as_str();
         let before = list(work, name)?;
         let scope = from_worktree::scope(work, &[name])?;
-        // A replica that does not work goes first, or two would be down at once.
         let outdated = before.iter().filter(|container| self.outdated.contains(&container.number));
-        let next = outdated.min_by_key(|container| (is_working(container), container.number));
+        let next = outdated.min_by_key(|container| rank(work, container));
         let mut replaced = None;
         if std::mem::take(&mut self.adds) {
             self.complaint = up(work, &[name], &scope, Existing::Keep)?;
@@ -140,6 +140,14 @@ impl OneByOne {
         let expected = expected.saturating_sub(self.outdated.len());
         check_containers(work, name, has_old, expected, &finished).map_or(Ok(()), Err)
     }
+}
+
+/// Orders the replicas so that no two are down at once. Those that do not work go first. Next come
+/// those of an interrupted or failed change, the newest first: it was never verified, and may be
+/// starting or between two crashes. The others follow by number.
+fn rank(work: &StackWork<'_>, container: &Container) -> impl Ord + use<> {
+    let unreleased = (!is_recorded(work, container)).then_some(container.created);
+    (is_working(container), Reverse(unreleased), container.number)
 }
 
 fn stalled(name: &str) -> Problem {
@@ -174,13 +182,17 @@ fn replace(
 fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bool {
     let name = &action.compose_service;
     let mut ties = work.services.get(name).into_iter().flat_map(|declared| &declared.ties);
-    let recorded = work.apply.observation.record.service(&action.key());
     work.stack.recorded.contains(name)
         && matches!(action.reason, Reason::Image | Reason::Config)
         && ties.all(|tie| tie.shared == Shared::Restarts)
         && is_working(container)
         && !work.apply.observation.unproven.contains(&action.key())
-        && recorded.is_some_and(|recorded| recorded.containers.contains(&container.id.0))
+        && is_recorded(work, container)
+}
+
+fn is_recorded(work: &StackWork<'_>, container: &Container) -> bool {
+    let recorded = work.apply.observation.record.service(&container.key());
+    recorded.is_some_and(|recorded| recorded.containers.contains(&container.id.0))
 }
 
 fn is_working(container: &Container) -> bool {
