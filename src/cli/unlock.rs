@@ -66,12 +66,13 @@ fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Unl
     let has_journal = leases::names(state).contains(name);
     let service = if has_journal { config.service(name) } else { Some(config.service_here(name)?) };
     state.prepare()?;
-    let _lock = state.lock(name)?;
     let lease = service.and_then(|service| service.lease.as_ref());
     let (clock, cancel) = (&SystemClock::default(), &Cancel::default());
     let slot = Slot { state, name, lease, clock, cancel };
     let journal = leases::load(state, name)?;
     let is_own = holder.is_none_or(|id| journal.slots.iter().any(|entry| entry.id == id));
+    // The slot of another host can be freed while a run is in progress here.
+    let _lock = if is_own { Some(state.lock(name)?) } else { None };
     let was_held =
         if has_journal && is_own { slot.release().map(|()| true)? } else { slot.evict(holder)? };
     audit::record(config, "unlock", name, holder.unwrap_or_default());

@@ -51,12 +51,11 @@ pub struct Slot<'a> {
 }
 
 impl Slot<'_> {
-    /// Takes the slot for `changes`, or confirms that this host still has it. Does not wait for a
-    /// slot to become free.
+    /// Takes the slot, or confirms that this host still has it. Does not wait for a free one.
     ///
     /// # Errors
     /// Fails if all slots are taken, the server cannot be asked, or the journal cannot be written.
-    pub fn take(&self, changes: &BTreeSet<String>) -> Result<(), Problem> {
+    pub fn take(&self) -> Result<(), Problem> {
         let Some(lease) = self.lease else { return Ok(()) };
         let mut entry = self.entry(lease);
         let mut journal = self.journal()?;
@@ -74,7 +73,6 @@ impl Slot<'_> {
         match &answer {
             Ok(()) => {
                 journal.slots.push(SlotEntry { granted: true, ..entry.clone() });
-                journal.changes.extend(changes.iter().cloned());
                 journal.unreleased = None;
             }
             Err(SlotError::Full(_)) => {}
@@ -85,6 +83,20 @@ impl Slot<'_> {
         }
         self.save(&journal)?;
         answer.map_err(|error| error.problem(self.name, &entry))
+    }
+
+    /// Notes the `changes` that are about to be made, if this host has the slot. Asks no server.
+    ///
+    /// # Errors
+    /// Fails if the journal cannot be read or written.
+    pub fn cover(&self, mut changes: BTreeSet<String>) -> Result<(), Problem> {
+        let mut journal = self.journal()?;
+        let is_held = journal.unreleased.is_none() && journal.slots.iter().any(|slot| slot.granted);
+        if !is_held || changes.is_subset(&journal.changes) {
+            return Ok(());
+        }
+        journal.changes.append(&mut changes);
+        self.save(&journal)
     }
 
     /// Notes `why` the slot stays taken: in the journal and, for the other hosts, in etcd.

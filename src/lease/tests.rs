@@ -60,7 +60,7 @@ impl Rig {
     }
 
     fn take(&self) -> String {
-        self.ask(|slot| slot.take(&[].into()))
+        self.ask(|slot| slot.take())
     }
 
     fn release(&self) -> String {

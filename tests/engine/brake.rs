@@ -6,11 +6,18 @@ use serde_json::{Value, json};
 
 use crate::support::{Endpoint, EtcdCluster, HOSTS, ThreeHosts, text, wait_for};
 
-/// Hosts with a lease, to which an image that dies was pushed.
-fn with_bad_image() -> Option<(ThreeHosts, EtcdCluster)> {
+/// Hosts with a lease and more `settings`.
+fn with_lease(mut settings: Value) -> Option<(ThreeHosts, EtcdCluster)> {
     let hosts = ThreeHosts::open()?;
     let etcd = EtcdCluster::start(hosts.sandbox.root(), 1);
-    hosts.configure_all(&json!({ "lease": { "url": etcd.url(), "timeout": "30s" } }));
+    settings["lease"] = json!({ "url": etcd.url(), "timeout": "30s" });
+    hosts.configure_all(&settings);
+    Some((hosts, etcd))
+}
+
+/// Hosts with a lease, to which an image that dies was pushed.
+fn with_bad_image() -> Option<(ThreeHosts, EtcdCluster)> {
+    let (hosts, etcd) = with_lease(json!({}))?;
     hosts.sandbox.publish("web:bad");
     hosts.push("bad", 0);
     Some((hosts, etcd))
@@ -128,4 +135,101 @@ fn a_kept_slot_is_freed_by_hand_or_with_its_service() {
     hosts.renew("c", &["sync"]).expect(2);
     hosts.renew("c", &["leave"]).expect(0);
     assert_eq!(etcd.holders("app").len(), 0);
+}
+
+#[test]
+fn daemons_try_a_bad_image_behind_the_same_tag_once_and_heal_with_the_old_one() {
+    let settings = json!({ "schedule": "@every 3s", "image_check_every": "1s" });
+    let Some((hosts, etcd)) = with_lease(settings) else { return };
+    let _daemons = HOSTS.map(|host| hosts.start(host, &["run"]));
+    hosts.sandbox.publish_for_two("web:1", "bad", "other");
+    let first = wait_for("a host to keep its slot", 300, || {
+        HOSTS.into_iter().find(|host| hosts.journal(host).unwrap_or_default()["kept"].is_string())
+    });
+    let mut expected = ["down", "died", "up"].map(|word| format!("{word} {first}")).to_vec();
+    for host in HOSTS {
+        hosts.commit("README", host);
+        hosts.sandbox.docker(["rm", "-f", &format!("{}-{host}-web-1", hosts.sandbox.id)]);
+        expected.push(format!("up {host}"));
+        wait_for("the healing", 300, || (hosts.log().len() >= expected.len()).then_some(()));
+        assert_eq!(hosts.log(), expected);
+    }
+
+    hosts.clear_log();
+    hosts.sandbox.publish("web:1");
+    wait_for("the fix on all hosts", 600, || {
+        (hosts.log().len() >= 6 && etcd.holders("app").is_empty()).then_some(())
+    });
+    assert_eq!((hosts.log().len(), hosts.most_down()), (6, 1), "{:?}", hosts.log());
+}
+
+#[test]
+fn a_version_that_exits_in_its_probation_stops_the_hosts_that_do_not_have_it_yet() {
+    let Some((hosts, etcd)) = with_lease(json!({})) else { return };
+    hosts.push("1", 1);
+    hosts.renew("a", &["sync"]).expect(0);
+    assert_eq!(etcd.holders("app").len(), 0);
+    let web = hosts.sandbox.fill("SANDBOX-a-web-1");
+    hosts.sandbox.trigger(&web, "kill -USR1 1");
+    hosts.sandbox.docker(["wait", &web]);
+    hosts.renew("a", &["sync"]).expect(2);
+    attention(&hosts, "a", "lease_kept");
+    hosts.renew("b", &["sync"]).expect(3);
+    assert_eq!(hosts.log(), ["down a", "up a", "died a", "up a"]);
+}
+
+/// Pushes a stack whose `web` turns unhealthy once it has the file `/ill`, with `more` below it.
+fn push_checked(hosts: &ThreeHosts, more: &str) {
+    let stack = "services:\n  web:\n    image: IMAGES/web:1\n    network_mode: none\n    \
+                 healthcheck: { test: '[ ! -e /ill ]', interval: 1s, retries: 1 }\n";
+    hosts.commit("compose.yaml", &format!("{stack}{more}"));
+}
+
+fn make_unhealthy(hosts: &ThreeHosts) {
+    let web = hosts.sandbox.fill("SANDBOX-a-web-1");
+    hosts.sandbox.trigger(&web, ": >/ill");
+    wait_for("the health check to fail", 120, || {
+        let health = hosts.sandbox.docker(["inspect", "-f", "{{.State.Health.Status}}", &web]);
+        health.contains("unhealthy").then_some(())
+    });
+}
+
+#[test]
+fn an_unhealthy_host_keeps_no_slot_for_a_change_that_it_did_not_make() {
+    let Some((hosts, etcd)) = with_lease(json!({
+        "pre_script": "pre.sh",
+        "recreate_on": ["image", "config", "unhealthy"],
+        "verify": { "soak": "0s", "probation": "0s" },
+    })) else {
+        return;
+    };
+    hosts.commit("pre.sh", "#!/bin/sh\n[ ! -e SHARED/object ]\n");
+    push_checked(&hosts, "");
+    hosts.renew("a", &["sync"]).expect(0);
+    make_unhealthy(&hosts);
+    fs::write(hosts.shared("object"), "").expect("a file");
+    push_checked(&hosts, "    command: [sh, -c, 'exit 1']\n");
+    hosts.renew("a", &["sync"]).expect(3);
+    assert_eq!(etcd.holders("app").len(), 0, "pre_script has objected");
+
+    fs::remove_file(hosts.shared("object")).expect("the file");
+    hosts.renew("a", &["sync"]).expect(2);
+    assert_eq!(etcd.holders("app").len(), 1);
+    hosts.renew("a", &["unlock", "app"]).expect(0);
+    make_unhealthy(&hosts);
+    let healed = hosts.renew("a", &["sync", "--json"]).expect(2).json();
+    assert_eq!(healed["services"][0]["actions"][0]["action"], "recreate");
+    assert_eq!(etcd.holders("app").len(), 0, "healing does not bring the brake back");
+}
+
+#[test]
+fn a_braked_host_creates_no_new_compose_service_while_it_pulls() {
+    let Some((hosts, _etcd)) = with_bad_image() else { return };
+    hosts.renew("a", &["sync"]).expect(2);
+    hosts.sandbox.publish("web:2");
+    let stack = "services:\n  web: { image: 'IMAGES/web:2', network_mode: none }\n  \
+                 new: { image: 'IMAGES/web:1', network_mode: none }\n";
+    hosts.commit("compose.yaml", stack);
+    hosts.renew("b", &["sync"]).expect(3);
+    assert_eq!(hosts.sandbox.inspect("new").len(), 0);
 }

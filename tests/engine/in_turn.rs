@@ -13,6 +13,7 @@ fn two_hosts_are_never_down_at_once() {
     let etcd = EtcdCluster::start(hosts.sandbox.root(), 3);
     hosts.configure_all(&json!({ "lease": { "url": etcd.url(), "timeout": "30s" } }));
     for trial in 1..=trials(1) {
+        hosts.clear_log();
         hosts.push("1", trial);
         let runs = HOSTS.map(|host| (host, hosts.start(host, &["sync"])));
         let holder = wait_for("a holder", 300, || {
@@ -28,6 +29,8 @@ fn two_hosts_are_never_down_at_once() {
         let (killed, others): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.0 == holder);
         killed.into_iter().for_each(|(_, run)| run.kill_alone());
         others.into_iter().for_each(|(_, run)| drop(run.finish()));
+        let had_slot = hosts.journal(holder).is_some();
+        eprintln!("trial {trial}: killed {holder}, with its slot: {had_slot}, {:?}", hosts.log());
 
         hosts.converge();
         assert_eq!(hosts.most_down(), 1, "trial {trial}: {:?}", hosts.log());

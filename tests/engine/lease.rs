@@ -1,4 +1,5 @@
-//! The lease against a real etcd: lost members, lost answers, killed runs and TLS.
+//! The lease against a real etcd: lost members, lost answers, killed runs and TLS. Debian has no
+//! FleetLock server, so one story scripts it.
 
 use std::sync::{Arc, Mutex};
 
@@ -96,6 +97,7 @@ fn no_slot_is_held_twice_wherever_a_run_is_killed() {
         }
         assert!(hosts.journal("a").is_some(), "trial {trial}: the intent comes first");
         let (held, leader) = (etcd.holders("app"), etcd.leader());
+        eprintln!("trial {trial}: killed with {} slots taken", held.len());
         let inside = hosts.log().len();
         let rivals = ["b", "c"].map(|host| hosts.start(host, &["sync"]));
         match trial % 10 {
@@ -218,4 +220,46 @@ fn tls_takes_a_private_authority_and_a_client_certificate() {
     set_lease(&hosts, "a", &json!({ "url": good["url"], "ca_file": good["ca_file"] }));
     hosts.renew("a", &["sync"]).expect(3);
     assert_eq!((hosts.log().len(), hosts.journal("a")), (0, None), "etcd wants a certificate");
+}
+
+/// A FleetLock server with one slot, which knows a host by the base path of its address. Like one
+/// of the real servers, it frees the slot whoever asks.
+fn careless_fleetlock() -> Front {
+    let holder = Mutex::new(None);
+    Front::tcp("", move |line, _| {
+        let (host, call) = line.split_once("/v1/").expect("a call of the protocol");
+        let mut holder = holder.lock().expect("the holder");
+        let status = if call == "steady-state" {
+            *holder = None;
+            "200 OK"
+        } else if holder.get_or_insert(host.to_owned()) == host {
+            "200 OK"
+        } else {
+            "423 Locked"
+        };
+        Turn::Answer(format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"))
+    })
+}
+
+#[test]
+fn a_fleetlock_server_stops_a_bad_version_and_hears_nothing_from_settled_hosts() {
+    let Some(hosts) = ThreeHosts::open() else { return };
+    let server = careless_fleetlock();
+    for host in HOSTS {
+        let url = format!("http://{}/{host}", server.address);
+        hosts.configure(host, &json!({ "lease": { "url": url, "timeout": "30s" } }));
+    }
+    hosts.converge();
+    assert_eq!(server.asked().len(), 0);
+
+    hosts.sandbox.publish("web:bad");
+    hosts.push("bad", 0);
+    hosts.renew("a", &["sync"]).expect(2);
+    hosts.renew("b", &["unlock", "app"]).expect(0);
+    assert_eq!(hosts.sync_all().map(|output| output.code), [2, 3, 3]);
+    assert_eq!(hosts.log(), ["down a", "died a", "up a"]);
+
+    hosts.push("1", 1);
+    hosts.converge();
+    assert_eq!((hosts.log().len(), hosts.most_down()), (9, 1), "{:?}", hosts.log());
 }

@@ -160,15 +160,15 @@ fn serve(
     };
     seen.lock().expect("the list").push(line.to_owned());
     let turn = script(line, &head.join("\n").to_lowercase());
-    if let Turn::Answer(answer) = turn {
-        return client.get_mut().write_all(answer.as_bytes());
-    }
     let length = head.iter().find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse::<u64>().ok())?
     });
     let mut body = Vec::new();
     (&mut client).take(length.unwrap_or(0)).read_to_end(&mut body)?;
+    if let Turn::Answer(answer) = turn {
+        return client.get_mut().write_all(answer.as_bytes());
+    }
     let mut server: BufReader<Box<dyn Stream>> = BufReader::new(match behind {
         Behind::Tcp(address) => Box::new(TcpStream::connect(address)?),
         Behind::Unix(path) => Box::new(UnixStream::connect(path)?),

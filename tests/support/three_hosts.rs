@@ -12,8 +12,8 @@ use super::{Output, Running, Sandbox, wait_for};
 /// The names of the hosts.
 pub const HOSTS: [&str; 3] = ["a", "b", "c"];
 
-/// An image with `bad` in its tag dies at once. While `slow` exists, a container does not finish
-/// stopping.
+/// An image with `bad` in its version dies at once, any other on USR1. While `slow` exists, a
+/// container does not finish stopping.
 const STACK: &str = r#"services:
   web:
     image: IMAGES/web:TAG
@@ -28,6 +28,7 @@ const STACK: &str = r#"services:
         note() { echo "$$1 $${HOST##*-}" >>/shared/log; }
         case $$(cat /VERSION) in *bad*) note died; exit 1 ;; esac
         trap 'note down; while [ -e /shared/slow ]; do sleep 0.1; done; exit 0' TERM
+        trap 'note died; exit 1' USR1
         note up
         sleep 100000 & wait
 "#;

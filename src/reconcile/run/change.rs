@@ -8,7 +8,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{evidence, release};
+use super::{evidence, release, slot};
 use crate::decide::plan::{Action, Sequence, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
@@ -139,8 +139,8 @@ fn while_retaining<T>(
     })
 }
 
-/// Stores the attempt and the release to go back to, and returns the images to retain. Cuts `todo`
-/// down to plain starts if either cannot be stored.
+/// Stores the changes under the lease, the attempt and the release to go back to. Returns the
+/// images to retain. Cuts `todo` down to plain starts if one of the three cannot be stored.
 fn store_attempt(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -159,7 +159,8 @@ fn store_attempt(
         outgoing = retain::outgoing(record, changes, observation);
     }
     begun.images.retained.extend(outgoing.clone());
-    let stored = record.replace(begun);
+    let stored =
+        slot::cover(scope, plan, record, &todo.actions).and_then(|()| record.replace(begun));
     if let Err(problem) = stored.and_then(|()| release::archive(scope, plan, record, &todo.actions))
     {
         todo.actions.retain(Action::starts_again);

@@ -123,7 +123,9 @@ fn early_starts(
     let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
     early.retain(|action| !refused.contains(&action.key()));
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
-    early.retain(|action| scope.service.lease.is_none() || !slot::needs_slot(plan, record, action));
+    if scope.service.lease.is_some() {
+        early.retain(|action| !slot::concerns_fleet(plan, record, action));
+    }
     let impossible = checks::impossible(scope, plan, &early, &[])?;
     let blocked = impossible.into_keys().collect();
     let delayed = backoff::delayed_services(scope, plan, record, &early, &blocked);

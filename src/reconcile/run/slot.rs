@@ -48,14 +48,37 @@ pub(super) fn take(
     if !acting.iter().any(|action| needs_slot(plan, record, action)) {
         return Ok(());
     }
-    let changes = acting.iter().map(|action| journal_key(&action.key())).collect();
-    let Err(refusal) = slot(scope).take(&changes) else { return Ok(()) };
+    let Err(refusal) = slot(scope).take() else { return Ok(()) };
     if refusal.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
         report.notes.push(format!("down here, so changed without a slot: {}", refusal.message));
     } else if only_heal(scope, plan, record, &applied.tried, &refusal)? {
         applied.lease_refusal = Some(refusal);
     }
     Ok(())
+}
+
+/// Notes the `actions` whose results decide if the slot is given back. Call it just before they are
+/// applied, so that an action which was blocked or objected to cannot keep the slot.
+///
+/// # Errors
+/// Fails if the journal cannot be read or written.
+pub(super) fn cover(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    if scope.service.lease.is_none() || scope.is_rollback {
+        return Ok(());
+    }
+    let mut changes = BTreeSet::new();
+    for action in actions.iter().filter(|action| concerns_fleet(plan, record, action)) {
+        // Healing under a quarantine must not bring back a brake that an operator has lifted.
+        if !has_failed(plan, action) || begins_undo(plan, record, action) {
+            changes.insert(journal_key(&action.key()));
+        }
+    }
+    if changes.is_empty() { Ok(()) } else { slot(scope).cover(changes) }
 }
 
 /// Gives the slot back, unless a change made under it is open or has failed. Also finds the slot of
@@ -95,15 +118,38 @@ fn try_settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(),
     }
 }
 
-/// Returns true if an action stops a container, or deploys a new version of a compose service that
-/// is down. That version may be the one that failed on another host.
-pub(super) fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
+/// Returns true unless an action only starts a container of the current release.
+pub(super) fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
+    needs_slot(plan, record, action) || Comparison::new(plan, record).is_change(action)
+}
+
+/// Returns true if an action stops a container, or changes the version of a compose service that is
+/// down: a new version may have failed on another host, and one that failed here must stop there.
+fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     stops(action, &plan.observation)
+        || begins_undo(plan, record, action)
         || action.makes()
             && record.service(&key).is_some()
             && !plan.is_running(&key)
             && Comparison::new(plan, record).is_change(action)
+}
+
+/// Returns true for the first try to roll back a change that failed after its run, in probation.
+fn begins_undo(plan: &Plan, record: &Record, action: &Action) -> bool {
+    is_undo(plan, action) && record.attempt(&action.key()).is_none()
+}
+
+/// Returns true if an action replaces or removes the containers of a failed change.
+fn is_undo(plan: &Plan, action: &Action) -> bool {
+    has_failed(plan, action)
+        && matches!(action.step, Step::Recreate | Step::Remove)
+        && !action.reason.is_repair()
+}
+
+/// Returns true if the compose service of an action stays on the current release after a failure.
+fn has_failed(plan: &Plan, action: &Action) -> bool {
+    plan.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
 }
 
 /// Plans again as if a window were closed, and refuses what would still stop a working container.
@@ -122,10 +168,7 @@ fn only_heal(
     let mut actions = plan.decide(scope)?;
     let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
     // Undoing a failed change never waits, and takes its dependents along.
-    let undoes = actions.iter().any(|action| {
-        stops(action, &plan.observation)
-            && plan.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
-    });
+    let undoes = actions.iter().any(|action| is_undo(plan, action));
     for action in &mut actions {
         let key = action.key();
         let wanted = plan.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
