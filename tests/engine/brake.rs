@@ -227,9 +227,23 @@ fn a_braked_host_creates_no_new_compose_service_while_it_pulls() {
     let Some((hosts, _etcd)) = with_bad_image() else { return };
     hosts.renew("a", &["sync"]).expect(2);
     hosts.sandbox.publish("web:2");
-    let stack = "services:\n  web: { image: 'IMAGES/web:2', network_mode: none }\n  \
+    let stack = "services:\n  web: { image: 'IMAGES/web:2', volumes: ['SHARED:/shared'] }\n  \
                  new: { image: 'IMAGES/web:1', network_mode: none }\n";
     hosts.commit("compose.yaml", stack);
     hosts.renew("b", &["sync"]).expect(3);
+    attention(&hosts, "b", "lease_taken");
     assert_eq!(hosts.sandbox.inspect("new").len(), 0);
+}
+
+#[test]
+fn a_braked_host_pulls_the_good_image_again_after_a_prune() {
+    let Some((hosts, _etcd)) = with_bad_image() else { return };
+    hosts.renew("a", &["sync"]).expect(2);
+    for host in HOSTS {
+        hosts.sandbox.docker(["rm", "-f", &format!("{}-{host}-web-1", hosts.sandbox.id)]);
+    }
+    hosts.sandbox.docker(["rmi", &hosts.sandbox.fill("IMAGES/web:1")]);
+    hosts.clear_log();
+    hosts.renew("b", &["sync"]).expect(3);
+    assert_eq!(hosts.log(), ["up b"]);
 }

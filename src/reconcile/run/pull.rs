@@ -35,7 +35,7 @@ pub(super) struct Pulling {
 impl Pulling {
     /// Pulls the images that the plan needs, then observes and plans again: a pull that changes
     /// nothing is no drift. Containers that need no pull are started first. Ends by taking the
-    /// lease slot, since a refusal changes the plan once more.
+    /// lease slot. After a refusal the step is repeated once if healing needs a pruned image.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or the engine does not answer.
@@ -66,7 +66,16 @@ impl Pulling {
             replan(scope, plan, record, applied, &self.wanted, images_before)?;
         }
         checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?;
-        Ok(slot::take(scope, plan, record, applied, report)?)
+        if let Some(refusal) = &applied.lease_refusal {
+            slot::only_heal(scope, plan, record, &applied.tried, refusal)?;
+            return Ok(());
+        }
+        slot::take(scope, plan, record, applied, report)?;
+        if applied.lease_refusal.is_some() && plan.actions.iter().any(|action| action.pull) {
+            *self = Pulling::default();
+            return self.advance(scope, plan, record, applied, report);
+        }
+        Ok(())
     }
 
     fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Pulling, Problem> {

@@ -154,7 +154,7 @@ fn has_failed(plan: &Plan, action: &Action) -> bool {
 
 /// Plans again as if a window were closed, and refuses what would still stop a working container.
 /// Returns true if anything was left out.
-fn only_heal(
+pub(super) fn only_heal(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,

@@ -163,9 +163,13 @@ impl Target {
         if waits.is_empty() {
             self.fallback = None;
         } else if *self.waits() != waits {
-            let stacks = self
-                .stacks
-                .with_recorded(record, &waits, |past| recorded_image(scope.cx.clients, past))?;
+            let stacks = self.stacks.with_recorded(record, &waits, |past, wait| {
+                // A run pulls before it is refused a slot, so the tag may name a bad image by now.
+                if wait.restores() || scope.service.lease.is_some() {
+                    return recorded_image(scope.cx.clients, past);
+                }
+                Ok(past.image.clone())
+            })?;
             stacks.keep_secret(scope.top(), scope.top());
             let changes = self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred);
             let mut desired = read_desired(&stacks, scope.service, scope.top(), &changes);

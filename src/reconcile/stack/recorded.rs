@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Stack, Stacks};
-use crate::decide::plan::{ServiceKey, Waits};
+use crate::decide::plan::{ServiceKey, Wait, Waits};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -26,7 +26,7 @@ impl Stacks {
         &self,
         record: &Record,
         waits: &Waits,
-        image: impl Fn(&ServiceRecord) -> Result<String, Problem>,
+        image: impl Fn(&ServiceRecord, &Wait) -> Result<String, Problem>,
     ) -> Result<Stacks, Problem> {
         let mut list = self.list.clone();
         let memory = self.memory(record);
@@ -51,7 +51,7 @@ impl Stacks {
                 if !past.definition["service"].is_object() || !(declared || removed) {
                     continue;
                 }
-                let image = if wait.restores() { image(past)? } else { past.image.clone() };
+                let image = image(past, wait)?;
                 let differs = !declared
                     || wait.restores()
                     || differs(stack, name, past, &remembered.definition, &image);
