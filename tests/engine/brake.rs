@@ -181,6 +181,7 @@ fn a_version_that_exits_in_its_probation_stops_the_hosts_that_do_not_have_it_yet
 /// Pushes a stack whose `web` turns unhealthy once it has the file `/ill`, with `more` below it.
 fn push_checked(hosts: &ThreeHosts, more: &str) {
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    network_mode: none\n    \
+                 volumes: ['SHARED:/shared']\n    \
                  healthcheck: { test: '[ ! -e /ill ]', interval: 1s, retries: 1 }\n";
     hosts.commit("compose.yaml", &format!("{stack}{more}"));
 }
