@@ -1,7 +1,6 @@
 //! The dead man's switch: requests `heartbeat.url` for as long as the daemon is healthy. The address
 //! is a secret, so messages name only its host.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,8 +10,7 @@ use crate::config::{Config, Heartbeat, HttpUrl};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::secrets::Secrets;
-use crate::sys::env;
-use crate::sys::http::{Client, Http, Method, Request, SYSTEM_ROOTS, Via};
+use crate::sys::http::{Client, Http, Method, Request};
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
 const NAME: &str = "heartbeat";
@@ -66,8 +64,7 @@ pub(super) fn beat(
 }
 
 fn request(url: &HttpUrl) -> Result<(), Problem> {
-    let roots = env::text("SSL_CERT_FILE").unwrap_or(SYSTEM_ROOTS.into());
-    let client = Client::tcp_with_roots(Path::new(&roots), Via::Environment);
+    let client = Client::from_environment();
     match client.and_then(|client| client.send(&Request::new(Method::Get, url.as_str(), TIMEOUT))) {
         Ok(response) if response.head.ok() => Ok(()),
         Ok(response) => Err(failure(url, &format!("status {}", response.head.status))),

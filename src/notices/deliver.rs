@@ -13,7 +13,7 @@ use crate::secrets::{self, SecretScope, Secrets};
 use crate::sys::clock::Clock;
 use crate::sys::env;
 use crate::sys::exec::{self, Exec, Exit, Job};
-use crate::sys::http::{Client, Http, HttpError, Method, Request, SYSTEM_ROOTS, Via};
+use crate::sys::http::{Client, Http, HttpError, Method, Request};
 use crate::sys::trust::{self, Owners};
 
 /// The time limit of one try.
@@ -59,8 +59,7 @@ pub(super) fn deliver(
             .and_then(|url| notice.receiver.check_url(&url).map(|()| url))
             .map_err(|error| format!("the address in {}: {}", path.display(), error.message))?,
     };
-    let roots = env::text("SSL_CERT_FILE").unwrap_or(SYSTEM_ROOTS.into());
-    let client = Client::tcp_with_roots(Path::new(&roots), Via::Environment).map_err(describe)?;
+    let client = Client::from_environment().map_err(describe)?;
     for request in requests(notice, &url)? {
         with_retries(clock, &|| send(&client, &request))?;
     }

@@ -21,15 +21,8 @@ fn pushed(notify: Value) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", WEB)], "Add web");
-    configure(&sandbox, |config| config["notify"] = notify);
+    sandbox.amend_config(|config| config["notify"] = notify);
     Some(sandbox)
-}
-
-fn configure(sandbox: &Sandbox, change: impl FnOnce(&mut Value)) {
-    let text = fs::read_to_string(sandbox.root().join("renew.json")).expect("a configuration");
-    let mut config: Value = text.parse().expect("JSON");
-    change(&mut config);
-    sandbox.write("renew.json", &config.to_string());
 }
 
 fn lines(sandbox: &Sandbox, file: &str) -> Vec<Value> {
@@ -80,7 +73,7 @@ fn curl(args: &[&str]) -> Option<Value> {
 fn each_turn_of_a_bad_night_is_told_once() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
     syncs(&sandbox, 0, &["changed"]);
-    configure(&sandbox, |config| config["defaults"]["verify"]["soak"] = json!("3s"));
+    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("3s"));
     let commit = sandbox.commit(&[("compose.yaml", &format!("{WEB}{DIES}"))], "Break web");
     let notice = syncs(&sandbox, 2, &["rolled_back"]);
     assert_eq!(notice, stored(&sandbox, "rolled_back"));
@@ -90,13 +83,13 @@ fn each_turn_of_a_bad_night_is_told_once() {
 
     sandbox.publish("web:2");
     sandbox.commit(&[("compose.yaml", &WEB.replace("web:1", "web:2"))], "Update web");
-    configure(&sandbox, |config| config["defaults"]["mode"] = json!("observe"));
+    sandbox.amend_config(|config| config["defaults"]["mode"] = json!("observe"));
     syncs(&sandbox, 0, &["deferred"]);
-    configure(&sandbox, |config| config["defaults"]["mode"] = json!("hunter2"));
+    sandbox.amend_config(|config| config["defaults"]["mode"] = json!("hunter2"));
     let rejected = syncs(&sandbox, 1, &["config_rejected"]).to_string();
     assert!(rejected.contains("defaults.mode") && !rejected.contains("hunter2"), "{rejected}");
-    configure(&sandbox, |config| config["defaults"]["mode"] = json!("apply"));
-    configure(&sandbox, |config| config["disk_floor"] = json!("900TiB"));
+    sandbox.amend_config(|config| config["defaults"]["mode"] = json!("apply"));
+    sandbox.amend_config(|config| config["disk_floor"] = json!("900TiB"));
     syncs(&sandbox, 2, &["disk_low", "recovered"]);
     sandbox.commit(&[("compose.yaml", &format!("{WEB}    volumes: ['.:/app']\n"))], "Mount git");
     syncs(&sandbox, 3, &["refused"]);
@@ -105,12 +98,11 @@ fn each_turn_of_a_bad_night_is_told_once() {
 #[test]
 fn the_daemon_and_commands_write_one_stream() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
-    configure(&sandbox, |config| config["defaults"]["schedule"] = json!("@every 1s"));
+    sandbox.amend_config(|config| config["defaults"]["schedule"] = json!("@every 1s"));
     let daemon = sandbox.start_renew(["run"]);
     hears(&sandbox, &["changed"]);
-    let socket = sandbox.state().join("renew.sock").display().to_string();
-    let asked = curl(&["-XPOST", "--unix-socket", &socket, "http://renew/services/app/sync"]);
-    assert_eq!(stored(&sandbox, "run_ended")["run"], asked.expect("an answer")["run"]);
+    let asked = sandbox.control("POST /services/app/sync", "").json();
+    assert_eq!(stored(&sandbox, "run_ended")["run"], asked["run"]);
     sandbox.remote_down();
     sandbox.renew(["sync"]).expect(1);
     sandbox.wait_for_runs(2);

@@ -106,6 +106,16 @@ impl Client {
         Client::tcp(&TlsTrust::Public, via)
     }
 
+    /// A client for services on the web. Like curl, it honours `SSL_CERT_FILE` and the proxy of the
+    /// environment.
+    ///
+    /// # Errors
+    /// None in practice; see [`Client::tcp`].
+    pub fn from_environment() -> Result<Client, HttpError> {
+        let roots = crate::sys::env::text("SSL_CERT_FILE").unwrap_or(SYSTEM_ROOTS.into());
+        Client::tcp_with_roots(Path::new(&roots), Via::Environment)
+    }
+
     /// A client over the Unix socket at `path`; all its requests end when `cancel` is set.
     #[must_use]
     pub fn unix(path: &Path, cancel: &Cancel) -> Client {
