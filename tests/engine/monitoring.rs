@@ -132,3 +132,28 @@ fn a_failing_heartbeat_is_reported_once_and_without_its_token() {
     let all = daemon.finish().expect(0).stderr + &events + &status;
     assert!(all.contains("fails: status 500") && !all.contains("5f1c0e7a"), "{all}");
 }
+
+#[test]
+fn a_long_run_does_not_hide_a_fetch_that_failed_meanwhile() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.config(json!([
+        { "name": "slow", "compose_files": ["slow.yaml"] },
+        { "name": "other", "compose_files": ["other.yaml"], "mode": "observe" },
+    ]));
+    sandbox.publish("web:1");
+    let stack = |name| format!("services:\n  {name}:\n    image: IMAGES/web:1\n");
+    sandbox.commit(&[("slow.yaml", &stack("web")), ("other.yaml", &stack("db"))], "Two stacks");
+    let gate = Endpoint::at("127.0.0.1");
+    gate.says(503);
+    sandbox.amend_config(|config| {
+        config["services"][0]["health"] = json!({ "local_url": gate.url() });
+        config["services"][0]["verify"] = json!({ "timeout": "10m" });
+    });
+    let slow = sandbox.start_renew(["sync", "slow"]);
+    wait_for("the fetch", 300, || sandbox.host.join("slow.yaml").exists().then_some(()));
+    sandbox.remote_down();
+    sandbox.renew(["sync", "other"]).expect(1);
+    gate.says(200);
+    slow.finish().expect(0);
+    assert_eq!(sample(&sandbox.renew(["metrics"]).expect(0).stdout, "renew_fetch_ok"), 0.0);
+}

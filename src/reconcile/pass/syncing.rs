@@ -6,13 +6,12 @@ use std::sync::atomic::Ordering;
 use super::runs::Runs;
 use super::{PassRequest, Restart, Synced, git_deadline, removed_services, repository, stopped};
 use crate::docker::compose::Compose;
-use crate::events::Event;
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::sharing::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
-use crate::reconcile::record::{history, publish};
+use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
 use crate::reconcile::source::news;
 use crate::reconcile::source::open::open_or_clone;
@@ -41,8 +40,6 @@ pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
 pub struct Pass {
     /// `None` also while the pass waits for the remote: it then begins again.
     waiting: Option<Waiting>,
-    /// True if the pass did not ask its remote. It cannot tell if the remote's problems have ended.
-    has_skipped_fetch: bool,
     /// The stored list of services when the pass began, and its configuration was still current.
     known: Option<Stamp>,
 }
@@ -94,19 +91,10 @@ impl Pass {
         if let (Some(round), Err(_)) = (&request.round, &synced) {
             round.withdraw();
         }
-        let problems: &[Problem] = match &synced {
-            Ok(Synced::Done(report)) => {
-                publish::early_failures(clients, request.config, report);
-                &report.problems
-            }
-            Ok(Synced::ConfigMoved(_)) => &[],
-            Err(problem) => {
-                publish::event(clients, request.config, Event::PassFailed(problem));
-                std::slice::from_ref(problem)
-            }
-        };
-        if !self.has_skipped_fetch {
-            history::write_pass_problems(clients, request.config, problems);
+        match &synced {
+            Ok(Synced::Done(report)) => publish::early_failures(clients, request.config, report),
+            Ok(Synced::ConfigMoved(_)) => {}
+            Err(problem) => publish::failed_pass(clients, request.config, problem),
         }
         Ok(synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem))))
     }
@@ -208,9 +196,10 @@ impl Pass {
         });
         // The list of all files can be large, and is rarely needed after the first turn.
         running.choice.listing = None;
-        self.has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
+        // A pass that did not ask its remote cannot tell if the problems there have ended.
+        let has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
             && pushed::has_upstream(config, &choice.position);
-        if !self.has_skipped_fetch {
+        if !has_skipped_fetch {
             publish::pass(clients, config, &running.report);
         }
         clients.remember_silence(running.silent.clone());

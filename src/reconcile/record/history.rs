@@ -1,4 +1,4 @@
-//! Writes the history of runs and passes. Decides nothing; a failed write does not fail the run.
+//! Writes the history of runs. Decides nothing; a failed write does not fail the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,13 +6,11 @@ use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
 use super::publish;
-use crate::config::Config;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Baseline, Outcome, ServiceReport};
 use crate::secrets::hide;
@@ -21,7 +19,7 @@ use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunEnding, RunStatus,
     StoredProblem, UncheckedImage,
 };
-use crate::state::{History, Record, ServiceLock, StateDir, pass_problems};
+use crate::state::{History, Record, ServiceLock};
 
 /// Publishes and stores the result and the actions of a run. Writes nothing if only the time
 /// differs from the previous run.
@@ -82,20 +80,6 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         history.entries = whole.entries;
     }
     if let Err(problem) = history.write(&cx.state, lock) {
-        log::debug!("{problem}");
-    }
-}
-
-/// Stores the problems of a pass that belong to no single service.
-pub fn write_pass_problems(clients: &Clients<'_>, config: &Config, problems: &[Problem]) {
-    let state = StateDir::at(&config.state_dir);
-    // The pass that took a shared look has stored its problems.
-    let is_shared = clients.round.freshness.get() == Freshness::Shared;
-    if is_shared || !state.root().exists() || state.check().is_err() {
-        return;
-    }
-    let lasting = problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted);
-    if let Err(problem) = pass_problems::save(&state, lasting, clients.clock.now()) {
         log::debug!("{problem}");
     }
 }

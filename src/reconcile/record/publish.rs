@@ -2,9 +2,11 @@
 
 use crate::config::Config;
 use crate::events::{self, Event, RunEvent};
+use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::report::{Outcome, Report, ServiceReport};
 use crate::state::history::{HistoryEntry, PendingService};
+use crate::state::{StateDir, pass_problems};
 
 /// Publishes an event of the pass that `clients` serve.
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
@@ -45,5 +47,24 @@ pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
 pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
     if !clients.cancel.is_set() {
         event(clients, config, Event::Pass(&report.problems));
+        store_for_status(clients, config, &report.problems);
+    }
+}
+
+/// Publishes the problem that kept a pass from beginning its runs.
+pub fn failed_pass(clients: &Clients<'_>, config: &Config, problem: &Problem) {
+    if problem.trouble != Trouble::Interrupted {
+        event(clients, config, Event::PassFailed(problem));
+        store_for_status(clients, config, std::slice::from_ref(problem));
+    }
+}
+
+fn store_for_status(clients: &Clients<'_>, config: &Config, problems: &[Problem]) {
+    let state = StateDir::at(&config.state_dir);
+    if state.root().exists()
+        && state.check().is_ok()
+        && let Err(problem) = pass_problems::save(&state, problems.iter(), clients.clock.now())
+    {
+        log::debug!("{problem}");
     }
 }
