@@ -13,7 +13,8 @@ use crate::secrets::Secrets;
 use crate::sys::http::{Client, Http, Method, Request};
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
-const NAME: &str = "heartbeat";
+/// The name of the component.
+pub const NAME: &str = "heartbeat";
 /// The deadline of one request, and the longest pause before a retry.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of consecutive failures at which the quick retries end and the problem is reported.

@@ -1,6 +1,7 @@
 //! The daemon: a main thread that owns the scheduler and waits for events, and a pool of workers
 //! that carry out the runs. It never accesses a repository or an engine itself.
 
+mod component_events;
 mod config_watch;
 mod handlers;
 mod healing;
@@ -42,6 +43,7 @@ use crate::sys::clock::Clock;
 use crate::sys::doorbell::Doorbell;
 use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
+use component_events::ComponentEvents;
 use listener::WebListener;
 use pace::PublishPace;
 use pool::WorkerPool;
@@ -137,7 +139,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         finished: false,
     };
     daemon.begin()?;
-    let mut pace = PublishPace::default();
+    let (mut pace, mut components) = (PublishPace::default(), ComponentEvents::default());
     let host = setup.pushes.map(|passes| PushHost::new(Arc::clone(&daemon.config), passes));
     while pushes::drain(host.as_ref(), daemon.stopping, daemon.clock.monotonic())
         || !daemon.finished
@@ -145,6 +147,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         pushes::follow(&mut supervisor, &daemon.config, host.as_ref());
         listener.follow(&mut supervisor, &daemon.config);
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
+        components.update(&daemon.shared.components(), |event| daemon.announce(None, event));
         let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;
         healing::ensure(&mut supervisor, config, setup.listen_to_engine, shared, sender);

@@ -126,10 +126,16 @@ impl SharedStatus {
     /// The live status, including the components.
     #[must_use]
     pub fn live(&self) -> Live {
-        let Snapshot { mut live, jobs, .. } = self.read();
-        live.components = self.components.live();
-        live.components.push(self.workers(&live, &jobs));
-        live
+        Live { components: self.components(), ..self.read().live }
+    }
+
+    /// The supervised components, and the workers.
+    #[must_use]
+    pub fn components(&self) -> Vec<LiveComponent> {
+        let latest = Arc::clone(&locked(&self.latest));
+        let mut components = self.components.live();
+        components.push(self.workers(&latest.live, &latest.jobs));
+        components
     }
 
     /// The time since which the daemon has been healthy or unhealthy, and the reason if unhealthy.

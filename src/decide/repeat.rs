@@ -21,7 +21,10 @@ pub fn is_due(since: DateTime<Utc>, reported: DateTime<Utc>, now: DateTime<Utc>)
 /// back-off quotes the original failure, so it counts as the same.
 #[must_use]
 pub fn goes_on(before: &str, now: &str) -> bool {
-    !before.is_empty() && now.contains(before)
+    let is_whole_words = |(start, _): (usize, &str)| {
+        !now[..start].ends_with(is_in_name) && !now[start + before.len()..].starts_with(is_in_name)
+    };
+    !before.is_empty() && now.match_indices(before).any(is_whole_words)
 }
 
 /// A message without the parts that differ on every run: times and container ids.
@@ -30,6 +33,10 @@ pub fn gist(message: &str) -> String {
     let words =
         message.split([' ', '/', '\n']).map(|word| if is_volatile(word) { "…" } else { word });
     words.collect::<Vec<_>>().join(" ")
+}
+
+fn is_in_name(c: char) -> bool {
+    c.is_alphanumeric() || c == '-' || c == '_'
 }
 
 fn is_volatile(word: &str) -> bool {
@@ -75,6 +82,8 @@ mod tests {
         for (one, other, same) in [
             ("web exited with code 3", "web exited with code 3", true),
             ("web exited with code 3", "web exited with code 4", false),
+            ("web exited with code 1", "web exited with code 137", false),
+            ("db exited", "shop-db exited", false),
             ("web1 exited", "web2 exited", false),
             ("port 8080 is taken", "port 8081 is taken", false),
             ("127.0.0.1:80 is taken", "127.0.0.2:80 is taken", false),

@@ -3,7 +3,7 @@
 use super::condition::Lasting;
 use crate::decide::outcome::Outcome;
 use crate::problem::Problem;
-use crate::state::history::{HistoryEntry, PendingService};
+use crate::state::history::{HistoryEntry, PendingService, UncheckedImage};
 
 /// Something that happened. Publish it every time: the stream drops repetitions.
 #[derive(Debug, Clone, Copy)]
@@ -68,8 +68,13 @@ pub enum Event<'a> {
         /// Its problem; `None` if it works.
         problem: Option<&'a Problem>,
     },
-    /// A notice was given up, for the reason in this text.
-    NoticeFailed(&'a str),
+    /// The delivery of a notice has ended.
+    Delivery {
+        /// The position of the receiver in `notify`.
+        receiver: usize,
+        /// The reason why the notice was given up; `None` if it arrived.
+        failure: Option<&'a str>,
+    },
 }
 
 /// The end of one run.
@@ -85,6 +90,8 @@ pub struct RunEvent<'a> {
     pub problem: Option<Lasting>,
     /// Compose services with a change that is not applied.
     pub pending: &'a [PendingService],
+    /// The images whose tags cannot be checked; `None` if the run did not try.
+    pub unchecked: Option<&'a [UncheckedImage]>,
     /// The actions of the run, unless it had none or repeated a known failure.
     pub change: Option<&'a HistoryEntry>,
 }
@@ -94,6 +101,14 @@ impl<'a> RunEvent<'a> {
     #[must_use]
     pub fn stopped(service: &'a str, result: Outcome, problem: &Problem) -> RunEvent<'a> {
         let problem = Some(Lasting::of(problem, result));
-        RunEvent { service, result, commit: "", problem, pending: &[], change: None }
+        RunEvent {
+            service,
+            result,
+            commit: "",
+            problem,
+            pending: &[],
+            unchecked: None,
+            change: None,
+        }
     }
 }

@@ -103,7 +103,7 @@ named_enum! {
         Deferred = "deferred",
         /// A problem ended.
         Recovered = "recovered",
-        /// The repository has not been followed for a long time.
+        /// The repository or a tag has not been followed for a long time.
         Stale = "stale",
         /// There is too little space for a pull.
         DiskLow = "disk_low",

@@ -12,12 +12,12 @@ mod line;
 mod news;
 mod stream;
 
-pub use crate::state::event_summary::{ServiceTotals, Totals};
+pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
 pub use condition::Lasting;
 pub use event::{Event, RunEvent};
 pub use line::{EventLevel, EventLine, EventName};
 pub use news::Novelty;
-pub use stream::{publish, read_after, subscribe, totals};
+pub use stream::{open_problems, publish, read_after, subscribe, totals};
 
 #[cfg(test)]
 mod tests;

@@ -12,10 +12,10 @@ use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::event_summary::{Concern, OpenProblem};
-use crate::state::history::HistoryEntry;
+use crate::state::history::{HistoryEntry, UncheckedImage};
 
-/// Time for which the repository may be unusable before the host counts as stale. Most outages of
-/// a forge are shorter.
+/// Time for which the repository or a registry may be unusable before that counts as stale. Most
+/// outages are shorter.
 const STALE_AFTER: TimeDelta = TimeDelta::hours(1);
 
 /// The standing of a line in the stream.
@@ -49,6 +49,7 @@ impl<'a> News<'a> {
     pub fn of(event: Event<'_>, open: &[OpenProblem], at: Occasion<'a>) -> News<'a> {
         let mut news = News { at, open: open.to_vec(), lines: Vec::new(), repeated: Vec::new() };
         match event {
+            Event::Run(run) if lacks_engine(run) => news.set(Concern::Engine, run.problem.as_ref()),
             Event::Run(run) => news.run(run),
             Event::Pass(problems) => {
                 news.close_absent(problems);
@@ -80,9 +81,7 @@ impl<'a> News<'a> {
                 let found = problem.map(|problem| Lasting::of(problem, Outcome::Failed));
                 news.set(Concern::Component(name.to_owned()), found.as_ref());
             }
-            Event::NoticeFailed(message) => {
-                news.add(EventName::NoticeFailed, None, message);
-            }
+            Event::Delivery { receiver, failure } => news.delivery(receiver, failure),
         }
         news
     }
@@ -111,6 +110,25 @@ impl<'a> News<'a> {
             line.result = Some(Known(run.result));
             line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
         }
+        // Only a run that has observed the containers gets as far as the tags.
+        if let Some(unchecked) = run.unchecked {
+            self.set(Concern::Engine, None);
+            let stale = stale_tags(unchecked, self.at.now);
+            self.set(Concern::Tags(run.service.to_owned()), stale.as_ref());
+        }
+    }
+
+    /// Gives each lost notice a line, and keeps the last one open for the status. Its end has no
+    /// line, which would be one more notice.
+    fn delivery(&mut self, receiver: usize, failure: Option<&str>) {
+        let (concern, name) = (Concern::Receiver(receiver), EventName::NoticeFailed);
+        let known = self.open.extract_if(.., |open| open.concern == concern).next();
+        let Some(why) = failure else { return };
+        let message = format!("notify[{receiver}]: {why}");
+        self.add(name, None, &message);
+        let since = known.map_or(self.at.now, |known| known.problem.since);
+        let problem = Lasting::new(name, name.name(), &message, "").reported(since);
+        self.open.push(OpenProblem { concern, topics: Vec::new(), problem });
     }
 
     /// Closes the problems that a complete pass no longer has, and those of removed services.
@@ -123,12 +141,16 @@ impl<'a> News<'a> {
                         self.close(&concern, "recovered from");
                     }
                 }
-                Concern::Service(name) | Concern::Pending(name) => {
+                Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => {
                     if !self.at.config.here().any(|service| service.name.as_str() == name) {
                         self.close(&concern, "no longer configured; its last problem");
                     }
                 }
-                Concern::Config | Concern::Stale | Concern::Component(_) => {}
+                Concern::Engine
+                | Concern::Receiver(_)
+                | Concern::Config
+                | Concern::Stale
+                | Concern::Component(_) => {}
             }
         }
     }
@@ -225,6 +247,23 @@ impl<'a> News<'a> {
     }
 }
 
+/// Returns true if the run did nothing because the engine is unusable. All services share that
+/// problem, and it says nothing about their own.
+fn lacks_engine(run: &RunEvent<'_>) -> bool {
+    let Some(problem) = run.problem.as_ref().filter(|_| run.change.is_none()) else { return false };
+    let cause = Cause::from_key(&problem.reason);
+    matches!(cause, Cause::EngineNotRunning | Cause::EngineDenied | Cause::EngineTooOld)
+}
+
+/// Describes tags that have gone unchecked for long, as after the expiry of a registry's token.
+fn stale_tags(unchecked: &[UncheckedImage], now: DateTime<Utc>) -> Option<Lasting> {
+    let oldest = unchecked.iter().min_by_key(|image| image.since)?;
+    let message = format!("{} has not been checked for updates for over an hour", oldest.image);
+    let advice = format!("{}; `renew status` shows the error", oldest.resolution);
+    (now - oldest.since >= STALE_AFTER)
+        .then(|| Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &message, &advice))
+}
+
 fn blocks_repository(open: &OpenProblem) -> bool {
     let Concern::Pass(reason) = &open.concern else { return false };
     matches!(Cause::from_key(reason).owner(), Owner::Repository | Owner::Commit)
@@ -252,7 +291,7 @@ fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     let waits = run.pending.iter().map(|wait| format!("{}: {}", wait.compose_service, wait.detail));
     // The count comes first, so that a longer list does not pass for the same message.
     let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
-    let advice = format!("see `renew plan --service {}`", run.service);
+    let advice = format!("see `renew plan {}`", run.service);
     Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))
 }
 

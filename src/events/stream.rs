@@ -16,7 +16,7 @@ use crate::problem::Problem;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::event_log::{self, EventLog, LogLimits};
-use crate::state::event_summary::{EventSummary, SummaryFile, Totals};
+use crate::state::event_summary::{EventSummary, OpenProblem, SummaryFile, Totals};
 use crate::sys;
 use crate::sys::mutex::locked;
 
@@ -69,6 +69,12 @@ pub fn read_after(
 #[must_use]
 pub fn totals(state: &StateDir) -> Totals {
     SummaryFile::default().current(state).totals.clone()
+}
+
+/// The problems that were reported and have not ended.
+#[must_use]
+pub fn open_problems(state: &StateDir) -> Vec<OpenProblem> {
+    SummaryFile::default().current(state).open.clone()
 }
 
 /// Writes the lines first and the summary second, so a crash repeats a line rather than losing it.

@@ -9,13 +9,23 @@ use serde_json::{Value, json};
 use super::{Event, EventLine, RunEvent, publish, read_after, totals};
 use crate::config::{self, Config};
 use crate::decide::outcome::Outcome;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::state::StateDir;
 use crate::state::event_summary::EventSummary;
+use crate::state::history::UncheckedImage;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::Stamp;
 
 const NOTE: Event<'_> = Event::Note { reason: "test", service: None, message: "a note" };
+const SETTLED: RunEvent<'_> = RunEvent {
+    service: "shop",
+    result: Outcome::Ok,
+    commit: "",
+    problem: None,
+    pending: &[],
+    unchecked: Some(&[]),
+    change: None,
+};
 
 struct Host {
     _dir: tempfile::TempDir,
@@ -72,14 +82,15 @@ fn a_problem_gets_a_line_when_it_begins_changes_or_ends() {
         (Outcome::Paused, None, ""),
         (Outcome::Failed, Some((Cause::Exited, "db exited")), "failed"),
         (Outcome::Failed, Some((Cause::DiskLow, "no space")), "disk_low"),
+        (Outcome::Failed, Some((Cause::EngineNotRunning, "no engine")), "failed"),
+        (Outcome::Failed, Some((Cause::DiskLow, "no space")), "recovered"),
         (Outcome::Unverified, None, ""),
         (Outcome::Deferred, None, "recovered deferred"),
         (Outcome::Deferred, None, ""),
     ] {
         let problem = error
             .map(|(cause, text)| super::Lasting::of(&Problem::engine(cause, text, ""), result));
-        let run =
-            RunEvent { service: "shop", result, commit: "", problem, pending: &[], change: None };
+        let run = RunEvent { result, problem, ..SETTLED };
         let before = stamps();
         assert_eq!(host.publish(Event::Run(&run)), expected, "{run:?}");
         assert_eq!(stamps() == before, expected.is_empty(), "no news, no write: {run:?}");
@@ -102,6 +113,37 @@ fn an_hour_without_the_repository_is_stale() {
     ] {
         host.now += TimeDelta::minutes(minutes);
         assert_eq!(host.publish(event), expected);
+    }
+}
+
+#[test]
+fn an_hour_without_a_registry_is_stale() {
+    let mut host = Host::new(json!({}));
+    let [image, why, resolution] = ["web:1", "401", "log in"].map(str::to_owned);
+    let images = [UncheckedImage { image, why, resolution, since: host.now }];
+    for (minutes, unchecked, expected) in [
+        (59, Some(&images[..]), ""),
+        (1, Some(&images[..]), "stale"),
+        (1, None, ""),
+        (600, Some(&images[..]), ""),
+        (1, Some(&images[..0]), "recovered"),
+    ] {
+        host.now += TimeDelta::minutes(minutes);
+        assert_eq!(host.publish(Event::Run(&RunEvent { unchecked, ..SETTLED })), expected);
+    }
+}
+
+#[test]
+fn the_wait_for_a_lease_is_one_problem_whoever_holds_it() {
+    let host = Host::new(json!({}));
+    for (cause, message, expected) in [
+        (Cause::LeaseTaken, "held by alpha", "refused"),
+        (Cause::LeaseTaken, "held by beta", ""),
+        (Cause::LeaseUnreachable, "no answer", "refused"),
+    ] {
+        let problem = Problem::new(Trouble::Refused, cause, message, "");
+        let run = RunEvent::stopped("shop", Outcome::Refused, &problem);
+        assert_eq!(host.publish(Event::Run(&run)), expected);
     }
 }
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use super::deliver::deliver;
 use super::preset::Notice;
 use super::select::is_wanted;
-use crate::config::Config;
+use crate::config::{Config, NotifyKind};
 use crate::events::{self, Event, EventLine};
-use crate::state::StateDir;
+use crate::state::{StateDir, pushed};
 use crate::sys::clock::Clock;
 use crate::sys::exec::SystemExec;
 use crate::sys::files::Files;
@@ -75,7 +75,8 @@ impl Outbox {
             unsent.push((*index, Arc::clone(&queue.config), count));
         }
         for (index, config, count) in unsent {
-            self.give_up(&config, index, &format!("renew ended with notices unconfirmed: {count}"));
+            let why = format!("renew ended with notices unconfirmed: {count}");
+            self.report(&config, index, Some(&why));
         }
         self.wait(CANCEL_TIMEOUT);
     }
@@ -112,21 +113,19 @@ impl Outbox {
         let _turn = self.take_turn(index, state);
         while let Some((config, notice, dropped)) = self.next(index) {
             if dropped > 0 {
-                self.give_up(
-                    &config,
-                    index,
-                    &format!("the queue was full; notices dropped: {dropped}"),
-                );
+                let why = format!("the queue was full; notices dropped: {dropped}");
+                self.report(&config, index, Some(&why));
+            }
+            if !notice.has_content() || is_unknown_to_forge(&notice, state) {
+                continue;
             }
             let dir = config.path.parent().unwrap_or(Path::new("/"));
-            let sent = deliver(&notice, dir, &self.exec, self.clock.as_ref());
-            if let Some(why) = sent.err().filter(|_| !self.exec.cancel.is_set()) {
-                let EventLine { seq, event, .. } = &notice.line;
-                self.give_up(
-                    &config,
-                    index,
-                    &format!("event {seq} ({event}) was not delivered: {why}"),
-                );
+            let EventLine { seq, event, .. } = &notice.line;
+            let failure = deliver(&notice, dir, &self.exec, self.clock.as_ref())
+                .err()
+                .map(|why| format!("event {seq} ({event}) was not delivered: {why}"));
+            if !self.exec.cancel.is_set() {
+                self.report(&config, index, failure.as_deref());
             }
         }
     }
@@ -150,10 +149,16 @@ impl Outbox {
         None
     }
 
-    fn give_up(&self, config: &Config, index: usize, why: &str) {
-        let message = format!("notify[{index}]: {why}");
-        events::publish(config, self.clock.now(), None, Event::NoticeFailed(&message));
+    fn report(&self, config: &Config, receiver: usize, failure: Option<&str>) {
+        events::publish(config, self.clock.now(), None, Event::Delivery { receiver, failure });
     }
+}
+
+/// Returns true for the status of a commit that came by `renew push`, which a forge would reject.
+fn is_unknown_to_forge(notice: &Notice, state: &StateDir) -> bool {
+    matches!(notice.receiver.kind, NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab)
+        && matches!(pushed::load(state), Ok(Some(push))
+            if !push.in_branch && notice.line.commit.as_ref() == Some(&push.commit))
 }
 
 /// Several services get a status each, or one's success would hide another's failure.

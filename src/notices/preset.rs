@@ -60,6 +60,11 @@ impl Notice {
         format!("{origin}{path}{query}")
     }
 
+    /// Returns false if the preset has nothing to say about the line.
+    pub fn has_content(&self) -> bool {
+        !self.payloads("").is_empty()
+    }
+
     /// The bodies to send, in order. `recipient` is the topic, the chat or the routing key.
     pub fn payloads(&self, recipient: &str) -> Vec<Payload> {
         let (title, text) = (text::title(&self.line), self.text());

@@ -198,6 +198,18 @@ fn a_forge_hears_only_of_commits() {
 }
 
 #[test]
+fn a_forge_gets_no_status_for_a_commit_that_only_this_host_has() {
+    for (in_branch, requests) in [(false, 1), (true, 2)] {
+        let (url, log) = server(200, &[]);
+        let host = Host::new(json!([{ "url": url, "kind": "gitea" }, { "url": url }]));
+        let target = json!({ "format": 1, "push": { "commit": COMMIT, "tree": COMMIT,
+            "operator": "ann", "run": "1", "at": failed().ts, "in_branch": in_branch } });
+        fs::write(host.config.state_dir.join("pushed.json"), target.to_string()).unwrap();
+        assert_eq!((host.send(&[changed()]).len(), log.all().len()), (0, requests));
+    }
+}
+
+#[test]
 fn on_selects_the_events() {
     let mut lines = vec![recovered("exited"), line(json!({ "event": "operator" }))];
     for word in config::NotifyOn::WORDS.iter().filter(|word| **word != "recovered") {

@@ -52,6 +52,12 @@ pub enum Concern {
     Service(String),
     /// The pending changes of a service.
     Pending(String),
+    /// The checks of a service's tags at their registries.
+    Tags(String),
+    /// The docker engine.
+    Engine,
+    /// The receiver at this position of `notify`.
+    Receiver(usize),
     /// The passes, for one reason.
     Pass(String),
     /// The configuration file.
@@ -67,8 +73,13 @@ impl Concern {
     #[must_use]
     pub fn service(&self) -> Option<&str> {
         match self {
-            Concern::Service(name) | Concern::Pending(name) => Some(name),
-            Concern::Pass(_) | Concern::Config | Concern::Stale | Concern::Component(_) => None,
+            Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => Some(name),
+            Concern::Engine
+            | Concern::Receiver(_)
+            | Concern::Pass(_)
+            | Concern::Config
+            | Concern::Stale
+            | Concern::Component(_) => None,
         }
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::outcome::Outcome;
 use crate::decide::supervisor::SupervisedState;
+use crate::problem::Cause;
 use crate::state::StoredKey;
 use crate::state::history::ProblemSince;
 
@@ -69,6 +70,17 @@ pub struct LiveComponent {
     pub since: DateTime<Utc>,
     /// Its current or most recent problem.
     pub error: Option<ProblemSince>,
+}
+
+impl LiveComponent {
+    /// Its last error, unless it has been restarted since and works.
+    #[must_use]
+    pub fn present_error(&self) -> Option<&ProblemSince> {
+        use SupervisedState::{Degraded, Running};
+        let error = self.error.as_ref()?;
+        let is_stuck = Cause::from_key(&error.problem.reason) == Cause::WorkerStuck;
+        (is_stuck || !matches!(self.state, StoredKey::Known(Running | Degraded))).then_some(error)
+    }
 }
 
 /// A service in the daemon.

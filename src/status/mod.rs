@@ -12,6 +12,7 @@ mod releases;
 mod runner;
 mod service;
 pub mod time;
+mod unheard;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
@@ -90,6 +91,7 @@ impl HostStatus {
             status.problems.push(problem);
             return status;
         }
+        status.warnings.extend(unheard::warnings(config, &state));
         match pass_problems::load(&state) {
             Ok(stored) => status.add_stored(None, stored),
             Err(problem) => status.problems.push(problem),

@@ -6,7 +6,6 @@ use serde::Serialize;
 use super::live::Live;
 use super::service::ServiceStatus;
 use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::supervisor::SupervisedState::Running;
 use crate::problem::{Cause, Parts, Problem};
 use crate::state::Record;
 use crate::state::StoredKey::Known;
@@ -76,9 +75,8 @@ pub fn of_daemon(live: &Live) -> impl Iterator<Item = Attention> {
         let end = service.last.as_ref().filter(|end| end.result == Known(Outcome::Panicked))?;
         Some(Attention::from_stored(Some(&service.name), end.error.clone()?))
     });
-    let unwell = live.components.iter().filter(|component| component.state != Known(Running));
-    let unwell = unwell.filter_map(|component| {
-        let part = Attention::from_stored(None, component.error.clone()?);
+    let unwell = live.components.iter().filter_map(|component| {
+        let part = Attention::from_stored(None, component.present_error()?.clone());
         let message = format!("{} is {}: {}", component.name, component.state, part.message);
         Some(Attention { message, since: Some(component.since), ..part })
     });

@@ -119,6 +119,42 @@ fn the_daemon_and_commands_write_one_stream() {
 }
 
 #[test]
+fn a_dead_engine_is_told_once_for_all_services() {
+    let Some(sandbox) = pushed(json!([recorder()])) else { return };
+    sandbox.commit(&[("db.yaml", &WEB.replace("  web:", "  db:"))], "Add db");
+    sandbox.amend_config(|config| {
+        let mut second = config["services"][0].clone();
+        (second["name"], second["compose_files"]) = (json!("db"), json!(["db.yaml"]));
+        config["services"] = json!([config["services"][0], second]);
+    });
+    syncs(&sandbox, 0, &["changed", "changed"]);
+    let good = fs::read_to_string(sandbox.root().join("renew.json")).expect("a configuration");
+    sandbox.amend_config(|config| config["docker"]["host"] = json!("unix:///nowhere.sock"));
+    assert_eq!(syncs(&sandbox, 2, &["failed"])["service"], Value::Null);
+    sandbox.write("renew.json", &good);
+    assert_eq!(syncs(&sandbox, 0, &["recovered"])["closes"], "engine_not_running");
+}
+
+#[test]
+fn the_failure_of_a_component_is_told_and_ends_when_it_is_turned_off() {
+    let Some(sandbox) = pushed(json!([recorder()])) else { return };
+    let (_daemon, _) = sandbox.start_listening();
+    let good = fs::read_to_string(sandbox.root().join("renew.json")).expect("a configuration");
+    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
+    for (key, setting) in [
+        ("listen", json!({ "address": taken.local_addr().expect("an address"), "page": true })),
+        ("heartbeat", json!({ "url": format!("http://{}/", free_address()), "interval": "1s" })),
+    ] {
+        let is_shown =
+            || sandbox.control("GET /status", "").body.contains(&format!(r#""reason":"{key}""#));
+        sandbox.amend_config(|config| config[key] = setting);
+        assert!(hears(&sandbox, &["failed"])["reason"] == key && is_shown(), "{key}");
+        sandbox.write("renew.json", &good);
+        assert!(hears(&sandbox, &["recovered"])["closes"] == key && !is_shown(), "{key}");
+    }
+}
+
+#[test]
 fn a_sync_exits_while_a_receiver_hangs() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}/tk_9f8e7d", silent.local_addr().expect("an address"));
@@ -129,6 +165,13 @@ fn a_sync_exits_while_a_receiver_hangs() {
     drop(silent);
     let said = format!("{output}{}", stored(&sandbox, "notice_failed"));
     assert!(said.contains("(3 tries)") && !said.contains("tk_9f8e7d"), "{said}");
+
+    let warns = || sandbox.renew(["status"]).stdout.contains("notify[0]: event 1");
+    wait_for("the warning", 120, || warns().then_some(()));
+    sandbox.amend_config(|config| config["notify"] = json!([recorder()]));
+    sandbox.remote_down();
+    sandbox.renew(["sync"]).expect(1);
+    wait_for("its end", 120, || (!warns()).then_some(()));
 }
 
 #[test]

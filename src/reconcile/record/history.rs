@@ -54,7 +54,6 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         let is_new = before.as_ref().is_some_and(|before| before.entries != history.entries);
         change = (is_new || result != Outcome::Failed).then_some(entry);
     }
-    publish::run(cx.clients, cx.config, report, &status.waits, change.as_ref());
     history.end(status, ending);
     if has_acted {
         let record = cx.state.record(&report.name).unwrap_or_default();
@@ -72,6 +71,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         history.inactive.clone_from(&remarks.inactive);
         history.exposures.clone_from(&remarks.exposures);
     }
+    publish::run(cx.clients, cx.config, report, &history, change.as_ref());
     if before.is_none_or(|before| before == history) {
         return;
     }

@@ -5,20 +5,20 @@ use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::report::{Outcome, Report, ServiceReport};
-use crate::state::history::{HistoryEntry, PendingService};
-use crate::state::{StateDir, pass_problems};
+use crate::state::history::HistoryEntry;
+use crate::state::{History, StateDir, pass_problems};
 
 /// Publishes an event of the pass that `clients` serve.
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
     events::publish(config, clients.clock.now(), Some(&clients.run), event);
 }
 
-/// Publishes a run, with its entry in the history if it has a new one.
+/// Publishes a run that `history` ends with. `change` is its entry there, if that is new.
 pub fn run(
     clients: &Clients<'_>,
     config: &Config,
     report: &ServiceReport,
-    pending: &[PendingService],
+    history: &History,
     change: Option<&HistoryEntry>,
 ) {
     let mut problem = report.lasting();
@@ -29,7 +29,10 @@ pub fn run(
         undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
     }
     let (result, commit) = (report.result.unwrap_or(Outcome::Failed), &report.baseline.commit);
-    let run = RunEvent { service: &report.name, result, commit, problem, pending, change };
+    let pending = history.last.as_ref().map_or(&[][..], |last| &last.waits);
+    let unchecked = report.remarks.as_ref().map(|_| &history.unasked[..]);
+    let run =
+        RunEvent { service: &report.name, result, commit, problem, pending, unchecked, change };
     event(clients, config, Event::Run(&run));
 }
 
@@ -37,7 +40,7 @@ pub fn run(
 pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
     for service in &report.services {
         if service.error.is_some() && service.baseline.commit.is_empty() {
-            run(clients, config, service, &[], None);
+            run(clients, config, service, &History::default(), None);
         }
     }
 }
