@@ -40,6 +40,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot follow its repository; see `renew status`"
+      - alert: RenewRegistryFailing
+        expr: renew_needs_human{reason="image_unknown"}
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} gets no image updates; see `renew status`"
       - alert: RenewConfigRejected
         expr: renew_config_ok == 0
         for: 5m

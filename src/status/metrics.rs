@@ -107,6 +107,8 @@ fn host(out: &mut Exposition, config: &Config, status: &HostStatus) {
         .sample(&[], u8::from(!causes.contains(&Cause::Config)));
     out.family("fetch_ok", "0 if the newest commit cannot be fetched or is refused.")
         .sample(&[], u8::from(!is_git_failing));
+    out.family("pushed", "1 if a pushed commit is the target in place of the branch.")
+        .sample(&[], u8::from(status.pushed.is_some()));
     out.family("needs_human", "1 for each condition that needs an operator.");
     for (service, reason) in conditions {
         out.sample(&[("service", service), ("reason", reason)], 1);

@@ -44,12 +44,18 @@ pub fn html(config: &Config, status: &HostStatus) -> String {
     let (host, headline) = (escape(&hostname()), headline(config, status, urgent.len()));
     let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
     main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
-    main += "<h2>Services</h2>\n<div class=\"columns\"><span>Service</span><span>State</span>\
+    main += "<h2>Services</h2>\n";
+    if let Some(push) = &status.pushed {
+        let (commit, when) = (short_id(&push.commit), ago(push.at, status.at));
+        let text = with_code(&format!("The target is `{commit}`, {} ({when}).", push.message));
+        main += &format!("<article class=\"wait\"><p>{text}</p></article>\n");
+    }
+    main += "<div class=\"columns\"><span>Service</span><span>State</span>\
              <span>Commit</span><span>Last change</span><span>Next run</span></div>\n";
     for stored in &status.services {
         let Some(service) = config.service(&stored.name) else { continue };
         let (name, row) = (escape(&stored.name), row(status, stored));
-        let details = details(service, stored, status.at);
+        let details = details(config, service, stored, status.at);
         main += &format!("<details id=\"service-{name}\">{row}\n<dl>{details}</dl></details>\n");
     }
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
@@ -99,7 +105,7 @@ fn conditions(
             escape(&item.reason)
         );
         for text in [&item.message].into_iter().chain(&item.meanwhile).chain([&item.resolution]) {
-            html += &format!("<p>{}</p>", with_code(&hints::with_path(text, &config.path)));
+            html += &format!("<p>{}</p>", with_commands(config, text));
         }
         html += "</article>\n";
     }
@@ -131,15 +137,22 @@ fn row(status: &HostStatus, stored: &ServiceStatus) -> String {
 }
 
 /// The description list that an opened row shows.
-fn details(service: &Service, stored: &ServiceStatus, now: DateTime<Utc>) -> String {
-    let mut html = term("Reason", stored.error().map(|error| with_code(&error.message)));
+fn details(
+    config: &Config,
+    service: &Service,
+    stored: &ServiceStatus,
+    now: DateTime<Utc>,
+) -> String {
+    let mut html =
+        term("Reason", stored.error().map(|error| with_commands(config, &error.message)));
     if let Some(pause) = &stored.paused {
         let until = pause.until.map_or("it is resumed".to_owned(), minute);
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
         html += &term("Paused", [escape(&format!("until {until}{why}"))]);
     }
     let waits = stored.history.last.iter().flat_map(|last| &last.waits);
-    let waits = waits.map(|wait| with_code(&format!("{}: {}", wait.compose_service, wait.detail)));
+    let waits = waits
+        .map(|wait| with_commands(config, &format!("{}: {}", wait.compose_service, wait.detail)));
     html += &term("Pending", waits);
     let images = stored.images().into_iter().map(|part| {
         format!("{}: {}", escape(part.compose_service), image(&part.declared, Some(part.running)))
@@ -157,6 +170,7 @@ fn details(service: &Service, stored: &ServiceStatus, now: DateTime<Utc>) -> Str
         };
         html += &term("Window", [window]);
     }
+    html += &term("Last run", stored.last_run.map(|run| ago(run.at, now)));
     html + &term("Schedule", [escape(&service.schedule_text)])
 }
 
@@ -224,6 +238,11 @@ fn footer(status: &HostStatus) -> String {
     lines.push(status.at.with_timezone(&Local).format("As of %Y-%m-%d %H:%M:%S %:z").to_string());
     let lines: String = lines.iter().map(|line| format!("<p>{}</p>", escape(line))).collect();
     format!("<footer>{lines}</footer>\n")
+}
+
+/// Like [`with_code`], and completes the commands so that they work in any directory.
+fn with_commands(config: &Config, text: &str) -> String {
+    with_code(&hints::with_path(text, &config.path))
 }
 
 /// Escapes a message, and marks the commands between its backticks.

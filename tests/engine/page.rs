@@ -62,6 +62,14 @@ fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() 
     }
     assert_eq!(ask(address, "GET /", "Host: rebound.example\r\n", "").status, 403);
 
+    assert!(!html.contains("<code>renew retry app</code>"), "every command has its --config");
+
+    let push = json!({ "commit": "a".repeat(40), "tree": "", "operator": "ann", "run": "1",
+        "at": "2026-03-01T03:00:00Z", "base": "b".repeat(40), "in_branch": false });
+    sandbox.write("state/pushed.json", &json!({ "format": 1, "push": push }).to_string());
+    assert!(ask(address, "GET /", "", "").body.contains("pushed by ann, not in main"));
+    assert_eq!(sandbox.metric("renew_pushed"), 1.0);
+
     let Some(chromium) = std::env::var_os("RENEW_CHROMIUM") else { return };
     let mut browser = Command::new(chromium);
     browser.args(["--headless", "--no-sandbox", "--no-proxy-server", "--enable-logging=stderr"]);
