@@ -220,7 +220,15 @@ impl ServerResponse {
     /// # Errors
     /// Fails if the caller has hung up or does not read in time.
     pub fn send(&self, stream: &mut dyn Write) -> io::Result<()> {
-        self.write(stream, "close")
+        self.write(stream, "close", &self.body)
+    }
+
+    /// Writes the response to a `HEAD`, which has no body.
+    ///
+    /// # Errors
+    /// As [`ServerResponse::send`].
+    pub fn send_head(&self, stream: &mut dyn Write) -> io::Result<()> {
+        self.write(stream, "close", "")
     }
 
     /// Writes a response after which the caller sends another request.
@@ -228,10 +236,10 @@ impl ServerResponse {
     /// # Errors
     /// As [`ServerResponse::send`].
     pub fn send_and_stay(&self, stream: &mut dyn Write) -> io::Result<()> {
-        self.write(stream, "keep-alive")
+        self.write(stream, "keep-alive", &self.body)
     }
 
-    fn write(&self, stream: &mut dyn Write, next: &str) -> io::Result<()> {
+    fn write(&self, stream: &mut dyn Write, next: &str, content: &str) -> io::Result<()> {
         let ServerResponse { status, body, fields } = self;
         let head = format!(
             "HTTP/1.1 {status} {}\r\n{fields}Content-Length: {}\r\nConnection: {next}\r\n\r\n",
@@ -239,7 +247,7 @@ impl ServerResponse {
             body.len(),
         );
         stream.write_all(head.as_bytes())?;
-        stream.write_all(body.as_bytes())?;
+        stream.write_all(content.as_bytes())?;
         stream.flush()
     }
 }

@@ -12,10 +12,13 @@ use rustix::io::Errno;
 use rustix::net::{self, SocketFlags};
 
 use super::connection::{Connection, SharedSocket};
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
 /// Interval at which a full server looks for connections to displace.
-const FULL_POLL: Duration = Duration::from_millis(50);
+const FULL_POLL: Duration = Duration::from_millis(10);
+/// Length of the kernel's queue. A caller that finds it full tries again only after a second.
+const BACKLOG: i32 = 2048;
 
 /// The limits of one listener.
 #[derive(Debug, Clone, Copy)]
@@ -28,6 +31,9 @@ pub struct Limits {
     pub timeout: Duration,
     /// The time that a caller gets for its request while others wait for a slot.
     pub patience: Duration,
+    /// The same once the queue has not been empty for `patience`. Callers have then had time in it
+    /// to send their request, unless the protocol needs a handshake.
+    pub patience_in_flood: Duration,
 }
 
 /// Opens a non-blocking TCP listener.
@@ -36,6 +42,7 @@ pub struct Limits {
 /// Fails if the address is in use, not permitted, or not one of this host.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let listener = TcpListener::bind(address)?;
+    net::listen(&listener, BACKLOG)?;
     listener.set_nonblocking(true)?;
     // Accepted sockets inherit this. Without it a body waits until its head is acknowledged.
     net::sockopt::set_tcp_nodelay(&listener, true)?;
@@ -54,11 +61,13 @@ pub fn accept(
 ) -> io::Result<()> {
     let mut open: Vec<Weak<SharedSocket>> = Vec::new();
     let (closed, any_closed) = sync_channel(1);
+    let mut queue_age: Option<SystemClock> = None;
     while ending.wait(Some(listener), None)? != Woken::End {
         open.retain(|socket| socket.strong_count() > 0);
         if open.len() >= limits.at_once {
+            let is_flood = queue_age.get_or_insert_default().monotonic() >= limits.patience;
             for socket in open.iter().filter_map(Weak::upgrade) {
-                socket.displace(limits.patience);
+                socket.displace(if is_flood { limits.patience_in_flood } else { limits.patience });
             }
             let _ = any_closed.recv_timeout(FULL_POLL);
             continue;
@@ -79,6 +88,10 @@ pub fn accept(
             // One pending wake-up is enough.
             let _ = closed.try_send(());
         })?;
+        if queue_age.is_some() && ending.wait(Some(listener), Some(Duration::ZERO))? == Woken::Time
+        {
+            queue_age = None;
+        }
     }
     Ok(())
 }
@@ -102,8 +115,8 @@ mod tests {
         static PEAK: AtomicUsize = AtomicUsize::new(0);
         let listener = bind(([127, 0, 0, 1], 0).into()).unwrap();
         let connect = |_| TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let mut callers: Vec<TcpStream> = (0..20).map(connect).collect();
-        callers[10].write_all(b"?").unwrap();
+        let mut callers: Vec<TcpStream> = (0..300).map(connect).collect();
+        callers[290].write_all(b"?").unwrap();
         let serve = Arc::new(|connection: &mut Connection| {
             PEAK.fetch_max(BUSY.fetch_add(1, SeqCst) + 1, SeqCst);
             if connection.read_exact(&mut [0]).is_ok() {
@@ -111,13 +124,20 @@ mod tests {
             }
             BUSY.fetch_sub(1, SeqCst);
         });
-        let patience = Duration::from_millis(10);
-        let limits = Limits { name: "test", at_once: 3, timeout: Duration::MAX, patience };
+        // With the full patience for each caller, the answer would take three minutes.
+        let (patience, patience_in_flood) = (Duration::from_secs(2), Duration::ZERO);
+        let limits = Limits {
+            name: "test",
+            at_once: 3,
+            timeout: Duration::MAX,
+            patience,
+            patience_in_flood,
+        };
         let (end, ending) = ending().unwrap();
         let server = thread::spawn(move || accept(listener.as_fd(), &limits, &ending, serve));
         let mut answer = String::new();
-        callers[10].set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        callers[10].read_to_string(&mut answer).unwrap();
+        callers[290].set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        callers[290].read_to_string(&mut answer).unwrap();
         assert_eq!(answer, "127.0.0.1");
         assert!(PEAK.load(SeqCst) <= 3);
         drop(end);

@@ -29,6 +29,7 @@ const LIMITS: Limits = Limits {
     at_once: 64,
     timeout: Duration::from_secs(5),
     patience: Duration::from_millis(250),
+    patience_in_flood: Duration::from_millis(25),
 };
 
 const ROUTES: &str = "POST /hook/NAME needs listen.secret_file, GET /metrics needs listen.metrics, \
@@ -88,7 +89,9 @@ impl WebListener {
     }
 
     fn answer(&self, connection: &mut Connection, listen: &Listen) {
-        let routed = match http::read_head(connection) {
+        let head = http::read_head(connection);
+        let wants_body = !head.as_ref().is_ok_and(|head| head.method == "HEAD");
+        let routed = match head {
             Ok(head) => self.route(&head, connection, listen),
             Err(RequestError::Gone) => return,
             Err(error) => Err(error.into()),
@@ -101,7 +104,7 @@ impl WebListener {
             response.with("Cache-Control", "no-store").with("X-Content-Type-Options", "nosniff");
         connection.allow(LIMITS.timeout);
         // The caller may have hung up.
-        let _ = response.send(connection);
+        let _ = if wants_body { response.send(connection) } else { response.send_head(connection) };
     }
 
     fn route(
@@ -110,17 +113,18 @@ impl WebListener {
         connection: &mut Connection,
         listen: &Listen,
     ) -> Result<ServerResponse, Rejection> {
-        let parts: Vec<&str> = head.path.split('/').collect();
+        let path = head.path.strip_suffix('/').unwrap_or(&head.path);
+        let parts: Vec<&str> = path.split('/').collect();
         match (head.method.as_str(), parts.as_slice()) {
             ("POST", ["", "hook"] | ["", "hook", _]) if listen.secret_file.is_some() => {
                 let id = self.authenticate(head, connection, listen)?;
-                self.request_runs(&head.path, parts.get(2).copied(), id)
+                self.request_runs(path, parts.get(2).copied(), id)
             }
-            ("GET", ["", "metrics"]) if listen.metrics => {
+            ("GET" | "HEAD", ["", "metrics"]) if listen.metrics => {
                 check_host(head, listen)?;
                 Ok(ServerResponse::new(200, metrics::CONTENT_TYPE, self.queries.metrics()))
             }
-            ("GET", ["", ""]) if listen.page => {
+            ("GET" | "HEAD", [""]) if listen.page => {
                 check_host(head, listen)?;
                 let response = ServerResponse::new(200, page::CONTENT_TYPE, self.queries.page());
                 Ok(response.with("Content-Security-Policy", &page::security_policy()))

@@ -45,6 +45,7 @@ fn a_delivery_deploys_and_hostile_requests_are_only_counted() {
     let forged = GITEA.replace("refs/heads/main", "refs/heads/evil");
     for (request, status) in [
         (GITEA.to_owned(), 409),
+        (GITEA.replace("/hook/app", "/hook/app/"), 409),
         (GITEA.replace("-Delivery: ", "-Delivery: x"), 409),
         (GITEA.replace("X-Hub-Signature-256", "X-Other"), 409),
         (GITEA.replace("/hook/app", "/hook/other"), 404),
@@ -70,7 +71,7 @@ fn a_delivery_deploys_and_hostile_requests_are_only_counted() {
     assert_eq!(Answer::exchange(&slow[0], "").status, 408);
     assert!(count(&sandbox, "slow") >= 36.0, "there is room for 64");
     let counts = ["accepted", "replayed", "forged", "oversized", "not_found", "invalid"];
-    assert_eq!(counts.map(|result| count(&sandbox, result)), [2.0, 3.0, 201.0, 1.0, 2.0, 1.0]);
+    assert_eq!(counts.map(|result| count(&sandbox, result)), [2.0, 4.0, 201.0, 1.0, 2.0, 1.0]);
 
     let flood = (0..1000).map(|event| {
         let fields = format!("X-Gitlab-Token: {SECRET}\r\nX-Gitlab-Event-UUID: {event}\r\n");
@@ -108,6 +109,8 @@ fn the_listener_follows_the_configuration_and_reports_why_it_cannot_start() {
     sandbox.control("POST /reload", "");
     wait_for("the new address", 60, || TcpStream::connect(second).ok());
     assert!(TcpStream::connect(first).is_err());
+    let head = ask(second, "HEAD /metrics", "", "");
+    assert_eq!((head.status, head.body.as_str()), (200, ""));
     let routes = ["GET /metrics", "GET /", "GET /status", HOOK];
     assert_eq!(routes.map(|line| ask(second, line, "", "").status), [200, 404, 404, 404]);
     assert_eq!(ask(second, "GET /metrics", "Host: rebound.example\r\n", "").status, 403);

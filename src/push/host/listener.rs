@@ -25,6 +25,7 @@ const LIMITS: Limits = Limits {
     at_once: 32,
     timeout: Duration::from_secs(10),
     patience: Duration::from_secs(2),
+    patience_in_flood: Duration::from_secs(2),
 };
 
 /// Callers that may wait for a slot. So many idle ones give way within an operator's timeout.
