@@ -93,6 +93,8 @@ fn each_turn_of_a_bad_night_is_told_once() {
     syncs(&sandbox, 2, &["disk_low", "recovered"]);
     sandbox.commit(&[("compose.yaml", &format!("{WEB}    volumes: ['.:/app']\n"))], "Mount git");
     syncs(&sandbox, 3, &["refused"]);
+    let commit = sandbox.commit(&[("compose.yaml", "services: [\n")], "Break the syntax");
+    assert_eq!(syncs(&sandbox, 1, &["failed"])["commit"], commit, "a forge needs it");
 }
 
 #[test]

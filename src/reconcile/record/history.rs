@@ -71,7 +71,10 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         history.inactive.clone_from(&remarks.inactive);
         history.exposures.clone_from(&remarks.exposures);
     }
-    publish::run(cx.clients, cx.config, report, &history, change.as_ref());
+    // A run that fails before it acts has no baseline, but its notice should name the commit.
+    let commit =
+        if report.baseline.commit.is_empty() { &cx.target.id } else { &report.baseline.commit };
+    publish::run(cx.clients, cx.config, report, commit, &history, change.as_ref());
     if before.is_none_or(|before| before == history) {
         return;
     }

@@ -18,6 +18,7 @@ pub fn run(
     clients: &Clients<'_>,
     config: &Config,
     report: &ServiceReport,
+    commit: &str,
     history: &History,
     change: Option<&HistoryEntry>,
 ) {
@@ -28,7 +29,7 @@ pub fn run(
         // A tag can move to another bad image without a new commit.
         undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
     }
-    let (result, commit) = (report.result.unwrap_or(Outcome::Failed), &report.baseline.commit);
+    let result = report.result.unwrap_or(Outcome::Failed);
     let pending = history.last.as_ref().map_or(&[][..], |last| &last.waits);
     let unchecked = report.remarks.as_ref().map(|_| &history.unasked[..]);
     let run =
@@ -40,7 +41,7 @@ pub fn run(
 pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
     for service in &report.services {
         if service.error.is_some() && service.baseline.commit.is_empty() {
-            run(clients, config, service, &History::default(), None);
+            run(clients, config, service, "", &History::default(), None);
         }
     }
 }
