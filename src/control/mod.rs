@@ -40,7 +40,7 @@ const LIMITS: Limits = Limits {
     at_once: 16,
     timeout: Duration::from_secs(5),
     patience: Duration::from_secs(1),
-    patience_in_flood: Duration::from_millis(250),
+    patience_in_flood: Duration::from_secs(1),
 };
 /// The longest body of a request, and so the longest reason for a pause.
 const BODY_BYTES_MAX: u64 = 4096;

@@ -28,9 +28,6 @@ const LIMITS: Limits = Limits {
     patience_in_flood: Duration::from_secs(2),
 };
 
-/// Callers that may wait for a slot. So many idle ones give way within an operator's timeout.
-const BACKLOG: i32 = 2048;
-
 /// Time for an operator's request, which may carry a large pack over a slow line.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -52,7 +49,6 @@ pub fn serve(
         Problem::setup(Cause::PushListener, message, "free that port, or correct push.listen")
     };
     let listener = server::bind(address).map_err(fail)?;
-    rustix::net::listen(&listener, BACKLOG).map_err(|cause| fail(cause.into()))?;
     log::info!("listening for pushes on {}", listener.local_addr().map_err(fail)?);
     listening();
     host.resume_last();
