@@ -10,21 +10,18 @@ fn add_side(sandbox: &Sandbox) {
     let script = "#!/bin/sh\nwhile [ -e ../hold ]; do touch ../held; sleep 0.1; done\n";
     sandbox.draft("pre.sh", script);
     shell(sandbox, "chmod +x pre.sh");
-    commit_side(sandbox, "a");
+    sandbox.commit(&[("side.yaml", &stack("$SIDE").replace("  web:", "  cache:"))], "Side");
+    sandbox.write("side.env", "SIDE=a\n");
     sandbox.amend_config(|config| {
         let side = json!({
             "name": "side", "compose_files": ["side.yaml"], "pre_script": "pre.sh",
-            "compose_project_name": format!("{}-side", sandbox.id),
+            "compose_project_name": format!("{}-side", sandbox.id), "env_file": "side.env",
         });
         config["services"] = json!([side, config["services"][0]]);
         (config["run_on_start"], config["workers"]) = (json!(true), json!(1));
         config["heal_on_events"] = json!(false);
     });
     sandbox.renew(["sync"]).expect(0);
-}
-
-fn commit_side(sandbox: &Sandbox, release: &str) {
-    sandbox.commit(&[("side.yaml", &stack(release).replace("  web:", "  cache:"))], "Side");
 }
 
 fn wait_for_round(sandbox: &Sandbox) {
@@ -36,7 +33,8 @@ fn a_push_in_the_middle_of_a_round_outdates_its_look() {
     let Some((sandbox, daemon)) = running() else { return };
     drop(daemon);
     add_side(&sandbox);
-    commit_side(&sandbox, "b");
+    // After a new commit, app would need git and look for itself.
+    sandbox.write("side.env", "SIDE=b\n");
     sandbox.write("hold", "");
     let _daemon = sandbox.start_listener(&[]);
     wait_for("the run of side", 300, || sandbox.root().join("held").exists().then_some(()));
