@@ -243,9 +243,9 @@ fn releases(name: &str, args: &Args) -> Result<u8, Problem> {
     if args.has(JSON) {
         return Ok(output::print_json(&releases, 0));
     }
-    // The document of another version of renew is still worth showing.
-    Ok(match history::text_of_host(name, &releases) {
-        Some(text) => output::print_text(&text, Vec::new()),
-        None => output::print_json(&releases, 0),
-    })
+    let text = history::text_of_host(name, &releases).ok_or_else(|| {
+        let message = format!("{name} sent a history that this version of renew cannot read");
+        Problem::engine(Cause::NoAnswer, message, "--json prints it as it came")
+    })?;
+    Ok(output::print_text(&text, Vec::new()))
 }
