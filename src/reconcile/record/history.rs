@@ -71,9 +71,7 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         history.inactive.clone_from(&remarks.inactive);
         history.exposures.clone_from(&remarks.exposures);
     }
-    // A run that fails before it acts has no baseline, but its notice should name the commit.
-    let commit =
-        if report.baseline.commit.is_empty() { &cx.target.id } else { &report.baseline.commit };
+    let commit = target_commit(cx, report);
     publish::run(cx.clients, cx.config, report, commit, &history, change.as_ref());
     if before.is_none_or(|before| before == history) {
         return;
@@ -85,6 +83,14 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
     if let Err(problem) = history.write(&cx.state, lock) {
         log::debug!("{problem}");
     }
+}
+
+/// The commit that the events of a run are about. One that does not resolve is not the baseline,
+/// but it is the one that a notice has to blame.
+fn target_commit<'a>(cx: &'a Context<'_>, report: &'a ServiceReport) -> &'a str {
+    let is_held = report.baseline.commit != cx.target.id
+        && cx.state.record(&report.name).is_ok_and(|record| record.hold.is_some());
+    if is_held { &report.baseline.commit } else { &cx.target.id }
 }
 
 /// The build times of the images of the current release. The engine is asked only for new ones.
