@@ -160,6 +160,13 @@ fn record_service(
 ) -> Option<ServiceRecord> {
     let action = deployment.actions.iter().find(|a| a.belongs_to(key))?;
     let past = deployment.observation.record.service(key);
+    // Somebody removed its containers while the run worked on others. The release keeps its image.
+    if action.step == Step::Nothing
+        && action.image.running.is_some()
+        && deployment.observation.containers_of(key).next().is_none()
+    {
+        return None;
+    }
     let change = definition_change(deployment, key, action, declared)?;
     let mut now = current(deployment, stack, key, declared, past)?;
     if action.reason == Reason::Adopted && past.is_none() {
