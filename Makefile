@@ -21,6 +21,7 @@ endless:
 # A hundred random failing deployments, then the kill matrix. POINT=change:engine:3:before:all runs one point;
 # RESUME=FILE records progress in FILE and resumes from it.
 chaos: setup $(if $(POINT)$(RESUME),,leases)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required NIGHTS=100 cargo test $(CARGO_FLAGS) --test thorough -- nights::whatever --nocapture)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 

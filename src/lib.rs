@@ -10,6 +10,7 @@
 //! - [`control`]: the socket on which a running daemon answers and is asked.
 //! - [`status`]: how everything stands, as one document.
 //! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
+//! - [`update`]: puts a newer renew into a slot, and judges its trial.
 //! - [`notices`]: tells chats, pagers, forges and commands of events.
 //! - [`events`]: the one stream of events, and its readers.
 //! - [`lease`]: slots in etcd or at a FleetLock server, which limit how many hosts change at once.
@@ -56,3 +57,4 @@ pub mod state;
 pub mod status;
 mod steady;
 pub mod sys;
+pub mod update;

@@ -16,6 +16,7 @@ mod history;
 mod init;
 mod invite;
 mod last_output;
+mod launcher;
 mod leave;
 mod load;
 mod logging;
@@ -36,6 +37,7 @@ mod retry;
 mod rollback;
 mod run;
 mod screen;
+mod self_update;
 mod signals;
 mod starter;
 mod status;
@@ -84,6 +86,7 @@ const COMMANDS: &[Command] = &[
     push::COMMAND,
     fleet::COMMAND,
     invite::COMMAND,
+    self_update::COMMAND,
     completions::COMMAND,
     man::COMMAND,
 ];
@@ -94,6 +97,7 @@ const EXIT_CANNOT_RUN: u8 = 126;
 /// Runs the command that the process was started with.
 #[must_use]
 pub fn main() -> ExitCode {
+    launcher::launch(COMMANDS);
     if let Err(cause) = sys::exec::helper::take_over(std::env::args_os().skip(1)) {
         let written = writeln!(io::stderr(), "renew: {cause}");
         return ExitCode::from(exit_after(written, EXIT_CANNOT_RUN));

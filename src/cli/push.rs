@@ -33,6 +33,7 @@ pub(super) const COMMAND: Command = Command {
         ALL.described("every enrolled host, in the order of their names"),
         COMMIT,
         BATCH,
+        INCLUDE_SELF,
         DRY_RUN,
         PLAN,
         TIMEOUT,
@@ -58,6 +59,10 @@ const BATCH: Flag = Flag::with_value(
     "a number",
     "hosts at a time after the first one; 1 by default",
 );
+const INCLUDE_SELF: Flag = Flag::switch(
+    "--include-self",
+    "after a good run, have the host update renew; waits for the end of the trial",
+);
 const DRY_RUN: Flag = Flag::switch("--dry-run", "list what would ship, and ask no host");
 const PLAN: Flag = Flag::switch("--plan", "ask each host what it would do, and change nothing");
 const TIMEOUT: Flag = Flag::with_value(
@@ -71,7 +76,7 @@ const TO: Flag =
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
-const HELP: &str = "Usage: renew push (HOST... | --all) [--commit REV] [--batch N]
+const HELP: &str = "Usage: renew push (HOST... | --all) [--commit REV] [--batch N] [--include-self]
                   [--dry-run | --plan] [--timeout DURATION] [--json]
        renew push rollback HOST SERVICE [--to ID] [--json]
        renew push follow HOST SERVICE [--json]
@@ -144,7 +149,7 @@ fn run(args: &Args) -> Usage<u8> {
             return Err("push takes --dry-run or --plan, not both".into());
         }
         _ => args
-            .only(&[ALL, COMMIT, BATCH, DRY_RUN, PLAN, TIMEOUT, JSON])
+            .only(&[ALL, COMMIT, BATCH, INCLUDE_SELF, DRY_RUN, PLAN, TIMEOUT, JSON])
             .map(|()| request.ship())?,
     };
     Ok(done.unwrap_or_else(|problem| results::fail(problem, args)))
@@ -181,7 +186,9 @@ impl Request<'_> {
     ) -> Result<u8, Problem> {
         let fresh = hex(&random::<8>()?);
         let Request { args, batch, patience } = *self;
-        let rollout = Rollout { fleet, errand, run: run.unwrap_or(&fresh), batch, patience };
+        let includes_self = args.has(INCLUDE_SELF);
+        let rollout =
+            Rollout { fleet, errand, run: run.unwrap_or(&fresh), batch, patience, includes_self };
         Ok(results::print(&rollout, &rollout.carry_out(hosts), args))
     }
 }

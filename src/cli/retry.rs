@@ -1,8 +1,8 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
-use super::audit;
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::verb::{Direction, record_and_sync};
+use super::{audit, self_update};
 use crate::config::ConfigFile;
 use crate::reconcile;
 
@@ -11,12 +11,14 @@ pub(super) const COMMAND: Command = Command {
     name: "retry",
     summary: "try a failed change once more",
     help: HELP,
-    options: &[JSON],
+    options: &[SELF, JSON],
     operands: Operands::Service,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] retry NAME [--json]
+const SELF: Flag = Flag::switch("--self", "allow the versions of renew that are marked bad again");
+
+const HELP: &str = "Usage: renew [--config PATH] retry (NAME | --self) [--json]
 
 Tries once more, now, what failed for service NAME: a quarantined change, a
 pull, a container. It says what it will deploy, then syncs the service. It also
@@ -31,6 +33,12 @@ Example:
 ";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    if args.has(SELF) {
+        return match args.operand() {
+            Some(_) => Err("retry takes a service or --self, not both".to_owned()),
+            None => Ok(self_update::retry(file, args)),
+        };
+    }
     record_and_sync(file, args, Direction::Forward, |config, name| {
         let lifted = reconcile::retry(config, name)?;
         audit::record(config, "retry", name, "");

@@ -4,15 +4,17 @@
 use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use super::clients::clients;
-use super::command::{Command, Operands};
+use super::command::{Args, Command, Flag, Operands, Usage};
 use super::pushed_sync::PushedSync;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
-use super::{load, logging, output, starter};
-use crate::config::{self, ConfigFile, Loaded};
-use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup};
+use super::{load, logging, output, self_update, starter};
+use crate::config::value::duration;
+use crate::config::{self, Config, ConfigFile, Loaded};
+use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup, Succession};
 use crate::decide::scheduler::{Trigger, WaitReason, Wakeup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
@@ -24,18 +26,27 @@ use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use crate::sys::temp::sweep_shared;
 use crate::sys::zone;
+use crate::update::process::Package;
 
 /// The `run` command.
 pub(super) const COMMAND: Command = Command {
     name: "run",
     summary: "the daemon: sync each service by its schedule",
     help: HELP,
-    options: &[],
+    options: &[SELF_UPDATE, SELF_UPDATE_INTERVAL],
     operands: Operands::None,
-    run: |file, _| Ok(run(file)),
+    run: |file, args| Ok(run(file, Overrides::of(args)?)),
 };
 
-const HELP: &str = "Usage: renew [--config PATH] [run]
+const SELF_UPDATE: Flag = Flag::switch("--self-update", "as `self_update.enabled` in renew.json");
+const SELF_UPDATE_INTERVAL: Flag = Flag::with_value(
+    "--self-update-interval",
+    "D",
+    "a duration like 6h",
+    "as `self_update.interval`",
+);
+
+const HELP: &str = "Usage: renew [--config PATH] [run [--self-update] [--self-update-interval D]]
 
 The daemon: brings each service in step with the repository on its `schedule`,
 several at once (`workers`), until it is stopped. It logs to standard error; a
@@ -45,6 +56,8 @@ terminal, where `renew` alone prints help.
 renew.json is reloaded when it changes, also when a fetch brings a new version.
 If the file does not load, the daemon logs the errors and keeps using the last
 version that did.
+
+{options}
 
 Signals:
   TERM, INT  start no more runs; a run that has begun a change gets 75 s to
@@ -66,19 +79,53 @@ daemon is running.
 /// The clock of the scheduler and of all runs, whose wake-up times count from its start.
 static CLOCK: LazyLock<SystemClock> = LazyLock::new(SystemClock::default);
 
+/// The settings of the command line, which win over every version of the file.
+#[derive(Clone, Copy)]
+struct Overrides {
+    self_update: bool,
+    interval: Option<Duration>,
+}
+
+impl Overrides {
+    fn of(args: &Args) -> Usage<Overrides> {
+        let interval = args.value(SELF_UPDATE_INTERVAL).map(|text| {
+            let interval = duration::parse(&text).ok().filter(|interval| interval.as_secs() > 0);
+            interval.ok_or("--self-update-interval needs a duration like 6h, at least 1s")
+        });
+        Ok(Overrides { self_update: args.has(SELF_UPDATE), interval: interval.transpose()? })
+    }
+
+    fn apply(self, config: &mut Config) {
+        let settings = &mut config.self_update;
+        settings.enabled |= self.self_update;
+        settings.interval = self.interval.unwrap_or(settings.interval);
+    }
+}
+
 /// Runs until a signal stops the daemon, and returns the exit code.
-fn run(file: Option<&ConfigFile>) -> u8 {
-    match load::require(file).and_then(start_daemon) {
-        Ok(()) => 0,
+fn run(file: Option<&ConfigFile>, overrides: Overrides) -> u8 {
+    match load::require(file).and_then(|file| start_daemon(file, overrides)) {
+        Ok(None | Some(Succession::Exit)) => 0,
+        Ok(Some(Succession::Relaunch)) => {
+            let package = Package::find();
+            let Err(cause) = package.relaunch();
+            log::error!("cannot go back to {}: {cause}", package.path.display());
+            output::EXIT_SETUP
+        }
         Err(problems) => output::print_text("", problems),
     }
 }
 
-fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
+fn start_daemon(
+    file: &ConfigFile,
+    overrides: Overrides,
+) -> Result<Option<Succession>, Vec<Problem>> {
     zone::check().map_err(|bad| {
         vec![Problem::setup(Cause::TimeZone, bad.to_string(), "correct TZ or /etc/localtime")]
     })?;
-    let usable = sync::load_config(file, &SyncArgs::default())?;
+    let usable = sync::load_config(file, &SyncArgs::default());
+    let mut usable = usable.inspect_err(|_| self_update::give_up(file))?;
+    overrides.apply(&mut usable.config);
     if !usable.file_errors.is_empty() {
         let path = file.path.display();
         log::warn!("{path} does not load: working from a copy of the last one that did");
@@ -102,7 +149,7 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
         pushes: Some(passes),
         config: usable.config,
         rejected: !usable.file_errors.is_empty(),
-        load: &|| reload(file),
+        load: &|| reload(file, overrides),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
         work: Arc::new(move |job: &RunJob| work(job, &cache, &round)),
         listen_to_engine: |config, listener| {
@@ -116,8 +163,9 @@ fn start_daemon(file: &ConfigFile) -> Result<(), Vec<Problem>> {
 }
 
 /// Loads the file without falling back to the last good copy, which the daemon has in memory.
-fn reload(file: &ConfigFile) -> Result<Loaded, Vec<Problem>> {
-    let loaded = config::load(file).map_err(|error| load::problems_of(&error.errors))?;
+fn reload(file: &ConfigFile, overrides: Overrides) -> Result<Loaded, Vec<Problem>> {
+    let mut loaded = config::load(file).map_err(|error| load::problems_of(&error.errors))?;
+    overrides.apply(&mut loaded.config);
     for warning in &loaded.warnings {
         log::warn!("{}", warning.headline());
     }

@@ -1,7 +1,7 @@
 //! `renew sync`: runs one pass, or plans it, and prints the report as text or JSON.
 
 use std::io::{self, IsTerminal, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use super::clients::clients;
@@ -10,7 +10,7 @@ use super::load::{self, UsableConfig, problems_of};
 use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
-use super::{logging, render, starter};
+use super::{logging, render, self_update, starter};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::events::{self, Event};
@@ -117,9 +117,14 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
     };
     let result = passed.unwrap_or_else(|problems| PassReport {
         report: Report { problems, ..Report::default() },
-        state_dir: None,
+        config: None,
     });
-    print(&result, signals.exit_code().unwrap_or(code), args)
+    let code = print(&result, signals.exit_code().unwrap_or(code), args);
+    // An operator's `rollback` or `retry` is no time for an update.
+    if let Some(config) = result.config.as_ref().filter(|_| !args.dry_run && !args.attended) {
+        self_update::after_sync(config, &result.report, signals);
+    }
+    code
 }
 
 /// Reports the problems that prevent a sync, and returns the exit code.
@@ -136,18 +141,18 @@ pub fn preview(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) ->
     Some(pass(file?, &args, signals).ok()?.report)
 }
 
-/// The report of a pass, and the state directory that holds the problems reported before.
+/// The report of a pass, and the configuration that it ended with.
 pub struct PassReport {
     /// The report.
     pub report: Report,
-    state_dir: Option<PathBuf>,
+    config: Option<Config>,
 }
 
 /// The report of a pass, or the problems that prevented the pass.
 type PassResult = Result<PassReport, Vec<Problem>>;
 
 fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
-    let first = load_config(file, args)?;
+    let first = load_config(file, args).inspect_err(|_| self_update::give_up(file))?;
     sys::temp::sweep_shared();
     let clock = SystemClock::default();
     let mut clients = clients(&clock, &first.config, signals.stop.clone());
@@ -177,7 +182,7 @@ fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassRepo
         }
     }
     report.problems.splice(0..0, usable.file_errors);
-    PassReport { report, state_dir: Some(usable.config.state_dir) }
+    PassReport { report, config: Some(usable.config) }
 }
 
 /// Loads the configuration or its last good copy, and applies its log format. Except in a dry run,
@@ -365,9 +370,10 @@ fn print(result: &PassReport, code: u8, args: &SyncArgs) -> u8 {
     let (report, now) = (&result.report, SystemClock::default().now());
     let attended = args.json || args.attended || logging::has_terminal();
     let audience = if attended { Audience::Attended } else { Audience::Unattended };
+    let state_dir = result.config.as_ref().map(|config| config.state_dir.as_path());
     let output = match args.dry_run {
         true => SyncOutput::All(Vec::new()),
-        false => choose_output(report, result.state_dir.as_deref(), audience, now),
+        false => choose_output(report, state_dir, audience, now),
     };
     let SyncOutput::All(resolved) = output else { return code };
     if args.json {

@@ -150,3 +150,23 @@ fn every_help_has_a_paragraph_for_the_options_of_its_command() {
         assert_eq!(marked, !command.options.is_empty(), "{}", command.name);
     }
 }
+
+#[test]
+fn the_launcher_reads_every_option_as_the_parser_does() {
+    for command in COMMANDS {
+        for flag in
+            command.options.iter().filter(|flag| !["--back", "--dry-run"].contains(&flag.name))
+        {
+            for value in ["run", "--back", "-c"] {
+                let mut words = vec![command.name, flag.name];
+                words.extend(flag.value.map(|_| value));
+                words.push("-c=/x.json");
+                let parsed = super::args::parse(COMMANDS, words.iter().map(Into::into)).unwrap();
+                let (file, kind) =
+                    super::launcher::scan(COMMANDS, lexopt::Parser::from_args(&words)).unwrap();
+                assert_eq!(Some(file.path), parsed.config, "{words:?}");
+                assert_eq!(kind.is_some(), ["run", "sync"].contains(&command.name), "{words:?}");
+            }
+        }
+    }
+}

@@ -6,7 +6,7 @@ use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
 use super::{audit, verb};
-use crate::config::ConfigFile;
+use crate::config::{ConfigFile, SELF_LEASE};
 use crate::lease::Slot;
 use crate::problem::Problem;
 use crate::state::leases;
@@ -35,7 +35,7 @@ const HELP: &str = "Usage: renew [--config PATH] unlock NAME [--holder ID] [--js
 Frees the lease slot that this host holds for service NAME. A host keeps its
 slot after a failed change, and a dead host keeps it for ever. Once the slot is
 free, the next host tries the same change. After a pushed fix, a running host
-gives its slot back by itself.
+gives its slot back by itself. The NAME for self-updates is `renew-self`.
 
 Never free the slot of a host that is in the middle of a change.
 
@@ -64,11 +64,13 @@ fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Unl
     let (config, state) = (&usable.config, &usable.state()?);
     // A service that left the configuration may still have a slot.
     let has_journal = leases::names(state).contains(name);
-    let service = if has_journal { config.service(name) } else { Some(config.service_here(name)?) };
+    if !has_journal && name != SELF_LEASE {
+        config.service_here(name)?;
+    }
     state.prepare()?;
-    let lease = service.and_then(|service| service.lease.as_ref());
+    let lease = config.lease_of(name);
     let (clock, cancel) = (&SystemClock::default(), &Cancel::default());
-    let slot = Slot { state, name, lease, clock, cancel };
+    let slot = Slot { state, name, lease: lease.as_ref(), clock, cancel };
     let journal = leases::load(state, name)?;
     let is_own = holder.is_none_or(|id| journal.slots.iter().any(|entry| entry.id == id));
     // The slot of another host can be freed while a run is in progress here.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use super::diagnostic::Sink;
 use super::read::Found;
+use super::self_update::SELF_LEASE;
 use super::service::Service;
 use super::value::ValueError;
 use super::value::glob::HostGlob;
@@ -21,6 +22,11 @@ pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
             let message = format!("the name {name:?} is already that of {}", origins[first].path);
             let hint = "the name is the key of a service in the state";
             report(origin, "name", ValueError::new(message, hint), sink);
+        }
+        if name == SELF_LEASE {
+            let error =
+                ValueError::new("is the name of the lease for self-updates", "choose another");
+            report(origin, "name", error, sink);
         }
         for files in &service.stacks {
             let project = service.compose_project_name.as_deref();

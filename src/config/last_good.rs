@@ -67,6 +67,15 @@ pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
     dirs
 }
 
+/// Finds the state directory of a configuration file by a search of its text, which works whatever
+/// else the file holds.
+#[must_use]
+pub fn find_state_dir(config_path: &Path) -> PathBuf {
+    let text = fs::read_bounded(config_path, FILE_BYTES_MAX).unwrap_or_default();
+    let path = normal(&std::path::absolute(config_path).unwrap_or_default());
+    likely_state_dirs(&text, &path).into_iter().next().unwrap_or_default()
+}
+
 /// The text that follows `"key":`, even in a document that is no longer JSON.
 fn salvage(text: &str, key: &str) -> Option<String> {
     let quoted = format!("\"{key}\"");

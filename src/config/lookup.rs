@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::{Config, Service};
+use super::{Config, Lease, SELF_LEASE, Service};
 use crate::nearest::nearest;
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
@@ -22,6 +22,17 @@ impl Config {
     pub fn here(&self) -> impl Iterator<Item = &Service> {
         let host = [env::hostname()];
         self.services.iter().filter(move |service| service.runs_on(&host))
+    }
+
+    /// The lease of a service, or that of self-updates for [`SELF_LEASE`]: one slot at the server of
+    /// the first service that has a lease.
+    #[must_use]
+    pub fn lease_of(&self, name: &str) -> Option<Lease> {
+        if name != SELF_LEASE {
+            return self.service(name)?.lease.clone();
+        }
+        let lease = self.here().find_map(|service| service.lease.clone())?;
+        Some(Lease { group: SELF_LEASE.to_owned(), slots: 1, ..lease })
     }
 
     /// Lists name and compose files of the services of this host, relative to the working tree.

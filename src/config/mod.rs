@@ -25,10 +25,12 @@ pub use peers::unreachable_peers;
 pub use place::{Place, PlaceKind};
 pub use policy::EffectivePolicy;
 pub use push::PushSettings;
+pub use self_update::{SELF_LEASE, SelfUpdate};
 pub use service::{Health, Service, Timeouts, Verify};
 pub use value::choice::NotifyKind;
 pub use value::choice::PushFollow;
 pub use value::choice::{FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure};
+pub use value::choice::{UpdateChannel, UpdateMethod, UpdateMode};
 pub use value::glob::HostGlob;
 pub use value::lease::LeaseUrl;
 pub use value::name::ServiceName;
@@ -61,6 +63,7 @@ mod place;
 mod policy;
 mod push;
 mod read;
+mod self_update;
 mod service;
 mod stack;
 mod unknown_keys;
@@ -102,6 +105,8 @@ pub struct Config {
     pub disk_floor_bytes: u64,
     /// The listener for pushes, and their rank beside the branch.
     pub push: PushSettings,
+    /// The updates of renew itself.
+    pub self_update: SelfUpdate,
     /// The services in the order of the file, those of other hosts included.
     pub services: Vec<Service>,
 }
@@ -222,6 +227,7 @@ fn read_document(
         retention: host::read_retention(&mut reader),
         disk_floor_bytes: reader.size("disk_floor"),
         push: push::read(&mut reader),
+        self_update: self_update::read(&mut reader),
         services: services?,
         path: absolute,
         repo,

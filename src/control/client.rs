@@ -81,6 +81,15 @@ fn silent(path: &Path, why: &str) -> Problem {
     Problem::setup(Cause::DaemonSilent, message, "see its log; restart it if this persists")
 }
 
+/// Asks the daemon at `path` for `/health`, and returns its version if it is healthy.
+#[must_use]
+pub fn healthy_version(path: &Path) -> Option<String> {
+    let request = Request::new(Method::Get, "http://renew/health", TIMEOUT);
+    let Response { head, body } = send(path, &request).ok()??;
+    let health: serde_json::Value = serde_json::from_slice(&body).ok().filter(|_| head.ok())?;
+    health["version"].as_str().map(str::to_owned)
+}
+
 /// Returns true if the error means that no daemon listens, or that this user may not connect.
 fn is_unreachable(cause: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, NotADirectory, NotFound, PermissionDenied};

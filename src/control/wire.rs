@@ -16,6 +16,7 @@ struct Health {
     ok: bool,
     since: DateTime<Utc>,
     why: Option<String>,
+    version: &'static str,
 }
 
 #[derive(Serialize)]
@@ -134,7 +135,8 @@ pub fn answer(reply: Reply, now: DateTime<Utc>) -> ServerResponse {
     match reply {
         Reply::Health { since, why } => {
             let status = if why.is_none() { 200 } else { 503 };
-            ServerResponse::json(status, &Health { ok: why.is_none(), since, why })
+            let version = env!("CARGO_PKG_VERSION");
+            ServerResponse::json(status, &Health { ok: why.is_none(), since, why, version })
         }
         Reply::Document(body) => ServerResponse::new(200, "application/json", body),
         Reply::Metrics(text) => ServerResponse::new(200, metrics::CONTENT_TYPE, text),
@@ -222,12 +224,20 @@ mod tests {
             (
                 Reply::Health { since, why: None },
                 200,
-                r#"{"ok":true,"since":"1970-01-01T00:00:00Z","why":null}"#,
+                concat!(
+                    r#"{"ok":true,"since":"1970-01-01T00:00:00Z","why":null,"version":""#,
+                    env!("CARGO_PKG_VERSION"),
+                    "\"}"
+                ),
             ),
             (
                 Reply::Health { since, why },
                 503,
-                r#"{"ok":false,"since":"1970-01-01T00:00:00Z","why":"the main thread hangs"}"#,
+                concat!(
+                    r#"{"ok":false,"since":"1970-01-01T00:00:00Z","why":"the main thread hangs","version":""#,
+                    env!("CARGO_PKG_VERSION"),
+                    "\"}"
+                ),
             ),
             (
                 Reply::Accepted { service: "app".to_owned(), run: "1-2".to_owned() },

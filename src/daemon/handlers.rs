@@ -15,6 +15,7 @@ use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
 use crate::decide::scheduler::{First, SchedulerEvent, Task};
 use crate::events;
 use crate::problem::{Cause, Problem};
+use crate::push::host::PushHost;
 use crate::state::{StateDir, anchors};
 use crate::sys::mutex::locked;
 
@@ -144,8 +145,26 @@ impl Daemon<'_> {
     /// Queues the runs that a webhook asks for.
     pub(super) fn handle_webhook(&mut self, services: Vec<String>) {
         log::info!("webhook: checking {} now", services.join(", "));
+        self.queue_runs(services);
+    }
+
+    /// Queues a run of each service.
+    pub(super) fn queue_runs(&mut self, services: Vec<String>) {
         for service in services {
             self.on(SchedulerEvent::Wanted(service));
+        }
+    }
+
+    /// Stops for another version of renew, if one waits and nothing is being applied.
+    pub(super) fn make_room(&mut self, pushes: Option<&PushHost>) {
+        if self.succession.is_some()
+            && self.stopping.is_none()
+            && self.orders.is_empty()
+            && !self.jobs.values().any(|job| job.stop.is_changing())
+            && !pushes.is_some_and(PushHost::is_working)
+        {
+            self.note("update_restart", "stopping for another version of renew");
+            self.stop();
         }
     }
 

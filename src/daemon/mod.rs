@@ -20,6 +20,7 @@ mod shutdown;
 mod snapshot;
 mod supervisor;
 mod systemd;
+mod updates;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -54,6 +55,7 @@ use shutdown::Shutdown;
 use snapshot::{ActiveRun, SharedStatus, Snapshot};
 use supervisor::Supervisor;
 use systemd::{Systemd, count_services};
+use updates::Updates;
 
 pub use healing::ListenToEngine;
 pub use log_lines::log_events;
@@ -61,7 +63,7 @@ pub use orders::carry_out;
 pub use pool::{Ended, JobResult, JobRunner, ParkedRun, RunJob};
 pub use reload::LoadConfig;
 pub use requests::Message;
-pub use shutdown::{CANCELLED, DRAIN};
+pub use shutdown::{CANCELLED, DRAIN, Succession};
 
 /// Capacity of the main thread's inbox, to which that thread never sends. If it is full, a worker
 /// waits and a caller on the control socket is turned away.
@@ -102,11 +104,11 @@ impl Setup<'_> {
     }
 }
 
-/// Runs until it is asked to stop and all runs have ended.
+/// Runs until it is asked to stop and all runs have ended. Says if it stopped for another version.
 ///
 /// # Errors
 /// Fails if another daemon listens on the control socket, or if no worker thread can be started.
-pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
+pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
@@ -136,8 +138,10 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         restarted: BTreeMap::new(),
         moved: Arc::default(),
         stopping: None,
+        succession: None,
         finished: false,
     };
+    let updates = Updates::new(&daemon.shared, &daemon.clock, &daemon.sender);
     daemon.begin()?;
     let (mut pace, mut components) = (PublishPace::default(), ComponentEvents::default());
     let host = setup.pushes.map(|passes| PushHost::new(Arc::clone(&daemon.config), passes));
@@ -148,6 +152,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         listener.follow(&mut supervisor, &daemon.config);
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
         components.update(&daemon.shared.components(), |event| daemon.announce(None, event));
+        updates.follow(&mut supervisor, &daemon.config);
         let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;
         healing::ensure(&mut supervisor, config, setup.listen_to_engine, shared, sender);
@@ -156,6 +161,7 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
         if let Ok(message) = inbox.recv_timeout(wait) {
             daemon.handle(message);
         }
+        daemon.make_room(host.as_deref());
         daemon.poll_config();
         daemon.on(SchedulerEvent::Woken);
         daemon.enforce_deadline();
@@ -166,7 +172,8 @@ pub fn run(setup: Setup<'_>) -> Result<(), Problem> {
     }
     daemon.systemd.stopped();
     daemon.note("daemon_stopped", "stopped");
-    Ok(())
+    updates.finish(supervisor);
+    Ok(daemon.succession)
 }
 
 /// Opens the control socket. Only another daemon on it is fatal; after any other failure the daemon
@@ -214,6 +221,8 @@ struct Daemon<'a> {
     /// Set once a run has fetched a newer configuration than the one that the runs use.
     moved: Arc<AtomicBool>,
     stopping: Option<Shutdown>,
+    /// Set once another version is to take over.
+    succession: Option<Succession>,
     finished: bool,
 }
 
@@ -269,7 +278,13 @@ impl Daemon<'_> {
                 self.on(SchedulerEvent::Fault(service));
             }
             Message::Reload => drop(self.reload()),
-            Message::Stop => self.stop(),
+            Message::Stop => {
+                self.succession = None;
+                self.stop();
+            }
+            Message::MakeRoom(_) if self.stopping.is_some() => {}
+            Message::MakeRoom(succession) => self.succession = Some(succession),
+            Message::Wanted(services) => self.queue_runs(services),
             Message::Control(request) => self.handle_request(request),
             Message::Webhook(services) => self.handle_webhook(services),
         }

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::orders::set_pause;
 use super::pool::Ended;
 use super::queries::Queries;
+use super::shutdown::Succession;
 use crate::control::{Caller, ControlCommand, ControlHandler, Refused, Reply, ServiceCommand};
 use crate::events;
 use crate::problem::{Cause, Problem};
@@ -37,6 +38,10 @@ pub enum Message {
     Control(ControlRequest),
     /// A webhook asks for a run of these services.
     Webhook(Vec<String>),
+    /// A trial needs a run of these services.
+    Wanted(Vec<String>),
+    /// Stop for another version of renew, once nothing is being applied.
+    MakeRoom(Succession),
 }
 
 impl From<Ended> for Message {

@@ -53,3 +53,12 @@ impl Shutdown {
         (self.deadline <= now).then_some(self.phase)
     }
 }
+
+/// The way in which the daemon makes room for another version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Succession {
+    /// It exits, and its supervisor starts the launcher.
+    Exit,
+    /// It executes the launcher. Only for a return: nothing would restart a new version that crashes.
+    Relaunch,
+}

@@ -12,6 +12,7 @@ mod push;
 mod repository;
 mod rivals;
 mod runners;
+mod self_update;
 mod stacks;
 mod tools;
 
@@ -35,6 +36,7 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     peers::check,
     leases::check,
     push::check,
+    self_update::check,
     clock::check,
     runners::check,
     rivals::check,

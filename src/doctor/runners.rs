@@ -44,6 +44,13 @@ pub fn runner_of(host: Host<'_>) -> Option<String> {
     (!is_absent).then(|| "the daemon".to_owned())
 }
 
+/// Returns true if the daemon of this configuration runs in a unit with `Restart=always`.
+pub fn is_restarted(host: Host<'_>) -> bool {
+    jobs::list(host.clients).iter().any(|job| {
+matches!(&job.starter, Starter::Unit { restart, is_active: true, .. } if restart == "always") && runs_renew(job, host.config)
+})
+}
+
 /// Finds the timers and cron jobs that deploy the working tree without renew.
 #[must_use]
 pub fn old_timers(host: Host<'_>) -> Vec<Problem> {

@@ -42,6 +42,7 @@ mod signature;
 pub mod stash;
 pub mod status;
 mod submodules;
+pub mod tags;
 mod temp_dir;
 pub mod tracked;
 pub mod tree;

@@ -136,6 +136,13 @@ causes! {
         KeyInTree = "key_in_tree", NeedBase = "need_base", BadPack = "bad_pack",
         PushTooLarge = "push_too_large", PushSuperseded = "push_superseded",
     }
+    // Self-update.
+    (Owner::Renew, Blame::None, Retry::Later) {
+        UpdateSource = "update_source", UpdateDownload = "update_download",
+        UpdateSignature = "update_signature", UpdateToolchain = "update_toolchain",
+        UpdateBuild = "update_build", UpdateBad = "update_bad", UpdateHalted = "update_halted",
+        UpdateOff = "update_off", UpdateUnsafe = "update_unsafe",
+    }
     (Owner::Registry, Blame::None, Retry::OnAnswer) {
         PullNetwork = "pull_network", PullStalled = "pull_stalled", PullFailed = "pull_failed",
     }

@@ -7,6 +7,7 @@ mod listener;
 mod outcome;
 mod routes;
 mod runs;
+mod self_update;
 
 pub use listener::serve;
 pub use outcome::PushPasses;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::pki::trust::is_name;
 use crate::control::http::RequestHead;
+use crate::status::UpdateStatus;
 
 /// The port of a host whose address names none.
 pub const DEFAULT_PORT: u16 = 8766;
@@ -139,6 +140,23 @@ pub struct HostHealth {
     pub since: Option<DateTime<Utc>>,
     /// The time on the host's clock.
     pub now: DateTime<Utc>,
+    /// The state of self-update, unless it is unreadable.
+    pub self_update: Option<UpdateStatus>,
+}
+
+/// The body of `POST /v1/update-self`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdateRequest {
+    /// Must be true.
+    pub confirm: bool,
+}
+
+/// The answer to `POST /v1/update-self`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct UpdateAnswer {
+    /// The version that the host runs, or is about to try.
+    pub version: semver::Version,
 }
 
 /// A release, without its definitions.

@@ -6,4 +6,5 @@ pub mod enrolment;
 pub mod fleet;
 pub mod link;
 pub mod rollout;
+pub mod self_update;
 pub mod upkeep;

@@ -1,6 +1,7 @@
 //! Carries out a plan, in waves along `depends_on`. The only place that changes containers.
 
 mod batch;
+pub mod blind;
 mod compose_up;
 mod from_worktree;
 mod leftovers;

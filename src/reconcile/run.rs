@@ -37,7 +37,8 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::Service;
-use crate::problem::Trouble;
+use crate::problem::{Cause, Trouble};
+use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
 use crate::reconcile::record::history;
 use crate::reconcile::report::ServiceReport;
@@ -206,7 +207,13 @@ impl Run {
         let locked = Locked { lock, began: clock.now(), record: Record::default(), state: None };
         let locked = self.locked.insert(Box::new(locked));
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
-        locked.record = RunScope::sync(cx, service, &locked.lock).load_record()?;
+        let record = RunScope::sync(cx, service, &locked.lock).load_record();
+        if record.as_ref().is_err_and(|problem| problem.cause == Cause::StateNewer)
+            && let Err(problem) = blind::start_stopped(cx, service)
+        {
+            log::warn!("{name}: {problem}");
+        }
+        locked.record = record?;
         locked.advance(cx, service)
     }
 }

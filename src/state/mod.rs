@@ -3,6 +3,7 @@
 
 pub mod anchors;
 mod attempt;
+pub mod backup;
 mod cache;
 mod checksum;
 pub mod clean_tree;
@@ -35,6 +36,8 @@ mod secrets;
 mod service_key;
 pub mod silent_registries;
 pub mod skipped;
+pub mod slot_dir;
+pub mod slots;
 mod store;
 mod stored_key;
 mod unchecked_images;

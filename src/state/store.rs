@@ -23,6 +23,15 @@ impl StateDir {
         }
     }
 
+    /// The record of a service as escaped text, to search one of any format.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable.
+    pub fn record_text(&self, service: &str) -> Result<String, Problem> {
+        let text = file::read(&self.record_path(service))?.unwrap_or_default();
+        Ok(text.escape_ascii().to_string())
+    }
+
     /// Returns true if a service has a record.
     #[must_use]
     pub fn has_record(&self, service: &str) -> bool {

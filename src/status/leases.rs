@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use super::needs_human::Attention;
+use crate::config::SELF_LEASE;
 use crate::state::StateDir;
 use crate::state::leases::{self, Journal, SlotEntry};
 
@@ -43,6 +44,7 @@ fn describe(
 ) -> (SlotStatus, Attention) {
     let SlotEntry { server, group, id, since, granted, .. } = entry.clone();
     let slot = format!("a slot of lease group {group} (id {id})");
+    let subject = if name == SELF_LEASE { "--self" } else { name };
     let unlock = format!("to free the slot now, run `renew unlock {name}`");
     let (state, message, resolution) = match (&journal.unreleased, &journal.kept) {
         (Some(problem), _) => (
@@ -56,7 +58,7 @@ fn describe(
         (None, Some(why)) => (
             "kept",
             format!("this host keeps {slot} to stop the other hosts, because {why}"),
-            format!("push a fix, or run `renew retry {name}`; {unlock}"),
+            format!("push a fix, or run `renew retry {subject}`; {unlock}"),
         ),
         (None, None) => (
             if granted { "held" } else { "requested" },

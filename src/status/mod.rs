@@ -10,6 +10,7 @@ pub mod page;
 mod pushed;
 mod releases;
 mod runner;
+mod self_update;
 mod service;
 pub mod time;
 mod unheard;
@@ -21,6 +22,7 @@ use crate::config::{Config, risks};
 use crate::problem::Problem;
 use crate::state::history::ProblemSince;
 use crate::state::last_run::LastRun;
+use crate::state::slot_dir::SlotDir;
 use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems, skipped};
 use crate::sys::{marks, zone};
 
@@ -28,6 +30,7 @@ pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, L
 pub use needs_human::Attention;
 pub use pushed::PushStatus;
 pub use releases::{KeptImage, KeptRelease, short_id};
+pub use self_update::UpdateStatus;
 pub use service::{ImagePart, PausePart, ServicePart, ServiceStatus};
 
 /// The status of this host.
@@ -45,6 +48,8 @@ pub struct HostStatus {
     pub leases: Vec<leases::SlotStatus>,
     /// The push that is the target in place of the branch.
     pub pushed: Option<PushStatus>,
+    /// The versions of renew beside its package, if self-update was ever used.
+    pub self_update: Option<UpdateStatus>,
     /// Failures to read the state.
     pub problems: Vec<Problem>,
     /// The status of the daemon, if one runs.
@@ -69,6 +74,7 @@ pub struct Document<'s> {
     put_aside: &'s [SavedWorkEntry],
     leases: &'s [leases::SlotStatus],
     pushed: Option<&'s PushStatus>,
+    self_update: Option<&'s UpdateStatus>,
     errors: Vec<ProblemSince>,
 }
 
@@ -100,6 +106,7 @@ impl HostStatus {
             Ok(pushed) => status.pushed = pushed,
             Err(problem) => status.problems.push(problem),
         }
+        status.add_self_update(&SlotDir::at(&config.state_dir));
         status.put_aside =
             local_work::load(&state).into_iter().filter(SavedWorkEntry::exists).collect();
         for (slot, attention) in leases::read(&state) {
@@ -169,6 +176,19 @@ impl HostStatus {
         self.services.iter().filter_map(|service| service.last_run).max_by_key(|run| run.at)
     }
 
+    fn add_self_update(&mut self, dir: &SlotDir) {
+        if !dir.path.exists() {
+            return;
+        }
+        match UpdateStatus::read(dir) {
+            Ok((status, conditions)) => {
+                self.self_update = Some(status);
+                self.needs_human.extend(conditions);
+            }
+            Err(problem) => self.problems.push(problem),
+        }
+    }
+
     fn add_stored(&mut self, name: Option<&str>, stored: impl IntoIterator<Item = ProblemSince>) {
         let conditions = stored.into_iter().map(|error| Attention::from_stored(name, error));
         self.needs_human.extend(conditions);
@@ -200,6 +220,7 @@ impl HostStatus {
             put_aside: &self.put_aside,
             leases: &self.leases,
             pushed: self.pushed.as_ref(),
+            self_update: self.self_update.as_ref(),
             errors: self.problems.iter().map(|error| ProblemSince::new(error, self.at)).collect(),
         }
     }

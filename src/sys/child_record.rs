@@ -28,6 +28,9 @@ pub struct ChildRecord {
 /// parent died before writing the record.
 pub const MARK: &str = "RENEW_CHILD";
 
+/// The `USER_HZ` of Linux (times(2)).
+const TICKS_PER_SECOND: u64 = 100;
+
 impl ChildRecord {
     /// The record of a running child.
     #[must_use]
@@ -37,6 +40,26 @@ impl ChildRecord {
             start_ticks: start_ticks(pgid.as_raw_nonzero().get()),
             boot: boot_id(),
         }
+    }
+
+    /// The record of this process. It stays the same across execve(2).
+    #[must_use]
+    pub fn own() -> ChildRecord {
+        ChildRecord::of(rustix::process::getpid())
+    }
+
+    /// Returns true if the process still runs. A zombie does not.
+    #[must_use]
+    pub fn is_alive(&self) -> bool {
+        self.is_same_process() && stat_field(self.pgid, 3).is_some_and(|state| state != "Z")
+    }
+
+    /// The time since its start, or since the boot if that came later. Setting the clock has no effect.
+    #[must_use]
+    pub fn age(&self) -> Duration {
+        let ticks = self.start_ticks.filter(|_| self.boot == boot_id()).unwrap_or_default();
+        let start = Duration::from_secs(ticks.div_ceil(TICKS_PER_SECOND));
+        super::env::uptime().unwrap_or_default().saturating_sub(start)
     }
 
     /// Writes an empty record before a child starts. Records are not synced: they mostly have to
@@ -125,11 +148,15 @@ fn boot_id() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
-/// Field 22 of `/proc/PID/stat`; the command name before it may hold blanks and parentheses.
 fn start_ticks(pid: i32) -> Option<u64> {
+    stat_field(pid, 22)?.parse().ok()
+}
+
+/// A field of `/proc/PID/stat` after the second, the name, which may hold blanks and parentheses.
+fn stat_field(pid: i32, number: usize) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let after_name = stat.rsplit_once(')')?.1;
-    after_name.split_whitespace().nth(19)?.parse().ok()
+    after_name.split_whitespace().nth(number - 3).map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ pub mod attached;
 pub mod detached;
 pub mod helper;
 mod job;
+pub mod replace;
 
 pub use crate::sys::cancel::Cancel;
 pub use crate::sys::identity::Identity;

@@ -82,6 +82,7 @@ mod round;
 mod routes;
 mod scale;
 mod scripts;
+mod self_update;
 mod stacks;
 #[allow(dead_code, reason = "as above")]
 mod stage;

@@ -28,6 +28,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
         health::fuzz::PARSERS,
         crate::doctor::fuzz::PARSERS,
         lease::fuzz::PARSERS,
+        crate::update::fuzz::PARSERS,
         SHOWN,
     ];
     layers.into_iter().flatten()
@@ -103,7 +104,9 @@ const OTHERS: &[(&str, &[&str])] = &[
             "config/field_type.rs",
             "control/client.rs",
             "decide/supervisor.rs",
+            "state/slot_dir.rs",
             "sys/child_record.rs",
+            "update/trial.rs",
         ],
     ),
     (

@@ -15,6 +15,7 @@ use crate::decide::plan::{Reason, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
 use crate::push::sender::rollout::{HostResult, Rollout};
+use crate::push::sender::self_update::UpdateEnd;
 use crate::reconcile::short;
 use crate::state::history::{ContainerEvidence, StoredProblem};
 
@@ -29,7 +30,16 @@ struct Row<'r> {
     error: Option<StoredProblem>,
     pack_bytes: Option<u64>,
     answer: &'r Value,
+    #[serde(rename = "self")]
+    update: Option<UpdatePart>,
     exit_code: u8,
+}
+
+#[derive(Serialize)]
+struct UpdatePart {
+    result: &'static str,
+    version: Option<String>,
+    error: Option<StoredProblem>,
 }
 
 /// Prints the results, and returns the exit code: 2 wins over 1, and 1 over 3.
@@ -49,7 +59,8 @@ pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
     }
     let mut table = Table::new(&["HOST", "ADDRESS", "RESULT", "SELF", "DETAIL"]);
     for row in &rows {
-        table.row(&[row.name, row.address, row.result, "-", &detail(row)].map(one_line));
+        let update = row.update.as_ref().map_or("-", |update| update.result);
+        table.row(&[row.name, row.address, row.result, update, &detail(row)].map(one_line));
     }
     let notes: Vec<String> = rows.iter().flat_map(notes).collect();
     let gap = if notes.is_empty() { "" } else { "\n" };
@@ -98,7 +109,16 @@ fn row<'r>(rollout: &Rollout<'r>, host: &'r HostResult) -> Row<'r> {
         error: error.as_ref().map(StoredProblem::from),
         pack_bytes: host.pack_bytes,
         answer,
-        exit_code,
+        update: host.update.as_ref().map(|end| UpdatePart {
+            result: end.name(),
+            version: end.version().ok().map(ToString::to_string),
+            error: end.version().err().map(StoredProblem::from),
+        }),
+        exit_code: match host.update {
+            Some(UpdateEnd::Returned(_) | UpdateEnd::Silent(_)) => EXIT_ENGINE,
+            Some(UpdateEnd::Refused(_)) => EXIT_REFUSED,
+            Some(UpdateEnd::Updated(_) | UpdateEnd::Current(_)) | None => exit_code,
+        },
     }
 }
 
@@ -148,6 +168,10 @@ fn notes(row: &Row<'_>) -> Vec<String> {
         }
     }
     lines.extend(items(&row.answer["errors"]).iter().flat_map(|error| explain(host, error)));
+    if let Some(UpdatePart { version, error, .. }) = &row.update {
+        lines.extend(version.as_ref().map(|version| format!("{host}: runs renew {version}")));
+        lines.extend(explain(host, &json!(error)));
+    }
     if row.answer.is_null() {
         lines.extend(explain(host, &json!(row.error)));
     }

@@ -14,7 +14,7 @@ use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
 use crate::status::short_id;
 use crate::status::time::{ago, ahead, day, minute};
-use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus};
+use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.
@@ -55,6 +55,7 @@ fn page(
         table(status, rows, screen),
         images(with_images, screen) + &screen.say(omission.as_slice()),
         screen.say(status.pushed.as_ref().map(pushed).as_slice()),
+        screen.say(&status.self_update.as_ref().map(UpdateStatus::lines).unwrap_or_default()),
         screen.say(&pending(status)),
         screen.say(&inactive(status)),
         screen.say(&put_aside(&status.put_aside)),

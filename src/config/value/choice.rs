@@ -37,6 +37,39 @@ macro_rules! choices {
 }
 
 choices! {
+    /// The way to get a new renew.
+    UpdateMethod {
+        /// Download a signed static binary.
+        #[default]
+        Binary = "binary",
+        /// Build it with `cargo install`.
+        Cargo = "cargo",
+    }
+}
+
+choices! {
+    /// The versions of renew that a host follows.
+    UpdateChannel {
+        /// Releases only.
+        #[default]
+        Stable = "stable",
+        /// Pre-releases too.
+        Pre = "pre",
+    }
+}
+
+choices! {
+    /// The response to a new version of renew.
+    UpdateMode {
+        /// Install it.
+        #[default]
+        Apply = "apply",
+        /// Only announce it.
+        Notify = "notify",
+    }
+}
+
+choices! {
     /// The format of log lines.
     LogFormat {
         /// For people and the journal.

@@ -42,10 +42,11 @@ pub fn refuse_with(problem: Problem, mut details: Value) -> ServerResponse {
     let status = match (&problem.cause, problem.trouble) {
         (_, Trouble::Interrupted) | (Cause::Stopping, _) => 503,
         (Cause::BadRequest, _) => 400,
-        (Cause::CertificateRequired | Cause::InvitationRefused, _) => 403,
+        (Cause::CertificateRequired | Cause::InvitationRefused | Cause::UpdateOff, _) => 403,
         (Cause::NotFound | Cause::NoRelease, _) => 404,
         (Cause::Method, _) => 405,
         (Cause::Busy | Cause::GitLock | Cause::NeedBase | Cause::BackAlready, _) => 409,
+        (Cause::UpdateUnsafe, _) => 409,
         (Cause::PushTooLarge, _) => 413,
         (Cause::StateWrite | Cause::StateUnreadable | Cause::FleetFiles | Cause::Threads, _) => 500,
         _ => 422,

@@ -8,10 +8,10 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::answer::{OpenRequest, Routed, malformed, refuse, refuse_with, unreadable};
-use super::enrol;
 use super::keys::HostKeys;
 use super::outcome::current_release;
 use super::runs::PushHost;
+use super::{enrol, self_update};
 use crate::config::Config;
 use crate::control::http::{RequestHead, ServerResponse};
 use crate::problem::{Cause, Problem};
@@ -22,6 +22,8 @@ use crate::push::protocol::{
 };
 use crate::reconcile::{self, PushIntake, bytes, short};
 use crate::state::pushed::{self, PushOrder, PushRun};
+use crate::state::slot_dir::SlotDir;
+use crate::status::UpdateStatus;
 use crate::sys::clock::Clock;
 use crate::sys::sha256::{copy_hashing, hex};
 use crate::sys::spool;
@@ -35,6 +37,7 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("POST", "/v1/plan", plan),
     ("POST", "/v1/rollback", rollback),
     ("POST", "/v1/follow", follow),
+    ("POST", "/v1/update-self", self_update::order),
     ("POST", "/v1/certificate", certificate),
     ("GET", RUNS, run),
     ("GET", "/v1/releases", releases),
@@ -250,6 +253,7 @@ fn health(host: &Arc<PushHost>, _: &Operator, _: &mut OpenRequest<'_, '_>) -> Ro
         since: newest.as_ref().and_then(|release| release.since),
         commit: newest.map(|release| release.commit),
         now: host.clock.now(),
+        self_update: UpdateStatus::read(&SlotDir::at(state.root())).ok().map(|(status, _)| status),
     };
     Ok(ServerResponse::json(200, &health))
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::delivery::{DeliveryEnd, Errand, HostDelivery};
 use super::fleet::Fleet;
+use super::self_update::{self, UpdateEnd};
 use super::upkeep::{FleetMember, for_each_host};
 use crate::problem::Cause;
 use crate::reconcile::Outcome;
@@ -20,6 +21,8 @@ pub struct Rollout<'a> {
     pub batch: usize,
     /// Time for which a host that stopped answering is asked again.
     pub patience: Duration,
+    /// True if a host updates renew itself after a good run.
+    pub includes_self: bool,
 }
 
 /// The part of one host in a rollout.
@@ -31,6 +34,8 @@ pub struct HostResult {
     pub end: Option<DeliveryEnd>,
     /// The size of its pack, in bytes.
     pub pack_bytes: Option<u64>,
+    /// The end of its self-update, if one was ordered.
+    pub update: Option<UpdateEnd>,
 }
 
 /// The meaning of a host's result for the hosts after it.
@@ -75,7 +80,21 @@ impl Rollout<'_> {
             }
             n_asked = waiting.len();
         }
+        if self.includes_self {
+            self.update_in_turn(&mut results);
+        }
         results
+    }
+
+    /// Updates renew on the hosts that had a good run. One at a time, as the lease of self-updates allows.
+    fn update_in_turn(&self, results: &mut [HostResult]) {
+        for result in results.iter_mut().filter(|result| signal(result) == Signal::Proven) {
+            let host = FleetMember { fleet: self.fleet, name: &result.name };
+            result.update = Some(self_update::carry_out(host, self.patience));
+            if signal(result) == Signal::Bad {
+                break;
+            }
+        }
     }
 
     fn deliver_all(&self, names: &[String], run: &str) -> Vec<HostResult> {
@@ -86,7 +105,8 @@ impl Rollout<'_> {
         let Rollout { errand, patience, .. } = *self;
         let mut delivery = HostDelivery { host, errand, run, patience, pack_bytes: None };
         let end = Some(delivery.carry_out());
-        HostResult { name: host.name.to_owned(), end, pack_bytes: delivery.pack_bytes }
+        let (name, pack_bytes) = (host.name.to_owned(), delivery.pack_bytes);
+        HostResult { name, end, pack_bytes, update: None }
     }
 }
 
@@ -107,6 +127,7 @@ fn in_batches(
         name: name.clone(),
         end: None,
         pack_bytes: None,
+        update: None,
     }));
     results
 }
@@ -115,6 +136,7 @@ fn signal(result: &HostResult) -> Signal {
     let Some(DeliveryEnd::Answered(answer)) = &result.end else { return Signal::Bad };
     match answer.document["result"].as_str().unwrap_or_default().parse() {
         _ if answer.status != 200 => Signal::Bad,
+        _ if result.update.as_ref().is_some_and(|end| end.version().is_err()) => Signal::Bad,
         Ok(Outcome::Ok | Outcome::Changed) => Signal::Proven,
         Ok(Outcome::Deferred | Outcome::Held | Outcome::Paused | Outcome::Observed) => {
             Signal::Untried
@@ -137,7 +159,12 @@ mod tests {
     /// Each host answers with its name as the result.
     fn answer(name: &str) -> HostResult {
         let answer = HostAnswer { status: 200, document: serde_json::json!({ "result": name }) };
-        HostResult { name: name.into(), end: Some(DeliveryEnd::Answered(answer)), pack_bytes: None }
+        HostResult {
+            name: name.into(),
+            end: Some(DeliveryEnd::Answered(answer)),
+            pack_bytes: None,
+            update: None,
+        }
     }
 
     #[test]

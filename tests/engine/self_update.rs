@@ -1,0 +1,229 @@
+//! Self-update, with real signatures, tags and processes. Another version of renew is a copy of this
+//! build with other bytes for its number; a faulty one has a shell script in front of that copy.
+
+mod cargo;
+mod daemon;
+mod fleet;
+mod kills;
+mod launcher;
+mod sources;
+mod systemd;
+
+use std::fs;
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Mutex;
+
+use serde_json::{Value, json};
+
+use crate::support::{Output, Running, Sandbox, run, text, wait_for};
+
+const PACKAGE: &str = env!("CARGO_PKG_VERSION");
+const WEB: &str = "services:\n  web: {image: IMAGES/web:1, network_mode: none, \
+                   healthcheck: {test: [CMD, /bin/true], interval: 5s}}\n";
+
+/// A version above the package, as long as its own: only the first digit differs.
+fn v(major: u32) -> String {
+    format!("{major}{}", &PACKAGE[1..])
+}
+
+fn target() -> String {
+    format!("{}-unknown-linux-musl", std::env::consts::ARCH)
+}
+
+/// This build as version `major`, made once per build.
+fn patched(major: u32) -> PathBuf {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("renew-{major}"));
+    let script = r#"[ "$2" -nt "$1" ] || {
+        strip -o "$2.$$" "$1"; LC_ALL=C sed -i "s/$3/$4/g" "$2.$$"; mv "$2.$$" "$2"; }"#;
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script, "sh", env!("CARGO_BIN_EXE_renew")]).arg(&path);
+    shell.args([PACKAGE.replace('.', "\\."), v(major)]);
+    run(shell).expect(0);
+    path
+}
+
+/// A sandbox with a signing key, a folder of releases and a repository of tags.
+struct Site(Sandbox);
+
+impl Deref for Site {
+    type Target = Sandbox;
+
+    fn deref(&self) -> &Sandbox {
+        &self.0
+    }
+}
+
+impl Site {
+    /// A host on which nothing has run.
+    fn bare() -> Option<Site> {
+        Some(Site::of(Sandbox::open()?))
+    }
+
+    /// A host with one container.
+    fn open() -> Option<Site> {
+        Some(Site::bare()?.deployed())
+    }
+
+    fn of(sandbox: Sandbox) -> Site {
+        let site = Site(sandbox);
+        site.sh("minisign -G -W -p key.pub -s key; git init -q source
+                 git -C source commit -q --allow-empty -m Begin; touch starts");
+        let root = site.root().display();
+        site.amend_config(|config| {
+            config["disk_floor"] = json!("0");
+            config["defaults"]["schedule"] = json!("@yearly");
+            config["defaults"]["verify"] =
+                json!({ "soak": "0s", "probation": "0s", "timeout": "5m" });
+            config["self_update"] = json!({
+                "source": format!("{root}/source"),
+                "url": format!("file://{root}/out/v{{version}}/renew-{{version}}-{{target}}"),
+                "keys": [site.sh("tail -1 key.pub")],
+                "channel": "pre", "splay": "0s", "interval": "1s",
+            });
+        });
+        site
+    }
+
+    fn deployed(self) -> Site {
+        self.publish("web:1");
+        self.commit(&[("compose.yaml", WEB)], "Web");
+        self.renew(["sync"]).expect(0);
+        self
+    }
+
+    fn set(&self, key: &str, value: impl Into<Value>) {
+        self.amend_config(|config| config["self_update"][key] = value.into());
+    }
+
+    /// Runs a script in the sandbox's folder.
+    #[track_caller]
+    fn sh(&self, script: &str) -> String {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).current_dir(self.root()).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        shell.envs([("GIT_AUTHOR_NAME", "Ada"), ("GIT_COMMITTER_NAME", "Ada"), ("EMAIL", "a@b.c")]);
+        run(shell).expect(0).stdout.trim().to_owned()
+    }
+
+    /// Signs, publishes and tags a file with the project's release script.
+    fn release_file(&self, major: u32, file: &Path) {
+        let (top, file, version) = (env!("CARGO_MANIFEST_DIR"), file.display(), v(major));
+        self.sh(&format!(
+            "'{top}/scripts/publish' --key key --to out --repo source --binary '{file}' \
+             --version {version}"
+        ));
+    }
+
+    /// Releases a version that notes each `run` and `sync`, and first runs the shell code `fault`.
+    /// `$renew` is the sound binary there.
+    fn release(&self, major: u32, fault: &str) {
+        let (root, real) = (self.root().display(), patched(major));
+        self.sh(&format!("ln '{0}' . || cp '{0}' .", real.display()));
+        let script = format!(
+            "#!/bin/sh\nrenew={root}/renew-{major}\ncase \" $* \" in *' run '* | *' sync '*)\n\
+             echo {major} >>{root}/starts\n{fault}\nesac\nexec $renew \"$@\"\n"
+        );
+        self.write("script", &script);
+        self.release_file(major, Path::new("script"));
+    }
+
+    /// Releases a version and puts it on trial.
+    #[track_caller]
+    fn install(&self, major: u32, fault: &str) {
+        self.release(major, fault);
+        self.renew(["self-update"]).expect(0).shows(&[&v(major), "goes on trial"]);
+    }
+
+    /// Lets the version on trial pass by two syncs, with a minute between them on the books.
+    #[track_caller]
+    fn pass_trial(&self) {
+        self.renew(["sync"]).expect(0);
+        self.spend(60);
+        self.renew(["sync"]).expect(0);
+        assert!(self.slots()["trial"].is_null(), "{}", self.slots());
+    }
+
+    /// Sets the age of the trial, since no test waits for an hour.
+    fn spend(&self, seconds: u64) {
+        self.amend_slots(|slots| slots["trial"]["spent_s"] = json!(seconds));
+    }
+
+    fn amend_slots(&self, change: impl FnOnce(&mut Value)) {
+        let mut slots = self.slots();
+        slots.as_object_mut().expect("an object").remove("seal");
+        change(&mut slots);
+        self.write("state/self/slots.json", &slots.to_string());
+    }
+
+    fn slots(&self) -> Value {
+        self.read_json("state/self/slots.json")
+    }
+
+    fn read_json(&self, name: &str) -> Value {
+        let text = fs::read(self.root().join(name));
+        text.map_or(Value::Null, |text| serde_json::from_slice(&text).expect("whole JSON"))
+    }
+
+    /// Waits until the text at `pointer` in the slots has `part` in it.
+    #[track_caller]
+    fn await_slots(&self, pointer: &str, part: &str) {
+        wait_for(&format!("{part:?} at {pointer}"), 600, || {
+            self.slots().pointer(pointer)?.to_string().contains(part).then_some(())
+        });
+    }
+
+    /// Expects that version `major` is the last one pinned, for the reason `why`.
+    #[track_caller]
+    fn has_pinned(&self, major: u32, why: &str) {
+        let slots = self.slots();
+        let bad = slots["bad"].as_array().and_then(|all| all.last()).unwrap_or(&Value::Null);
+        assert!(bad["version"] == v(major) && text(bad, "/why").contains(why), "{slots}");
+        assert_eq!(bad["sha256"], self.sh(&format!("sha256sum {}", asset(major)))[..64]);
+        assert!(slots["trial"].is_null(), "{slots}");
+    }
+
+    /// The scripted versions that have started since the last call, like `2 2 3`.
+    fn starts(&self) -> String {
+        self.sh("echo $(cat starts); : >starts")
+    }
+
+    fn count_events(&self, reason: &str) -> usize {
+        let events = fs::read_to_string(self.state().join("events.jsonl")).unwrap_or_default();
+        events.matches(&format!("\"reason\":\"{reason}\"")).count()
+    }
+
+    #[track_caller]
+    fn await_event(&self, reason: &str) {
+        wait_for(reason, 300, || (self.count_events(reason) > 0).then_some(()));
+    }
+
+    /// Starts the daemon, and waits until `version` runs.
+    fn daemon(&self, version: &str) -> Running {
+        let daemon = self.start_renew(["run"]);
+        daemon.wait_for_log(&format!("renew {version} runs"));
+        daemon
+    }
+
+    /// Runs renew from a shell script in the background, in which `"$@"` is the command.
+    fn start_by_shell(&self, script: &str, args: &[&str]) -> Running {
+        let (renew, mut shell) = (self.renew_command(args, &[]), Command::new("/bin/sh"));
+        shell.args(["-c", script, "sh"]).arg(renew.get_program()).args(renew.get_args());
+        shell.current_dir(self.root()).env_clear();
+        shell.envs(renew.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        Running::start(shell)
+    }
+}
+
+/// The published file of a version.
+fn asset(major: u32) -> String {
+    format!("out/v{0}/renew-{0}-{1}", v(major), target())
+}
+
+#[track_caller]
+fn stop(daemon: Running) -> Output {
+    daemon.terminate();
+    daemon.finish().expect(0)
+}
