@@ -160,7 +160,7 @@ impl Daemon<'_> {
         if self.succession.is_some()
             && self.stopping.is_none()
             && self.orders.is_empty()
-            && !self.jobs.values().any(|job| job.stop.is_changing())
+            && !self.jobs.values().any(|job| job.stop.has_change())
             && !pushes.is_some_and(PushHost::is_working)
         {
             self.note("update_restart", "stopping for another version of renew");

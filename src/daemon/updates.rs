@@ -22,7 +22,7 @@ use crate::sys::fs::real;
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 use crate::update::process::{Package, is_supervised, own_version};
 use crate::update::trial::{self, TrialEvidence};
-use crate::update::{Updater, poller};
+use crate::update::{Updater, poller, start};
 
 /// The time between two looks at `slots.json`, which commands and pushes change too.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -110,6 +110,9 @@ impl Updates {
             progress.poll_at = now + REPEAT_EVERY;
             if let Some(succession) = self.find_succession(updater, &slots) {
                 self.send(Message::MakeRoom(succession));
+            } else if slots.restore.is_some() {
+                // The trial ran in syncs beside this daemon, whose next start may be far away.
+                start::finish_return(&updater.dir)?;
             }
             match poller::poll(updater) {
                 Err(problem) if problem.cause == Cause::Busy => return Ok(()),

@@ -56,6 +56,13 @@ impl Stop {
         locked(&self.state).changing
     }
 
+    /// Returns true if any piece of work has begun a change, also one that waits for its turn.
+    #[must_use]
+    pub fn has_change(&self) -> bool {
+        let state = locked(&self.state);
+        state.changing || state.n_others > 0
+    }
+
     /// Gives the turn to another piece of work, while `n_others` have a change in progress. A stop
     /// request cancels that piece unless it is `changing`.
     pub fn switch(&self, changing: bool, n_others: usize) {

@@ -49,7 +49,10 @@ fn ask(job: &Job, exec: &dyn Exec) -> Result<Result<String, String>, Problem> {
         }
         Err(error) => return Ok(Err(error.to_string())),
     };
-    let said = one_line(&hide(done.complaint().lines().next().unwrap_or_default()));
+    let text = format!("{}\n{}", done.complaint(), done.text());
+    let line = text.lines().find(|line| !line.is_empty() && !line.ends_with(':'));
+    // A value that `validate` quotes may be a token.
+    let said = one_line(&hide(line.and_then(|line| line.split('"').next()).unwrap_or_default()));
     Ok(match done.exit {
         Exit::Code(0) => Ok(one_line(done.text().trim())),
         Exit::Code(code) if said.is_empty() => Err(format!("exit {code}")),

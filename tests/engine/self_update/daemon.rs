@@ -123,3 +123,17 @@ fn a_try_that_cannot_be_counted_is_not_made_and_causes_no_restart_loop() {
     let log = stop(daemon).stderr;
     assert!(log.contains("Read-only") && !log.contains("another version"), "{log}");
 }
+
+#[test]
+fn syncs_beside_an_old_daemon_prove_nothing() {
+    let Some(site) = Site::open() else { return };
+    let old = site.daemon(PACKAGE);
+    site.install(2, "");
+    site.renew(["sync"]).expect(0);
+    site.spend(60);
+    site.renew(["sync"]).expect(0);
+    site.renew(["status"]).shows(&["the daemon has not run it"]);
+    site.renew(["self-update", "--back"]).expect(0);
+    site.await_slots("/restore", "null");
+    stop(old);
+}

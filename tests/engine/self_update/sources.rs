@@ -123,6 +123,7 @@ fn a_binary_that_fails_its_self_test_gets_no_slot() {
     site.release(3, "");
     site.renew(["self-update"]).expect(1);
     site.has_pinned(3, "it rejects the configuration");
+    site.has_pinned(3, "the file is for <3");
     site.release_file(4, Path::new("script"));
     site.renew(["self-update"]).expect(1);
     site.has_pinned(4, "it calls itself `renew 3");
@@ -141,6 +142,6 @@ fn unsafe_or_incomplete_settings_do_not_load() {
         (json!({ "source": "https://token@example.org/r" }), "has credentials"),
     ] {
         site.amend_config(|config| config["self_update"] = settings);
-        site.renew(["validate"]).fails_with(error);
+        site.renew(["validate"]).expect(1).shows(&[error]);
     }
 }
