@@ -143,6 +143,13 @@ fn parent_of(process: &Path) -> Option<PathBuf> {
     Some(Path::new("/proc").join(stat.rsplit_once(") ")?.1.split(' ').nth(1)?))
 }
 
+/// The systemd service that this process belongs to, by its control group (cgroups(7)).
+#[must_use]
+pub fn service_unit() -> Option<String> {
+    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+    groups.rsplit(['/', '\n']).find(|name| name.ends_with(".service")).map(str::to_owned)
+}
+
 /// Time since the boot of this host, in whole seconds.
 #[must_use]
 pub fn uptime() -> Option<Duration> {

@@ -12,7 +12,6 @@ use crate::state::slot_dir::SlotDir;
 use crate::state::slots::Installed;
 use crate::sys::env;
 use crate::sys::exec::{Exec, Job, replace};
-use crate::sys::fs::text_or_empty;
 
 /// Names the slot that runs. With any value in it, the launcher leaves a process alone.
 pub const SLOT_VARIABLE: &str = "RENEW_SLOT";
@@ -91,8 +90,7 @@ pub fn is_supervised(config: &Config, exec: &dyn Exec) -> bool {
 }
 
 fn unit_properties(exec: &dyn Exec) -> Option<String> {
-    let groups = text_or_empty(Path::new("/proc/self/cgroup"), 1 << 16);
-    let unit = groups.rsplit(['/', '\n']).find(|name| name.ends_with(".service"))?;
+    let unit = env::service_unit()?;
     let job = Job::new("systemctl", ASK_TIMEOUT).env("PATH", env::search_path());
-    Some(exec.run(&job.args(["show", "--property=Restart,MainPID", "--", unit])).ok()?.text())
+    Some(exec.run(&job.args(["show", "--property=Restart,MainPID", "--", &unit])).ok()?.text())
 }
