@@ -5,6 +5,7 @@ pub mod beneath;
 pub mod cancel;
 pub mod child_record;
 pub mod clock;
+pub mod crypto;
 pub mod dns;
 pub mod doorbell;
 pub mod env;

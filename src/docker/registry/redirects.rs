@@ -27,7 +27,7 @@ mod tests {
     fn registry(other: Option<&str>) -> (String, Receiver<String>) {
         let certificate = CertificateDer::from(CERTIFICATE.to_vec());
         let key = PrivatePkcs8KeyDer::from(KEY.to_vec());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::sys::crypto::provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

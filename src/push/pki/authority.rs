@@ -10,13 +10,13 @@ use rcgen::{
     PKCS_ECDSA_P256_SHA256, PublicKeyData, RevokedCertParams, SanType, SignatureAlgorithm,
     date_time_ymd,
 };
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::CertifiedKey;
 
 use super::encoding::{CertificateBytes, FLEET_ID_CHARS, RevocationList, from_pem, pem};
 use super::trust::{FleetRole, since_epoch};
 use crate::problem::{Cause, Problem};
+use crate::sys::crypto;
 use crate::sys::sha256::sha256;
 
 const HOST_LIFE: TimeDelta = TimeDelta::days(90);
@@ -75,7 +75,7 @@ impl PrivateKey {
     pub fn certified(&self, certificate: &CertificateBytes) -> Option<Arc<CertifiedKey>> {
         let der = PrivatePkcs8KeyDer::from(self.0.serialize_der());
         let chain = vec![certificate.clone()];
-        CertifiedKey::from_der(chain, der.into(), &default_provider()).ok().map(Arc::new)
+        CertifiedKey::from_der(chain, der.into(), &crypto::provider()).ok().map(Arc::new)
     }
 }
 
@@ -178,7 +178,7 @@ impl FleetAuthority {
 /// Fails if the system has none.
 pub fn random<const N: usize>() -> Result<[u8; N], Problem> {
     let mut bytes = [0; N];
-    default_provider().secure_random.fill(&mut bytes).map_err(|_| failed("no random numbers"))?;
+    crypto::provider().secure_random.fill(&mut bytes).map_err(|_| failed("no random numbers"))?;
     Ok(bytes)
 }
 

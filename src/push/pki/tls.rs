@@ -6,7 +6,7 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{ring, verify_tls13_signature};
+use rustls::crypto::verify_tls13_signature;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
@@ -21,6 +21,7 @@ use sha2::{Digest, Sha256};
 use super::encoding::{fleet_id, public_key};
 use super::trust::{CertificateFlaw, FleetRole, FleetTrust};
 use crate::problem::{Cause, Problem};
+use crate::sys::crypto;
 
 /// The server name by which a client asks for the key of the pending invitation (RFC 6761).
 const ENROL_NAME: &str = "enrol.renew.invalid";
@@ -77,7 +78,7 @@ pub fn server(
     trust: Option<FleetTrust>,
     now: DateTime<Utc>,
 ) -> Result<ServerConnection, Error> {
-    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ServerConfig::builder_with_provider(Arc::new(crypto::provider()))
         .with_protocol_versions(&[&TLS13])?;
     let builder = match trust {
         Some(trust) => builder.with_client_cert_verifier(Arc::new(AnyOperator { trust, now })),
@@ -109,7 +110,7 @@ pub fn client(
 ) -> Result<ClientConnection, Error> {
     let enrols = matches!(expected, ExpectedHost::Pinned(_));
     // "Dangerous" is rustls' word for a verifier other than that of the web, which checks DNS names.
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto::provider()))
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(expected));
@@ -197,7 +198,7 @@ macro_rules! verify_signatures {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            let algorithms = ring::default_provider().signature_verification_algorithms;
+            let algorithms = crypto::provider().signature_verification_algorithms;
             verify_tls13_signature(message, certificate, signature, &algorithms)
         }
 

@@ -224,7 +224,6 @@ fn head_of(answer: &http::Response<Body>) -> Head {
 mod tls {
     //! Certificates and whom to trust.
 
-    use rustls::crypto::ring::default_provider;
     use rustls::pki_types::PrivateKeyDer;
     use rustls::pki_types::pem::PemObject;
     use rustls::sign::CertifiedKey;
@@ -261,7 +260,7 @@ mod tls {
         };
         // ureq panics at the first request if rustls refuses the pair.
         let ders = chain.iter().map(|certificate| certificate.der().to_vec().into()).collect();
-        CertifiedKey::from_der(ders, der, &default_provider()).map_err(|cause| {
+        CertifiedKey::from_der(ders, der, &crate::sys::crypto::provider()).map_err(|cause| {
             HttpError::Tls(format!(
                 "the client certificate is bad or does not fit its key: {cause}"
             ))
