@@ -1,6 +1,5 @@
 //! Files that are too large for memory, and are therefore streamed. Only for renew's own private
 //! folders.
-#![expect(clippy::disallowed_methods, reason = "the replacement of these calls")]
 
 use std::fs::{File, OpenOptions};
 use std::io;

@@ -41,7 +41,8 @@ fn settled_host(stacks: usize, workers: usize) -> Option<Sandbox> {
     sandbox.renew(["sync"]).expect(0);
     // A file that was just written is not kept in memory, and neither is its service shared.
     sandbox.write("synced", "");
-    let synced = sandbox.root().join("synced").metadata().unwrap().modified().unwrap();
+    let synced =
+        sandbox.root().join("synced").metadata().and_then(|meta| meta.modified()).expect("a time");
     wait_for("the state to age", 60, || synced.elapsed().ok().filter(|age| age.as_secs() >= 3));
     Some(sandbox)
 }
@@ -81,13 +82,18 @@ impl Trace {
         }
         let mut opened: BTreeMap<String, usize> = BTreeMap::new();
         for call in self.with(&format!("openat(AT_FDCWD, \"{}/", sandbox.state().display())) {
-            *opened.entry(call.split('"').nth(1).unwrap().to_owned()).or_default() += 1;
+            *opened.entry(call.split('"').nth(1).expect("a path").to_owned()).or_default() += 1;
         }
         // Locks have no content, and the start and the stop of a daemon change its event log.
-        let synced = sandbox.root().join("synced").metadata().unwrap().modified().unwrap();
+        let synced = sandbox
+            .root()
+            .join("synced")
+            .metadata()
+            .and_then(|meta| meta.modified())
+            .expect("a time");
         opened.retain(|path, _| {
             fs::metadata(path).is_ok_and(|meta| {
-                meta.is_file() && meta.len() > 0 && meta.modified().unwrap() <= synced
+                meta.is_file() && meta.len() > 0 && meta.modified().expect("a time") <= synced
             })
         });
         assert!(opened.len() > STACKS, "the trace shows the state files: {opened:#?}");
@@ -169,7 +175,8 @@ fn every_change_of_a_remembered_tree_is_seen() {
     let changes: [&dyn Fn(); 6] = [
         &|| {
             // Size and inode stay, and the time is set back.
-            let time = file.metadata().unwrap().modified().unwrap() - Duration::from_secs(5);
+            let time = file.metadata().and_then(|meta| meta.modified()).expect("a time")
+                - Duration::from_secs(5);
             fs::write(&file, "x").unwrap();
             fs::File::open(&file).unwrap().set_modified(time).unwrap();
         },

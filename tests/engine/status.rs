@@ -137,7 +137,11 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
         sandbox.renew(["history", "--json"]).json()["services"][0]["releases"],
         why["releases"]
     );
+    fits_the_terminal(&sandbox, retry);
+}
 
+/// Checks width and colour for a failed service, whose advice is the command `retry`.
+fn fits_the_terminal(sandbox: &Sandbox, retry: &str) {
     let widest = |shown: String| shown.lines().map(str::len).max().unwrap_or(0);
     assert!(widest(sandbox.renew(["status"]).stdout) > 120, "a pipe gets whole lines");
     for (columns, expected) in [(40, 60..=80), (120, 81..=120)] {
