@@ -1,5 +1,5 @@
 //! Escaping of untrusted text for display, so that it cannot control a terminal, forge a line or
-//! disguise itself. The visible content is kept.
+//! disguise itself. The visible content is kept. Ids are shortened here too.
 
 /// Returns true for characters that control a terminal, change the reading direction or are
 /// invisible (Unicode `Cc`, `Cf`, and the line and paragraph separators).
@@ -66,6 +66,13 @@ pub fn shell_word(text: impl AsRef<std::ffi::OsStr>) -> String {
         return text.into_owned();
     }
     format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// Shortens the id of an image or a commit, or a digest, as `docker images` does.
+#[must_use]
+pub fn short_id(id: &str) -> &str {
+    let hex = id.strip_prefix("sha256:").unwrap_or(id);
+    hex.get(..12).unwrap_or(hex)
 }
 
 #[cfg(test)]

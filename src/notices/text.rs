@@ -3,13 +3,11 @@
 
 use crate::config::notify::PLACEHOLDERS;
 use crate::events::EventLine;
-use crate::harmless::one_line;
+use crate::harmless::{one_line, short_id};
 use crate::state::history::{HistoryEntry, ImageChange};
 
 /// Length at which the message is cut, so that the advice fits Discord's limit too.
 const MESSAGE_BYTES_MAX: usize = 1200;
-/// Digits of a commit or an image id, as git and docker show them.
-const ID_CHARS: usize = 12;
 
 /// Host, service and what happened.
 pub(super) fn title(line: &EventLine) -> String {
@@ -31,7 +29,7 @@ pub(super) fn body(line: &EventLine) -> String {
             lines.push(format!("Details: renew why {service}"));
             describe_change(change, &mut lines);
         }
-        _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short(id)))),
+        _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),
     }
     lines.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
 }
@@ -42,7 +40,7 @@ fn describe_change(change: &HistoryEntry, lines: &mut Vec<String>) {
         let about = about.map(|(author, subject)| format!(" by {author}: {subject}"));
         lines.push(format!(
             "Commit: {}{}",
-            short(change.cause_commit()),
+            short_id(change.cause_commit()),
             about.unwrap_or_default()
         ));
     }
@@ -65,12 +63,7 @@ fn image_change(image: &ImageChange) -> Option<String> {
         return Some(format!("{before} → {declared}"));
     }
     let (old, new) = (image.running.as_ref()?, image.tried.as_ref().or(image.now.as_ref())?);
-    (old != new).then(|| format!("{declared} {} → {}", short(old), short(new)))
-}
-
-fn short(id: &str) -> &str {
-    let hex = id.trim_start_matches("sha256:");
-    hex.get(..ID_CHARS).unwrap_or(hex)
+    (old != new).then(|| format!("{declared} {} → {}", short_id(old), short_id(new)))
 }
 
 /// Fills a template in one pass, so that a value cannot bring placeholders of its own.

@@ -29,7 +29,7 @@ use crate::sys::{marks, zone};
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use needs_human::Attention;
 pub use pushed::PushStatus;
-pub use releases::{KeptImage, KeptRelease, short_id};
+pub use releases::{KeptImage, KeptRelease};
 pub use self_update::UpdateStatus;
 pub use service::{ImagePart, PausePart, ServicePart, ServiceStatus};
 

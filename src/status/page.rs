@@ -7,11 +7,11 @@ use chrono::{DateTime, Local, Utc};
 use sha2::{Digest, Sha256};
 
 use super::time::{ago, ahead, localize, minute};
-use super::{Attention, HostStatus, ServiceStatus, hints, short_id};
+use super::{Attention, HostStatus, ServiceStatus, hints};
 use crate::config::{Config, Service};
 use crate::decide::outcome::Outcome;
 use crate::decide::window::{Opening, opening};
-use crate::harmless::one_line;
+use crate::harmless::{one_line, short_id};
 use crate::secrets::hide;
 use crate::state::history::{HistoryEntry, PastAction};
 use crate::sys::env::hostname;

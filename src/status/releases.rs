@@ -72,10 +72,3 @@ fn reference(history: &History, key: &ServiceKey, image_id: &str) -> Option<Stri
         _ => None,
     })
 }
-
-/// Shortens the id of an image or a commit, or a digest, as `docker images` does.
-#[must_use]
-pub fn short_id(id: &str) -> &str {
-    let hex = id.strip_prefix("sha256:").unwrap_or(id);
-    hex.get(..12).unwrap_or(hex)
-}

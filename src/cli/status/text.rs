@@ -9,10 +9,10 @@ use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::{DetailKind, Reason};
+use crate::harmless::short_id;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
-use crate::status::short_id;
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
 

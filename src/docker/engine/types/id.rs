@@ -22,8 +22,7 @@ macro_rules! text_id {
             /// The first 12 hex digits, as docker shows them.
             #[must_use]
             pub fn short(&self) -> &str {
-                let hex = self.0.strip_prefix("sha256:").unwrap_or(&self.0);
-                hex.get(..12).unwrap_or(hex)
+                crate::harmless::short_id(&self.0)
             }
         }
 
