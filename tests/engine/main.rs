@@ -37,9 +37,9 @@ mod in_turn;
 mod killed;
 mod oneshot;
 mod order;
-#[allow(dead_code, reason = "as above")]
 mod push;
 mod rig;
+#[allow(dead_code, reason = "as above")]
 mod stage;
 mod start;
 mod trust;
