@@ -41,4 +41,3 @@ pub fn words(text: &str) -> impl Iterator<Item = &str> {
 pub fn code(text: &str) -> impl Iterator<Item = &str> {
     text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
-
