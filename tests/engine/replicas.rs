@@ -184,6 +184,32 @@ fn a_replica_that_dies_in_its_soak_is_the_only_one_replaced() {
 }
 
 #[test]
+fn no_replica_is_replaced_once_another_service_of_the_change_has_failed() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("db:1");
+    configure(&sandbox, json!({ "update_order": "one_by_one" }));
+    let push = |round: usize, web: &str| {
+        let stack = format!(
+            "services:\n  db: {{ image: 'IMAGES/db:1', scale: 2, environment: [ROUND={round}] }}\n  \
+             web: {{ image: 'IMAGES/db:1'{web} }}\n"
+        );
+        sandbox.commit(&[("compose.yaml", &stack)], "Both");
+    };
+    push(0, "");
+    sandbox.renew(["sync"]).expect(0);
+    let first = ids(&sandbox);
+    push(1, ", healthcheck: { test: 'exit 1', interval: 1s, retries: 1 }");
+    let report = sandbox.renew(["sync", "--json"]).expect(2).json();
+    assert_eq!(
+        (text(&report, "/services/0/result"), ids(&sandbox)),
+        ("rolled_back", first.clone())
+    );
+    push(1, "");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(ids(&sandbox).iter().all(|id| !first.contains(id)));
+}
+
+#[test]
 fn after_a_kill_the_replica_that_was_never_verified_goes_first() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");

@@ -6,10 +6,11 @@ use super::batch::{self, Complaints, containers_of};
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, signal};
-use crate::decide::plan::{Action, Step};
+use crate::config::value::choice::OnFailure;
+use crate::decide::plan::{Action, Sequence, Step};
 use crate::docker::compose::Existing;
 use crate::docker::engine::ContainerId;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Blame, Problem, Trouble};
 use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::report::STEP_LOG;
@@ -116,8 +117,12 @@ impl StartedWave {
         Ok(verdicts)
     }
 
+    /// Leaves the remaining replicas without a verdict once the change has failed: the rollback
+    /// would wait for them, and then replace them all again.
     fn replace_replicas(&mut self, work: &StackWork<'_>) -> Resumable<()> {
-        while let Some(mut next) = self.one_by_one.first_entry() {
+        while !self.has_failed(work)
+            && let Some(mut next) = self.one_by_one.first_entry()
+        {
             let verdict = match next.get_mut().advance(work) {
                 Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
                     Verdict::Bad(problem)
@@ -129,6 +134,18 @@ impl StartedWave {
             self.judged.insert(name, verdict);
         }
         Ok(())
+    }
+
+    /// Returns true if a verdict of this wave takes the whole change back.
+    fn has_failed(&self, work: &StackWork<'_>) -> bool {
+        let mut verdicts = self.watch.verdicts().chain(self.judged.clone());
+        verdicts.any(|(name, verdict)| {
+            let action = work.acting.get(name.as_str());
+            matches!(verdict, Verdict::Bad(problem) if problem.cause.blame() == Blame::Change)
+                && work.apply.sequence == Sequence::Forward
+                && action.is_some_and(|action| action.makes() && !action.reason.is_repair())
+                && work.apply.service.for_compose_service(&name).on_failure != Some(OnFailure::Keep)
+        })
     }
 }
 
