@@ -159,7 +159,12 @@ fn start_daemon(
         clock: Arc::new(*CLOCK),
         inbox,
     };
-    daemon::run(setup).map_err(|problem| vec![problem])
+    daemon::run(setup).map_err(|problem| {
+        if problem.cause == Cause::AlreadyRunning {
+            self_update::excuse_mistake(file);
+        }
+        vec![problem]
+    })
 }
 
 /// Loads the file without falling back to the last good copy, which the daemon has in memory.

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::output::{self, EXIT_SETUP};
 use super::signals::Signals;
-use super::{audit, load};
+use super::{audit, load, logging};
 use crate::config::{Config, ConfigFile, last_good};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{Outcome, Report};
@@ -136,6 +136,18 @@ pub fn give_up(file: &ConfigFile) {
         && let Err(problem) = start::reject(&dir, &trial.binary, "it rejects the configuration")
     {
         log::warn!("self-update: {problem}");
+    }
+}
+
+/// Gives the try back if this process is on trial and a person has just mistyped its command. Only
+/// a terminal shows that: a version that rejects the line of a unit or a crontab has to go.
+pub fn excuse_mistake(file: &ConfigFile) {
+    let dir = SlotDir::at(&last_good::find_state_dir(&file.path));
+    if logging::has_terminal()
+        && let Some(trial) = trial::own(&dir.load().unwrap_or_default())
+    {
+        // At worst the try stays spent.
+        let _ = trial::refund(&dir, Duration::from_secs(trial.spent_s));
     }
 }
 

@@ -75,8 +75,12 @@ fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Unl
     let is_own = holder.is_none_or(|id| journal.slots.iter().any(|entry| entry.id == id));
     // The slot of another host can be freed while a run is in progress here.
     let _lock = if is_own { Some(state.lock(name)?) } else { None };
-    let was_held =
-        if has_journal && is_own { slot.release().map(|()| true)? } else { slot.evict(holder)? };
+    let was_held = if has_journal && is_own {
+        slot.forget_unanswered()?;
+        slot.release().map(|()| true)?
+    } else {
+        slot.evict(holder)?
+    };
     audit::record(config, "unlock", name, holder.unwrap_or_default());
     Ok(Unlocked { name: name.to_owned(), holder: holder.map(str::to_owned), was_held })
 }

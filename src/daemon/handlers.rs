@@ -8,7 +8,7 @@ use chrono::DateTime;
 use super::Daemon;
 use super::reload::{ConfigStep, keep_fixed_paths};
 use super::requests::{ControlRequest, unavailable};
-use super::shutdown::{Shutdown, ShutdownPhase};
+use super::shutdown::{Shutdown, ShutdownPhase, Succession};
 use super::systemd::count_services;
 use crate::config::Loaded;
 use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
@@ -172,7 +172,10 @@ impl Daemon<'_> {
     pub(super) fn stop(&mut self) {
         let shutdown = Shutdown::after(self.stopping, self.clock.monotonic());
         self.stopping = Some(shutdown);
-        self.systemd.stopping();
+        // systemd would ignore the READY=1 of the relaunched process, and kill it.
+        if self.succession != Some(Succession::Relaunch) {
+            self.systemd.stopping();
+        }
         for (service, order) in std::mem::take(&mut self.orders) {
             let message = &format!("no {}: renew is stopping", order.verb());
             let (reason, service) = ("stopping", Some(service.as_str()));

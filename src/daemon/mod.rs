@@ -170,7 +170,9 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
         }
         daemon.count_tick(due);
     }
-    daemon.systemd.stopped();
+    if daemon.succession != Some(Succession::Relaunch) {
+        daemon.systemd.stopped();
+    }
     daemon.note("daemon_stopped", "stopped");
     updates.finish(supervisor);
     Ok(daemon.succession)

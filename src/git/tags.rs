@@ -22,12 +22,14 @@ pub fn list(url: &str, exec: &dyn Exec) -> Result<Vec<String>, Problem> {
     Ok(tags.map(|(_, name)| name.to_owned()).collect())
 }
 
-/// Checks a tag out into the new folder `dir`, without its history.
+/// Checks a tag out into the new folder `dir`. The clone is not shallow, so that cargo can fetch
+/// from it.
 ///
 /// # Errors
 /// Fails if the repository cannot be asked or lacks the tag.
 pub fn check_out(url: &str, tag: &str, dir: &Path, exec: &dyn Exec) -> Result<(), Problem> {
-    let args = ["clone", "-q", "--depth=1", "--branch", tag, "--", url, &dir.to_string_lossy()];
+    let args =
+        ["clone", "-q", "--single-branch", "--branch", tag, "--", url, &dir.to_string_lossy()];
     run(exec, CLONE_TIMEOUT, &args).map(drop)
 }
 

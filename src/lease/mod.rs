@@ -99,11 +99,12 @@ impl Slot<'_> {
         self.save(&journal)
     }
 
-    /// Notes `why` the slot stays taken: in the journal and, for the other hosts, in etcd.
+    /// Notes `why` the slot stays taken: in the journal and, for the other hosts, in etcd. The `failed`
+    /// change is noted again, since a damaged journal has lost it.
     ///
     /// # Errors
     /// Fails if the journal cannot be read or written. The slot stays taken in any case.
-    pub fn keep(&self, why: &str) -> Result<(), Problem> {
+    pub fn keep(&self, why: &str, failed: Option<String>) -> Result<(), Problem> {
         let mut journal = self.journal()?;
         if let Some(entry) = journal.slots.last()
             && let Err(error) = self.server(entry).and_then(|server| server.annotate(why))
@@ -111,6 +112,7 @@ impl Slot<'_> {
             log::debug!("{}", error.problem(self.name, entry));
         }
         journal.kept = Some(why.to_owned());
+        journal.changes.extend(failed);
         self.save(&journal)
     }
 
@@ -132,6 +134,24 @@ impl Slot<'_> {
             self.save(&after)?;
         }
         failure.map_or(Ok(()), Err)
+    }
+
+    /// Forgets the requests that a former address never answered, after one more try to withdraw
+    /// them. Only an operator can know that the address was a mistake.
+    ///
+    /// # Errors
+    /// Fails if the journal cannot be read or written.
+    pub fn forget_unanswered(&self) -> Result<(), Problem> {
+        let mut journal = self.journal()?;
+        let configured = self.lease.map(|lease| server::shown(&lease.url));
+        let is_moot =
+            |old: &mut SlotEntry| !old.granted && Some(&old.server) != configured.as_ref();
+        for old in journal.slots.extract_if(.., is_moot) {
+            if let Err(problem) = self.free(&old) {
+                log::warn!("{}; this request is forgotten", problem.message);
+            }
+        }
+        self.save(&journal)
     }
 
     /// Frees the slot of the holder `id`, by default of this host, whatever the journal says.

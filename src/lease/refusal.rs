@@ -17,6 +17,9 @@ use crate::sys::http::{HttpError, Response};
 const QUOTE_CHARS_MAX: usize = 200;
 /// Number of holders that a message names.
 const HOLDERS_SHOWN: usize = 5;
+/// The errors of connect(2) after which nothing has been sent.
+const NO_CONNECTION: [ErrorKind; 3] =
+    [ErrorKind::ConnectionRefused, ErrorKind::HostUnreachable, ErrorKind::NetworkUnreachable];
 
 /// The failure of a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -125,7 +128,7 @@ impl From<HttpError> for SlotError {
         match error {
             HttpError::Tls(_) => SlotError::Rejected(why),
             HttpError::HostNotFound => SlotError::Unreachable(why),
-            HttpError::Io(cause) if cause.kind() == ErrorKind::ConnectionRefused => {
+            HttpError::Io(cause) if NO_CONNECTION.contains(&cause.kind()) => {
                 SlotError::Unreachable(why)
             }
             HttpError::Io(_)

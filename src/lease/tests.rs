@@ -166,6 +166,21 @@ fn a_damaged_journal_and_a_former_group_lose_no_slot() {
 }
 
 #[test]
+fn an_operator_forgets_only_the_unanswered_requests_to_a_former_address() {
+    for (statuses, is_former, may_hold) in
+        [(&[LOST, LOST][..], true, false), (&[LOST], false, true), (&[200], true, true)]
+    {
+        let mut rig = Rig::answering(statuses);
+        rig.take();
+        if is_former {
+            rig.lease = Rig::answering(&[]).lease;
+        }
+        assert_eq!(rig.ask(|slot| slot.forget_unanswered()), "yes");
+        assert_eq!(rig.may_hold(), may_hold, "{statuses:?}");
+    }
+}
+
+#[test]
 fn the_derived_id_is_pinned() {
     let id = derived_id("0123", "node1", Path::new("/var/lib/renew"), "shop");
     assert_eq!(id, "d828ee540044daf9873cfa312788e080");

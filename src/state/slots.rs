@@ -42,7 +42,7 @@ pub struct Slots {
     pub trial: Option<Trial>,
     /// The versions that are not taken again, the newest entry last.
     pub bad: Vec<BadVersion>,
-    /// The downloads that failed their signature. Another file of the same version may pass.
+    /// The downloads that failed their signature. Only for people: every download is checked.
     pub refused: Vec<BadVersion>,
     /// The bad version that failed last, until a later update or an operator clears it.
     pub alarm: Option<Version>,
@@ -106,7 +106,7 @@ pub struct Trial {
     pub known_errors: BTreeMap<String, BTreeSet<String>>,
     /// The services that had a good run in a `renew sync`.
     pub proven: BTreeSet<String>,
-    /// True once a daemon was started. A sync then cannot give the proof.
+    /// True if a daemon was started, and no sync has found it gone. A sync then cannot give the proof.
     pub needs_daemon: bool,
     /// The process of the last start; `None` before the first.
     pub process: Option<ChildRecord>,
@@ -146,6 +146,12 @@ pub struct BadVersion {
 }
 
 impl BadVersion {
+    /// Returns true if this is the entry of a binary, whatever its slot.
+    #[must_use]
+    pub fn is_for(&self, binary: &Installed) -> bool {
+        self.binary.version == binary.version && self.binary.sha256 == binary.sha256
+    }
+
     /// Words the entry for an operator.
     #[must_use]
     pub fn problem(&self) -> Problem {
@@ -161,7 +167,7 @@ impl BadVersion {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct UpdateSearch {
-    /// The start of the last attempt.
+    /// The start of the last attempt, or its end if it failed.
     pub checked: Option<DateTime<Utc>>,
     /// The newer version that was found.
     pub available: Option<Version>,
@@ -249,8 +255,9 @@ impl Slots {
         true
     }
 
-    /// Pins a download that failed its signature.
+    /// Notes a download that failed its signature, once.
     pub fn refuse(&mut self, download: BadVersion) {
+        self.refused.retain(|earlier| !earlier.is_for(&download.binary));
         self.refused.drain(..self.refused.len().saturating_sub(REFUSED_MAX - 1));
         self.refused.push(download);
     }

@@ -37,9 +37,11 @@ pub(super) fn build(
     record: PathBuf,
     exec: &dyn Exec,
 ) -> Result<Vec<u8>, Problem> {
-    let (tag, url) = (format!("v{version}"), as_url(source));
-    tags::check_out(&url, &tag, &scratch.join("source"), exec)?;
-    let manifest = text_or_empty(&scratch.join("source/Cargo.toml"), MANIFEST_BYTES_MAX);
+    // Cargo builds from a clone, because it takes neither a path nor `user@host:path`.
+    let (tag, clone) = (format!("v{version}"), scratch.join("source"));
+    tags::check_out(source, &tag, &clone, exec)?;
+    let url = format!("file://{}", clone.display());
+    let manifest = text_or_empty(&clone.join("Cargo.toml"), MANIFEST_BYTES_MAX);
     let rust = toolchain(exec)?;
     if let Some(needed) = rust_version(&manifest).filter(|needed| !needed.matches(&rust)) {
         let message = format!("renew {version} needs Rust {needed}, and this host has {rust}");
@@ -47,7 +49,7 @@ pub(super) fn build(
     }
     let failed = |why: String| {
         let message = format!("cargo cannot build renew {version}: {why}");
-        let resolution = format!("try `cargo install --locked --git {url} --tag {tag}` by hand");
+        let resolution = format!("try `cargo build --locked` by hand, in a checkout of {tag}");
         Problem::setup(Cause::UpdateBuild, message, resolution)
     };
     // The build has a home of its own, but the operator's mirrors and proxies still apply.
@@ -74,17 +76,6 @@ pub(super) fn build(
 pub(super) fn rust_version(manifest: &str) -> Option<VersionReq> {
     let line = manifest.lines().find(|line| line.trim_start().starts_with("rust-version"))?;
     VersionReq::parse(&format!(">={}", line.split(['"', '\'']).nth(1)?)).ok()
-}
-
-/// Cargo takes neither a path nor `user@host:path`.
-pub(super) fn as_url(source: &str) -> String {
-    match source.split_once(':') {
-        _ if source.starts_with('/') => format!("file://{source}"),
-        Some((host, path)) if !path.starts_with("//") => {
-            format!("ssh://{host}/{}", path.trim_start_matches('/'))
-        }
-        _ => source.to_owned(),
-    }
 }
 
 fn version_of(program: &str, exec: &dyn Exec) -> Result<Version, Problem> {

@@ -2,6 +2,8 @@
 //! reaches the disk.
 
 use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
 
 use minisign_verify::{Error, PublicKey, Signature};
@@ -11,9 +13,9 @@ use crate::config::HttpUrl;
 use crate::harmless::one_line;
 use crate::problem::{Cause, Problem};
 use crate::secrets::Secrets;
-use crate::sys::env;
+use crate::sys::exec::Cancel;
 use crate::sys::fs::read_bounded;
-use crate::sys::http::{Client, Http, Method, Request, SYSTEM_ROOTS, Via};
+use crate::sys::http::{Client, Http, Method, Request};
 
 /// The largest binary, which leaves room for a debug build.
 pub const BINARY_BYTES_MAX: u64 = 128 << 20;
@@ -21,6 +23,8 @@ pub const BINARY_BYTES_MAX: u64 = 128 << 20;
 const SIGNATURE_BYTES_MAX: u64 = 16 << 10;
 const BINARY_TIMEOUT: Duration = Duration::from_secs(600);
 const SIGNATURE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval at which a download checks if renew is asked to stop.
+const CANCEL_CHECK: Duration = Duration::from_millis(200);
 /// Forges redirect once or twice to their storage.
 const REDIRECTS_MAX: usize = 5;
 
@@ -31,8 +35,25 @@ pub struct Download {
 }
 
 impl Download {
-    /// Downloads a version from the address in `template`.
-    pub fn get(template: &str, version: &Version) -> Result<Download, Problem> {
+    /// Downloads a version from the address in `template`, unless `cancel` is set first. A request
+    /// over TCP cannot be cancelled, so its thread is then left to the end of the process.
+    pub fn get(template: &str, version: &Version, cancel: &Cancel) -> Result<Download, Problem> {
+        let (sender, receiver) = mpsc::channel();
+        let (own_template, own_version) = (template.to_owned(), version.clone());
+        let fetch = move || sender.send(Download::fetch(&own_template, &own_version)).is_ok();
+        if thread::Builder::new().spawn(fetch).is_err() {
+            return Download::fetch(template, version);
+        }
+        loop {
+            match receiver.recv_timeout(CANCEL_CHECK) {
+                Ok(result) => return result,
+                Err(RecvTimeoutError::Timeout) if !cancel.is_set() => {}
+                Err(_) => return Err(Problem::interrupted()),
+            }
+        }
+    }
+
+    fn fetch(template: &str, version: &Version) -> Result<Download, Problem> {
         let url = template.replace("{version}", &version.to_string());
         let url = url.replace("{target}", &target());
         let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
@@ -93,9 +114,7 @@ fn read(url: &str, bytes_max: u64, timeout: Duration) -> Result<Vec<u8>, String>
     if let Some(path) = url.strip_prefix("file://") {
         return read_bounded(Path::new(path), bytes_max).map_err(|cause| cause.to_string());
     }
-    let roots = env::text("SSL_CERT_FILE").unwrap_or(SYSTEM_ROOTS.into());
-    let client = Client::tcp_with_roots(Path::new(&roots), Via::Environment);
-    let client = client.map_err(|error| error.to_string())?;
+    let client = Client::from_environment().map_err(|error| error.to_string())?;
     let mut url = url.to_owned();
     for _ in 0..=REDIRECTS_MAX {
         let request = Request::new(Method::Get, &url, timeout).body_bytes_max(bytes_max);

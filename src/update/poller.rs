@@ -37,7 +37,8 @@ pub fn poll(updater: &Updater<'_>) -> Result<(), Problem> {
             Some(version) => install(updater, &lock, version).map(|()| None),
             None => advance(updater, &lock),
         };
-        updater.dir.change(|slots| record(&mut slots.search, ordered.as_ref(), result))?;
+        let now = updater.clock.now();
+        updater.dir.change(|slots| record(&mut slots.search, ordered.as_ref(), result, now))?;
     }
     updater.settle(&lock)
 }
@@ -133,6 +134,7 @@ fn record(
     search: &mut UpdateSearch,
     ordered: Option<&Version>,
     result: Result<Option<String>, Problem>,
+    now: DateTime<Utc>,
 ) {
     (search.waiting, search.error, search.failures) = match result {
         // The next start goes on at once.
@@ -140,6 +142,8 @@ fn record(
         // A bad version has an alarm of its own.
         Err(problem) if problem.cause == Cause::UpdateBad => (None, None, 0),
         Err(problem) => {
+            // The pause counts from here, so that slow failures leave the syncs time to heal.
+            search.checked = Some(now);
             (None, Some(StoredProblem::from(&problem)), search.failures.saturating_add(1))
         }
         Ok(waiting) => (waiting, None, 0),

@@ -39,7 +39,7 @@ pub fn take_try(
         match &trial.process {
             Some(process) if process.is_alive() => return Ok(None),
             // A daemon counts its own time. Between two syncs nobody is there to do so.
-            Some(process) if kind == StartKind::Sync && !trial.needs_daemon => {
+            Some(process) if kind == StartKind::Sync => {
                 trial.spent_s = trial.spent_s.saturating_add(process.age().as_secs());
             }
             Some(_) => {}

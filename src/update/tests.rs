@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::download::redirect;
 use super::poller::{pause, splay_of};
-use super::{cargo, versions};
+use super::versions;
 use crate::config::UpdateChannel::{Pre, Stable};
 use crate::state::slots::Slots;
 
@@ -53,13 +53,6 @@ fn a_redirect_stays_on_the_web() {
     ] {
         assert_eq!(redirect("https://example.org/a/b?c", location).as_deref(), expected);
     }
-}
-
-#[test]
-fn cargo_gets_a_url() {
-    assert_eq!(cargo::as_url("/srv/renew.git"), "file:///srv/renew.git");
-    assert_eq!(cargo::as_url("git@example.org:a/b"), "ssh://git@example.org/a/b");
-    assert_eq!(cargo::as_url("https://example.org/a"), "https://example.org/a");
 }
 
 #[test]

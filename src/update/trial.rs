@@ -83,8 +83,13 @@ pub fn judge_sync(updater: &Updater<'_>, evidence: &TrialEvidence) -> Result<(),
         return conclude(updater, trial);
     }
     trial.tries = TRIES.min(trial.tries.saturating_add(1));
+    let has_daemon = updater.has_daemon();
+    if trial.needs_daemon && !has_daemon {
+        // The daemon is gone, so the syncs give the proof, from this one on.
+        trial.spent_s = 0;
+    }
+    trial.needs_daemon = has_daemon;
     trial.proven.extend(evidence.runs.keys().cloned());
-    trial.needs_daemon |= updater.has_daemon();
     trial.missing = if trial.needs_daemon {
         Some("the daemon has not run it for a minute".to_owned())
     } else if trial.spent_s < TRIAL_MIN.as_secs() {
@@ -95,7 +100,8 @@ pub fn judge_sync(updater: &Updater<'_>, evidence: &TrialEvidence) -> Result<(),
     conclude(updater, trial)
 }
 
-/// Gives the try back after a stop on request. `spent` is the age of the whole trial.
+/// Gives the try back after an end that is no fault of this version. `spent` is the age of the
+/// whole trial.
 ///
 /// # Errors
 /// Fails if `slots.json` cannot be written.

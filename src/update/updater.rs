@@ -200,7 +200,7 @@ impl<'a> Updater<'a> {
         match setback.map(|problem| problem.into_parts().message) {
             _ if journal.is_empty() || slots.trial.is_some() => Ok(()),
             Some(why) if journal.kept.as_ref() == Some(&why) => Ok(()),
-            Some(why) => self.lease_slot().keep(&why),
+            Some(why) => self.lease_slot().keep(&why, None),
             None => self.lease_slot().release(),
         }
     }
@@ -216,13 +216,11 @@ impl<'a> Updater<'a> {
     }
 
     fn download(&self, slots: &Slots, version: &Version) -> Result<Vec<u8>, Problem> {
-        let download = Download::get(&self.config.self_update.url, version)?;
+        let download = Download::get(&self.config.self_update.url, version, &self.exec.cancel)?;
         let binary = describe(slots.free_slot(), version, &download.binary);
-        let mut earlier = slots.refused.iter().filter(|bad| bad.binary.version == *version);
-        if let Some(bad) = earlier.find(|bad| bad.binary.sha256 == binary.sha256) {
-            return Err(refusal(bad));
-        }
+        // An earlier refusal may have been for a stale signature or a missing key.
         let Err(why) = download.verify(&self.config.self_update.keys, version) else {
+            self.dir.change(|slots| slots.refused.retain(|bad| !bad.is_for(&binary)))?;
             return Ok(download.binary);
         };
         let bad = BadVersion { binary, why, at: self.clock.now() };
@@ -266,7 +264,7 @@ fn refusal(BadVersion { binary, why, .. }: &BadVersion) -> Problem {
     Problem::setup(
         Cause::UpdateSignature,
         format!("the download of renew {} is refused: {why}", binary.version),
-        "find out who published it; `renew retry --self` lets renew check the same file again",
+        "find out who published it, and check self_update.keys; a later attempt checks it again",
     )
 }
 

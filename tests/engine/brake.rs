@@ -104,6 +104,35 @@ fn a_braked_host_heals_with_the_good_version_and_a_revert_frees_the_slot() {
 }
 
 #[test]
+fn a_damaged_journal_lifts_no_brake() {
+    let Some((hosts, etcd)) = with_bad_image() else { return };
+    hosts.renew("a", &["sync"]).expect(2);
+    hosts.sandbox.write("a/state/leases/app.json", "{");
+    for _ in 0..2 {
+        hosts.renew("a", &["sync"]).expect(2);
+        assert_eq!(etcd.holders("app").len(), 1);
+    }
+}
+
+#[test]
+fn a_version_that_is_down_keeps_the_slot_of_a_killed_run() {
+    let Some((hosts, etcd)) = with_lease(json!({ "heal": "none", "clean_script": "die.sh" }))
+    else {
+        return;
+    };
+    hosts.commit("die.sh", "#!/bin/sh\nkill -9 $PPID\n");
+    hosts.push("1", 1);
+    hosts.renew("a", &["sync"]).expect(137);
+    let web = hosts.sandbox.fill("SANDBOX-a-web-1");
+    hosts.sandbox.docker(["stop", &web]);
+    hosts.renew("a", &["sync"]);
+    assert_eq!(etcd.holders("app").len(), 1);
+    hosts.sandbox.docker(["start", &web]);
+    hosts.renew("a", &["sync"]).expect(0);
+    assert_eq!(etcd.holders("app").len(), 0);
+}
+
+#[test]
 fn a_kept_slot_is_freed_by_hand_or_with_its_service() {
     let Some((hosts, mut etcd)) = with_bad_image() else { return };
     hosts.renew("a", &["sync"]).expect(2);

@@ -30,7 +30,7 @@ fn with_pending_change(members: usize) -> Option<(ThreeHosts, EtcdCluster)> {
     hosts.commit("inside.sh", INSIDE);
     hosts.push("1", 1);
     for host in HOSTS {
-        set_lease(&hosts, host, &json!({ "url": etcd.url(), "timeout": "3s" }));
+        set_lease(&hosts, host, &json!({ "url": etcd.url(), "timeout": "10s" }));
     }
     Some((hosts, etcd))
 }
@@ -99,7 +99,7 @@ fn no_slot_is_held_twice_wherever_a_run_is_killed() {
         let (held, leader) = (etcd.holders("app"), etcd.leader());
         eprintln!("trial {trial}: killed with {} slots taken", held.len());
         let inside = hosts.log().len();
-        let rivals = ["b", "c"].map(|host| hosts.start(host, &["sync"]));
+        let rivals = ["b", "c"].map(|host| hosts.start(host, &["sync", "--json"]));
         match trial % 10 {
             1 => etcd.kill(leader),
             3 => etcd.suspend(leader),
@@ -107,7 +107,10 @@ fn no_slot_is_held_twice_wherever_a_run_is_killed() {
             7 => etcd.suspend((leader + 1) % 3),
             _ => {}
         }
-        rivals.into_iter().map(Running::finish).for_each(|output| drop(output.expect(3)));
+        for output in rivals.map(Running::finish) {
+            let reason = output.expect(3).json()["services"][0]["error"]["reason"].clone();
+            assert!(reason == GRANTED || reason == "lease_taken", "trial {trial}: {reason}");
+        }
         assert!(
             held.is_empty() || hosts.log().len() == inside,
             "trial {trial}: {held:?} was robbed"
@@ -139,6 +142,28 @@ fn one_lost_member_is_survived_and_two_stop_only_changes_of_working_services() {
     hosts.sandbox.docker(["kill", &hosts.sandbox.fill("SANDBOX-b-web-1")]);
     let healed = hosts.renew("b", &["sync", "--json"]).expect(0).json();
     assert_eq!(healed["services"][0]["actions"][0]["action"], "recreate");
+}
+
+#[test]
+fn a_member_that_is_lost_in_the_middle_of_a_request_costs_nothing() {
+    let Some((hosts, etcd)) = with_pending_change(3) else { return };
+    // The first member takes the read and never gets the write, or makes it and never answers.
+    for is_written in [false, true] {
+        let first = Front::tcp(&etcd.addresses[0].to_string(), move |line, _| {
+            match (line.ends_with("/txn"), is_written) {
+                (false, _) => Turn::Pass,
+                (true, false) => Turn::Answer(String::new()),
+                (true, true) => Turn::Break(0),
+            }
+        });
+        let url = format!("etcd://{},{},{}", first.address, etcd.addresses[1], etcd.addresses[2]);
+        set_lease(&hosts, "a", &json!({ "url": url, "timeout": "30s" }));
+        die_with_slot(&hosts, "a");
+        assert!(first.asked().iter().any(|line| line.ends_with("/txn")));
+        assert_eq!(etcd.holders("app").len(), 1);
+        refused(&hosts, "a", GRANTED);
+        assert_eq!((hosts.journal("a"), etcd.holders("app").len()), (None, 0));
+    }
 }
 
 #[test]

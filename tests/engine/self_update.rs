@@ -140,10 +140,12 @@ impl Site {
     /// Lets the version on trial pass by two syncs, with a minute between them on the books.
     #[track_caller]
     fn pass_trial(&self) {
+        let version = self.slots()["trial"]["version"].clone();
         self.renew(["sync"]).expect(0);
         self.spend(60);
         self.renew(["sync"]).expect(0);
-        assert!(self.slots()["trial"].is_null(), "{}", self.slots());
+        let slots = self.slots();
+        assert!(slots["trial"].is_null() && slots["current"]["version"] == version, "{slots}");
     }
 
     /// Sets the age of the trial, since no test waits for an hour.

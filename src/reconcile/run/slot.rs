@@ -8,7 +8,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::waits;
-use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
+use crate::decide::plan::{Action, Lifetime, Reason, ServiceKey, Step, Wait};
 use crate::lease::Slot;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::quorum_gate::stops;
@@ -112,7 +112,8 @@ fn try_settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(),
         Progress::Done => slot(scope).release(),
         Progress::Failed(key) if journal.kept.is_none() || is_new_try(plan, applied, &key) => {
             let commit = short(&scope.cx.target.id);
-            slot(scope).keep(&format!("the change of {} failed at commit {commit}", key.service))
+            let why = format!("the change of {} failed at commit {commit}", key.service);
+            slot(scope).keep(&why, Some(journal_key(&key)))
         }
         Progress::Failed(_) | Progress::Open => Ok(()),
     }
@@ -207,19 +208,33 @@ fn progress(
         {
             return Progress::Failed(key);
         }
-        // A hold, an obstacle or a commit that does not resolve hides the failure, and mends nothing.
+        // Whatever keeps the target from being tried hides its failure, and mends nothing.
         let hides_failure = record.hold.is_some()
             || applied.blocked.contains_key(&key)
+            || is_put_off(plan, &key)
             || target.stacks.fallen_back.is_some();
         if journal.kept.is_some() && hides_failure
             || wait.is_some_and(Wait::follows_failure)
             || record.attempt(&key).is_some()
-            || !applied.is_good(&key) && observation.lacks_health(&key)
+            || !applied.is_good(&key) && is_unwell(plan, &key)
         {
             progress = Progress::Open;
         }
     }
     progress
+}
+
+/// Returns true if a window or the gate holds the change of a compose service back.
+fn is_put_off(plan: &Plan, key: &ServiceKey) -> bool {
+    let mut own = plan.actions.iter().filter(|action| action.belongs_to(key));
+    own.any(|action| matches!(action.reason, Reason::Deferred | Reason::Refused))
+}
+
+/// Returns true if a compose service is not healthy, or should run and does not.
+fn is_unwell(plan: &Plan, key: &ServiceKey) -> bool {
+    let declared = plan.target.effective().service(key);
+    let should_run = declared.is_some_and(|it| it.lifetime == Lifetime::Lasting && it.replicas > 0);
+    plan.observation.lacks_health(key) || should_run && !plan.is_running(key)
 }
 
 /// Returns true if this run tried the target of a compose service, and not only healed it.

@@ -1,5 +1,6 @@
 //! Trials of the daemon. The test is its supervisor, unless it has none.
 
+use std::os::unix::net::UnixDatagram;
 use std::time::Instant;
 
 use serde_json::json;
@@ -84,9 +85,21 @@ fn runs_that_fail_in_a_new_way_end_at_the_deadline_even_without_a_supervisor() {
     assert!(!stop(old).stderr.contains("another version"), "nobody would start it again");
     stop(site.daemon(&v(2)));
     site.spend(3600 - 70);
-    let daemon = site.daemon(&v(2));
+    let path = site.root().join("notify");
+    let systemd = UnixDatagram::bind(&path).expect("a socket");
+    let messages = std::thread::spawn(move || {
+        let (mut text, mut buffer) = (String::new(), [0; 512]);
+        while text.matches("READY=1").count() < 2 {
+            let length = systemd.recv(&mut buffer).expect("a message");
+            text += &String::from_utf8_lossy(&buffer[..length]);
+        }
+        text
+    });
+    let env = [("NOTIFY_SOCKET", path.to_str().expect("text"))];
+    let daemon = Running::start(site.renew_command(&["run"], &env));
     daemon.wait_for_log(&format!("renew {PACKAGE} runs"));
     site.has_pinned(2, "no proof within an hour (app fails in a new way: engine_not_running)");
+    assert!(!messages.join().expect("its messages").contains("STOPPING"), "systemd would kill it");
     stop(daemon);
 }
 
@@ -135,5 +148,27 @@ fn syncs_beside_an_old_daemon_prove_nothing() {
     site.renew(["status"]).shows(&["the daemon has not run it"]);
     site.renew(["self-update", "--back"]).expect(0);
     site.await_slots("/restore", "null");
+    stop(old);
+}
+
+#[test]
+fn syncs_finish_the_trial_of_a_daemon_that_is_gone() {
+    let Some(site) = Site::open() else { return };
+    site.install(2, "");
+    stop(site.daemon(&v(2)));
+    site.pass_trial();
+}
+
+#[test]
+fn mistakes_at_a_terminal_cost_no_try() {
+    let Some(site) = Site::open() else { return };
+    let old = site.daemon(PACKAGE);
+    site.install(2, "");
+    for line in ["sync --bogus", "sync typo", "run"] {
+        assert_ne!(site.on_terminal((80, 24), line, &[]).code, 0);
+        assert!(site.starts() == "2" && site.slots()["trial"]["tries"] == 3, "{line}");
+    }
+    site.renew(["sync", "--bogus"]).expect(64);
+    assert_eq!(site.slots()["trial"]["tries"], 2, "the line of a unit has to work");
     stop(old);
 }

@@ -34,7 +34,7 @@ fn an_update_waits_for_splay_window_and_probation() {
 #[test]
 fn of_three_hosts_a_bad_version_costs_one_trial_on_one() {
     let Some(site) = Site::open() else { return };
-    let etcd = EtcdCluster::start(site.root(), 1);
+    let mut etcd = EtcdCluster::start(site.root(), 1);
     site.set("enabled", true);
     for host in HOSTS {
         site.sh(&format!("git clone -q remote.git {host}/{}", site.id));
@@ -75,6 +75,17 @@ fn of_three_hosts_a_bad_version_costs_one_trial_on_one() {
     site.renew(["--config", "b/renew.json", "self-update"]).fails_with("renew-self --holder a");
     site.renew(["--config", "b/renew.json", "unlock", "renew-self", "--holder", "a"]).expect(0);
     site.renew(["--config", "b/renew.json", "self-update"]).expect(0);
+
+    // The lease server goes away during the trial of b, and before the switch of c.
+    etcd.kill(0);
+    site.renew(["--config", "c/renew.json", "self-update"]).fails_with("cannot ask");
+    wait_for("the trial to end", 300, || {
+        site.sh(r#"sed -i '1s/.*/{/; s/"spent_s": 0/"spent_s": 60/' b/state/self/slots.json"#);
+        (sync_all()[1]["current"]["version"] == v(4)).then_some(())
+    });
+    etcd.heal();
+    site.renew(["--config", "b/renew.json", "sync"]);
+    assert!(etcd.holders("renew-self").is_empty());
 }
 
 #[test]

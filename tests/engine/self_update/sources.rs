@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{PACKAGE, Site, asset, stop, target, v};
+use crate::support::{Front, Turn, wait_for};
 
 #[test]
 fn the_highest_tag_of_the_channel_counts() {
@@ -72,12 +73,30 @@ fn a_download_that_is_not_the_signed_release_is_refused() {
     }
     assert!(site.count_events("update_signature") > 0);
     site.set("keys", json!([site.sh("tail -1 key.pub"), site.sh("tail -1 other.pub")]));
-    site.renew(["self-update"]).fails_with("is refused");
-    site.renew(["retry", "--self"]).expect(0);
     site.amend_config(|config| config["disk_floor"] = json!("1000TB"));
     site.renew(["self-update"]).fails_with("MiB free in");
     site.amend_config(|config| config["disk_floor"] = json!("0"));
     site.renew(["self-update"]).expect(0);
+    assert_eq!(site.slots()["refused"], json!([]), "only the key was missing");
+}
+
+#[test]
+fn a_download_that_stalls_does_not_hold_up_a_stop() {
+    let Some(site) = Site::bare() else { return };
+    site.release(2, "");
+    let signature = site.sh(&format!("cat {}.minisig", asset(2)));
+    let server = Front::tcp("", move |line, _| {
+        while !line.ends_with(".minisig") {
+            std::thread::park();
+        }
+        let head = format!("Connection: close\r\nContent-Length: {}", signature.len());
+        Turn::Answer(format!("HTTP/1.1 200 OK\r\n{head}\r\n\r\n{signature}"))
+    });
+    site.set("url", format!("http://{}/{{version}}", server.address));
+    let update = site.start_renew(["self-update"]);
+    wait_for("the request for the binary", 300, || (server.asked().len() == 2).then_some(()));
+    update.terminate();
+    update.finish().fails_with(&renew::problem::Problem::interrupted().message);
 }
 
 #[test]
