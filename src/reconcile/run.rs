@@ -37,15 +37,16 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::Service;
-use crate::problem::{Cause, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
 use crate::reconcile::record::history;
 use crate::reconcile::report::ServiceReport;
+use crate::reconcile::source::target::short;
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
-use crate::state::{Record, ServiceLock, skipped};
+use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
 use checks::Checks;
 use plan::Plan;
@@ -147,6 +148,8 @@ fn advance(
 #[derive(Default)]
 pub struct Run {
     secrets: RunSecrets,
+    /// The time at which its pass chose the target, if the run may begin long after that.
+    chosen_at: Option<DateTime<Utc>>,
     lock_wait: LockWait,
     locked: Option<Box<Locked>>,
 }
@@ -160,6 +163,12 @@ struct Locked {
 }
 
 impl Run {
+    /// A run towards a target that was chosen at this time.
+    #[must_use]
+    pub fn new(chosen_at: DateTime<Utc>) -> Run {
+        Run { chosen_at: Some(chosen_at), ..Run::default() }
+    }
+
     /// Works until the run ends or has to wait. The report is free of secrets.
     ///
     /// # Errors
@@ -214,6 +223,13 @@ impl Run {
             log::warn!("{name}: {problem}");
         }
         locked.record = record?;
+        if self.chosen_at.is_some_and(|at| is_overtaken(cx, &locked.record, at)) {
+            let message =
+                format!("another run has meanwhile deployed {}", short(&locked.record.commit));
+            return Err(
+                Problem::new(Trouble::Busy, Cause::Busy, message, "nothing is needed").into()
+            );
+        }
         locked.advance(cx, service)
     }
 }
@@ -223,6 +239,13 @@ impl Locked {
         let scope = RunScope::sync(cx, service, &self.lock);
         advance(scope, &mut LockedRecord::new(scope, &self.lock, &mut self.record), &mut self.state)
     }
+}
+
+/// Returns true if a later pass has chosen another target and deployed it. This one would undo that.
+fn is_overtaken(cx: &Context<'_>, record: &Record, chosen_at: DateTime<Utc>) -> bool {
+    record.at.is_some_and(|at| (chosen_at..=cx.clients.clock.now()).contains(&at))
+        && record.commit != cx.target.id
+        && commits::head(&cx.state).is_some_and(|(newest, _)| newest != cx.target.id)
 }
 
 /// Takes the lock of a service. Only a partner in a handover waits for it.

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use crate::config::Service;
 use crate::decide::scheduler::PARKED_MAX;
 use crate::problem::Problem;
@@ -30,6 +32,8 @@ pub(super) struct Runs {
     /// The services that must not run, with the reason.
     barred: BTreeMap<String, Problem>,
     n_requested: usize,
+    /// The time at which the pass chose its target.
+    chosen_at: DateTime<Utc>,
     /// The monotonic time before which the waiting runs are not named again.
     quiet_until: Duration,
 }
@@ -46,7 +50,8 @@ impl Runs {
     /// Queues the runs of `services`. Those that are `barred` only report their problem.
     pub fn new(cx: &Context<'_>, services: &[&Service], barred: BTreeMap<String, Problem>) -> Runs {
         cx.queue.set_pending(services);
-        Runs { barred, n_requested: services.len(), ..Runs::default() }
+        let (n_requested, chosen_at) = (services.len(), cx.clients.clock.now());
+        Runs { barred, n_requested, chosen_at, ..Runs::default() }
     }
 
     /// Works until all runs wait or have ended. Returns the next wake-up, if there is one.
@@ -104,7 +109,7 @@ impl Runs {
         began: Duration,
     ) -> Vec<String> {
         let (name, has_waited) = (service.name.to_string(), parked.is_some());
-        let mut run = parked.unwrap_or_default();
+        let mut run = parked.unwrap_or_else(|| Run::new(self.chosen_at));
         let turn = match self.barred.get(&name) {
             Some(problem) => Ok(ServiceReport::stopped(&name, problem.clone())),
             None => run.take_turn(cx, service),

@@ -52,6 +52,37 @@ fn a_push_in_the_middle_of_a_round_outdates_its_look() {
 }
 
 #[test]
+fn a_sync_that_began_earlier_undoes_neither_a_push_nor_a_commit() {
+    let Some((sandbox, daemon)) = running() else { return };
+    drop(daemon);
+    add_side(&sandbox);
+    sandbox.amend_config(|config| config["run_on_start"] = json!(false));
+    let _daemon = sandbox.start_listener(&[]);
+    for release in ["committed", "pushed"] {
+        sandbox.write("side.env", &format!("SIDE={release}\n"));
+        shell(&sandbox, "rm -f ../held; touch ../hold");
+        let slow = sandbox.start_renew(["sync", "--json"]);
+        wait_for("the run of side", 300, || sandbox.root().join("held").exists().then_some(()));
+        let before = sandbox.record()["release"].clone();
+        let later = if release == "pushed" {
+            sandbox.draft("compose.yaml", &stack(release));
+            Running::start(sandbox.operator("ann", "push web1", &[]))
+        } else {
+            sandbox.commit(&[("compose.yaml", &stack(release))], "Later");
+            sandbox.start_renew(["sync", "app"])
+        };
+        wait_for("the release", 300, || (sandbox.record()["release"] != before).then_some(()));
+        let web = sandbox.ids()["web"].clone();
+        shell(&sandbox, "rm ../hold");
+        let report = slow.finish().expect(0).json();
+        later.finish().expect(0);
+        assert_eq!(sandbox.ids()["web"], web, "{report}");
+        assert!(sandbox.has_env("web", &format!("RELEASE={release}")));
+        assert_eq!(sandbox.renew(["status", "--json"]).json()["put_aside"], json!([]));
+    }
+}
+
+#[test]
 fn a_host_that_follows_only_pushes_shares_its_look() {
     let Some((sandbox, daemon)) = running() else { return };
     drop(daemon);
