@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use rustls::ServerConnection;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 
@@ -16,8 +17,8 @@ use crate::push::pki::authority::{PrivateKey, random};
 use crate::push::pki::encoding::{
     CertificateBytes, RevocationList, certificate_pem, revocations_pem,
 };
-use crate::push::pki::tls::pin;
-use crate::push::pki::trust::FleetTrust;
+use crate::push::pki::tls::{ENROL_AGAIN, Operator, pin};
+use crate::push::pki::trust::{CertificateFlaw, FleetRole, FleetTrust};
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
@@ -66,6 +67,32 @@ impl HostMembership {
         let trust = FleetTrust { authority, revocations };
         Some(HostMembership { key: PrivateKey::from_pem(text)?, certificate, trust })
     }
+}
+
+/// Identifies the caller of a finished handshake as an operator.
+///
+/// # Errors
+/// Fails for a stranger. Fails for everybody once the host's own certificate has expired: renew
+/// cannot bring it a revocation list then, while a client that checks nothing would still get in.
+pub(super) fn identify(
+    membership: Option<&HostMembership>,
+    tls: &ServerConnection,
+    now: DateTime<Utc>,
+) -> Result<Operator, Problem> {
+    let operator = membership.and_then(|own| Operator::of(tls, &own.trust, now));
+    let Some((own, operator)) = membership.zip(operator) else {
+        return Err(Problem::setup(
+            Cause::CertificateRequired,
+            "this needs the certificate of an operator",
+            "use `renew push`, or give your client operator.crt and operator.key",
+        ));
+    };
+    if own.trust.verify(&own.certificate, FleetRole::Host, now) == Err(CertificateFlaw::Expired) {
+        let message =
+            format!("the host's certificate has expired by its clock, {}", now.format("%F %R UTC"));
+        return Err(Problem::setup(Cause::CertificateExpired, message, ENROL_AGAIN));
+    }
+    Ok(operator)
 }
 
 /// An invitation that has not been used.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::answer::{HostStream, OpenRequest, Routed, refuse, unreadable};
-use super::keys::{HostKeys, HostMembership};
+use super::keys::{HostKeys, HostMembership, identify};
 use super::runs::PushHost;
 use super::{enrol, routes};
 use crate::control::connection::Connection;
@@ -28,10 +28,7 @@ const LIMITS: Limits = Limits {
     patience_in_flood: Duration::from_secs(2),
 };
 
-/// Time for an operator's request, which may carry a large pack over a slow line.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1800);
-
-/// The longest silence within a request, and the time to receive an answer.
+/// The longest silence within a request, and the time for an answer or for a body that is no pack.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Listens at `address` until `ending`; `listening` is called once it does.
@@ -70,15 +67,15 @@ fn serve_connection(host: &Arc<PushHost>, connection: &mut Connection) -> io::Re
     let membership =
         keys.membership().inspect_err(|problem| log::debug!("{problem}")).ok().flatten();
     let presented = server_keys(&keys, membership.as_ref());
-    let trust = membership.map(|membership| membership.trust);
-    let mut tls = tls::server(presented, trust.clone(), now).map_err(io::Error::other)?;
+    let trust = membership.as_ref().map(|membership| membership.trust.clone());
+    let mut tls = tls::server(presented, trust, now).map_err(io::Error::other)?;
     tls.complete_io(connection)?;
-    let operator = trust.and_then(|trust| Operator::of(&tls, &trust, now));
-    if operator.is_some() {
+    let operator = identify(membership.as_ref(), &tls, now);
+    if operator.is_ok() {
         connection.keep();
     }
     let mut stream = HostStream::new(tls, connection);
-    let (Ok(response) | Err(response)) = respond(host, &keys, operator.as_ref(), &mut stream);
+    let (Ok(response) | Err(response)) = respond(host, &keys, operator, &mut stream);
     stream.sock.allow(STALL_TIMEOUT);
     response.send(&mut stream)?;
     stream.conn.send_close_notify();
@@ -96,7 +93,7 @@ fn server_keys(keys: &HostKeys, membership: Option<&HostMembership>) -> ServerKe
 fn respond(
     host: &Arc<PushHost>,
     keys: &HostKeys,
-    operator: Option<&Operator>,
+    operator: Result<Operator, Problem>,
     stream: &mut HostStream<'_>,
 ) -> Routed {
     let head = http::read_head(stream).map_err(unreadable)?;
@@ -104,14 +101,8 @@ fn respond(
     if head.method == "POST" && head.path == "/v1/enrol" {
         return enrol::enrol(host, keys, &mut request);
     }
-    let Some(operator) = operator else {
-        return Err(refuse(Problem::setup(
-            Cause::CertificateRequired,
-            "this needs the certificate of an operator",
-            "use `renew push`, or give your client operator.crt and operator.key",
-        )));
-    };
-    request.stream.sock.allow(REQUEST_TIMEOUT);
+    let operator = operator.map_err(refuse)?;
+    request.stream.sock.allow(STALL_TIMEOUT);
     request.stream.sock.limit_silence(STALL_TIMEOUT);
-    routes::route(host, operator, &mut request)
+    routes::route(host, &operator, &mut request)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::answer::{OpenRequest, Routed, malformed, refuse, refuse_with, unreadable};
-use super::keys::HostKeys;
+use super::keys::{HostKeys, identify};
 use super::outcome::current_release;
 use super::runs::PushHost;
 use super::{enrol, self_update};
@@ -52,6 +52,9 @@ const ORDER_BYTES_MAX: u64 = 1024;
 
 /// Time that such an order waits for a scheduled run of its service.
 const ORDER_PATIENCE: Duration = Duration::from_secs(20);
+
+/// Time for a pack, which may be large and come over a slow line.
+const PACK_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Passes a request to its handler.
 pub fn route(
@@ -140,6 +143,9 @@ fn with_pack<T>(
     intake.check_room(length).map_err(refuse)?;
     let folder = TempDir::create_in(&host.state().temp()).map_err(not_stored)?;
     let file = receive(request, pack, folder.path())?;
+    // The operator may have been revoked during the upload.
+    let membership = HostKeys::at(host.state().root()).membership().map_err(refuse)?;
+    identify(membership.as_ref(), &request.stream.conn, host.clock.now()).map_err(refuse)?;
     work(&intake, &file).map_err(refuse)
 }
 
@@ -150,6 +156,7 @@ fn receive(
 ) -> Result<PathBuf, ServerResponse> {
     let path = folder.join("pack");
     let mut file = spool::create(&path).map_err(not_stored)?;
+    request.stream.sock.allow(PACK_TIMEOUT);
     let mut body = request.head.body(request.stream, request.head.length).map_err(unreadable)?;
     let sha256 = copy_hashing(&mut body, &mut file).map_err(|cause| match cause.kind() {
         io::ErrorKind::TimedOut | io::ErrorKind::UnexpectedEof => unreadable(cause.into()),

@@ -174,6 +174,7 @@ impl HostDelivery<'_> {
                 Ok(Some(answer)) => return self.finish(answer),
                 Ok(None) if sends < SENDS_MAX => {}
                 Ok(None) => return DeliveryEnd::Untouched(lost),
+                Err(_) if lost.cause == Cause::Stopping => return DeliveryEnd::Untouched(lost),
                 Err(why) => return self.give_up(&why),
             }
         }

@@ -96,11 +96,17 @@ impl NewHost<'_> {
             if new_serial.is_some() {
                 self.fleet.revoke(roster, &FleetRole::Host.uri(self.name), new_serial)?;
             }
+            let before = roster.hosts.remove(self.name);
+            let mut names = self.names.clone();
+            // The present certificate stays, so its renewal must not lose its names.
+            if let (None, Some(before)) = (new_serial, &before) {
+                names.extend(before.names.iter().filter(|old| !self.names.contains(old)).cloned());
+            }
             let host = FleetHost {
                 address: self.address.to_string(),
-                names: self.names.clone(),
+                names,
                 certificate_until: Validity::of(certificate).map(|validity| validity.until),
-                last_push: roster.hosts.remove(self.name).and_then(|before| before.last_push),
+                last_push: before.and_then(|before| before.last_push),
             };
             roster.hosts.insert(self.name.to_owned(), host.clone());
             Ok(host)

@@ -65,8 +65,14 @@ impl FleetMember<'_> {
         } else if is_due(&link) {
             log::warn!("{name}: its certificate is due: run `renew fleet check` where ca.key is");
         }
-        let answer: CertificateUpdate =
-            link.post_json("/v1/certificate", "", &update)?.success()?;
+        let mut answer = link.post_json("/v1/certificate", "", &update)?.success();
+        // A host whose clock is behind refuses a new certificate. It still needs the list.
+        if let (Err(problem), Some(_)) = (&answer, update.certificate.take()) {
+            log::warn!("{name}: its certificate is not renewed: {problem}");
+            validity = Validity::of(&link.certificate);
+            answer = self.connect()?.post_json("/v1/certificate", "", &update)?.success();
+        }
+        let answer: CertificateUpdate = answer?;
         if let Some(list) =
             answer.revocations.filter(|list| Some(list) != update.revocations.as_ref())
         {

@@ -17,7 +17,7 @@ use renew::push::sender::link::HostLink;
 use serde_json::{Value, json};
 
 use super::{refusal, running, shell};
-use crate::support::{Output, Running, Sandbox, run, text};
+use crate::support::{Output, Running, Sandbox, run, text, wait_for};
 
 const REFUSED: &str = "the invitation is wrong, has expired or was used";
 
@@ -186,6 +186,48 @@ fn certificates_are_renewed_expire_and_survive_an_unset_clock() {
 }
 
 #[test]
+fn a_host_that_cannot_be_renewed_learns_revocations_until_it_expires_and_then_obeys_nobody() {
+    let Some((sandbox, daemon)) = running() else { return };
+    sandbox.ann("fleet operator add bob --out-dir ../bob/renew/fleet").expect(0);
+    drop(daemon);
+    sandbox.ann("fleet operator remove bob").fails_with("cannot reach");
+    let daemon = sandbox.start_listener(&[]);
+    let pushed = run(sandbox.operator("ann", "push web1", &clock("+61d"))).expect(0);
+    assert!(pushed.stderr.contains("is not renewed"), "{pushed}");
+    run(sandbox.operator("bob", "push releases web1", &[])).fails_with("revocation list");
+
+    drop(daemon);
+    let _daemon = sandbox.start_listener(&clock("+91d"));
+    assert_eq!(refusal(sandbox.curl_as_ann("/v1/health", &["-k"])), "403 certificate_expired");
+}
+
+#[test]
+fn a_revocation_ends_a_push_that_is_still_uploading() {
+    let Some((sandbox, _daemon)) = running() else { return };
+    sandbox.ann("fleet operator add bob --out-dir ../bob/renew/fleet").expect(0);
+    let upload = format!(
+        "git commit-tree -m Late HEAD^{{tree}} >../id; git pack-objects -q --revs --stdout <../id >../pack
+         cd ../bob/renew/fleet; top=../../..
+         {{ head -c 20 $top/pack; until [ -e $top/go ]; do sleep 0.1; done; tail -c +21 $top/pack; }} |
+         curl -s --noproxy '*' --cacert ca.crt --cert operator.crt --key operator.key -X POST -T - \
+           -H Transfer-Encoding: -H Expect: -H \"Content-Length: $(wc -c <$top/pack)\" -H 'Renew-Run: late' \
+           -H \"Renew-Commit: $(cat $top/id)\" -H \"Content-SHA256: $(sha256sum <$top/pack | head -c 64)\" \
+           https://{}/v1/push",
+        sandbox.push_address()
+    );
+    shell(&sandbox, "git config user.name Bob; git config user.email bob@example.org");
+    let mut curl = Command::new("sh");
+    curl.args(["-ec", &upload]).current_dir(sandbox.root().join("author"));
+    let curl = Running::start(curl);
+    wait_for("the upload", 300, || {
+        (sandbox.curl_as_ann("/v1/runs/late", &[]).0 == 202).then_some(())
+    });
+    sandbox.ann("fleet operator remove bob").expect(0);
+    sandbox.write("go", "");
+    assert_eq!(curl.finish().json()["errors"][0]["reason"], "certificate_required");
+}
+
+#[test]
 fn a_revocation_reaches_the_host_and_never_gets_older() {
     let Some((sandbox, daemon)) = running() else { return };
     let push = |name| run(sandbox.operator(name, "push web1 --json", &[]));
@@ -268,6 +310,7 @@ fn a_bundle_enrols_and_the_wrong_one_is_named() {
     sandbox.ann(&add).fails_with("is that of web2");
     install("web1");
     sandbox.ann(&add).expect(0);
+    shell(&sandbox, "grep -q web.example ../ann/renew/fleet/fleet.json");
     sandbox.ann("fleet remove web1").expect(0);
     sandbox.ann("push web1").fails_with("has no host web1");
     sandbox.ann(&add).fails_with("is revoked");

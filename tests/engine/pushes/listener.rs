@@ -21,6 +21,7 @@ fn nothing_but_enrolment_answers_without_the_certificate_of_an_operator() {
         "rollback",
         "follow",
         "certificate",
+        "update-self",
         "runs/1",
         "releases",
         "health",
@@ -89,6 +90,8 @@ fn molest(address: &str, round: usize) -> std::io::Result<()> {
 #[test]
 fn a_flood_stops_no_push_and_costs_bounded_memory() {
     let Some((sandbox, daemon)) = running() else { return };
+    let daemon =
+        restart(&sandbox, daemon, |config| config["defaults"]["schedule"] = json!("@every 2s"));
     sandbox.ann("push web1").expect(0);
     let (address, before) = (sandbox.push_address(), measure(&daemon, "VmHWM:"));
     let socket_address = address.parse().expect("an address");
@@ -106,6 +109,7 @@ fn a_flood_stops_no_push_and_costs_bounded_memory() {
                 }
             });
         }
+        sandbox.wait_for_runs(2);
     });
     push.finish().hosts_are(&["changed"]);
     let growth_kb = measure(&daemon, "VmHWM:") - before;
