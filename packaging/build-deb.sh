@@ -72,7 +72,9 @@ missing=$(missing_packages | sort -u | xargs)
 # All dates in the packages are the commit's.
 : "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct)}"
 export SOURCE_DATE_EPOCH
-commit=$(git describe --always --dirty --abbrev=40 --exclude='*')
+commit=$(git rev-parse HEAD)
+# Untracked files count too: those in docs would ship.
+[ -z "$(git status --porcelain)" ] || commit=$commit-dirty
 version=$(scripts/version)
 # A tilde sorts before the release that it leads to, a hyphen behind.
 deb_version=${version/-/\~}

@@ -59,6 +59,11 @@ fn a_release_is_versioned_built_alike_signed_and_tagged_once() {
     refuses(project, "scripts/version 99.0.0", "no new changes");
     refuses(project, PUBLISH, "has no build");
 
+    bash(project, "echo private >docs/notes.md").expect(0);
+    build(project, &project.join("dist"));
+    bash(project, "rm docs/notes.md").expect(0);
+    refuses(project, PUBLISH, "-dirty");
+
     build(project, &project.join("dist"));
     build(&dir.path().join("clone"), &dir.path().join("again"));
     bash(project, "diff -r dist ../again; git commit --allow-empty -m Later").expect(0);

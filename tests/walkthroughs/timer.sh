@@ -22,9 +22,12 @@ before=$(containers)
 step migrating/find-what-is-not-in-git.1
 printed ' M shop/compose.yaml'
 printed '?? shop/compose.override.yaml'
+systemctl stop sync.timer
+systemctl start sync.service
 git add shop/*.yaml
 git commit -qm 'Keep the local work'
 git push -q
+systemctl start sync.timer
 git -C ~/stacks pull -q
 
 step migrating/observe-first.1
@@ -53,9 +56,14 @@ quiet_daemon
 block migrating/several-hosts-of-one-repository.1 >/etc/renew/renew.json
 same "$(renew sync --json | jq -r '.services[].name')" shop
 
-step migrating/going-back.1
-systemctl start sync.service
+# A held change leaves the compose file behind its commit.
+renew pause shop
+set_level held
+renew sync
+differs "$(git -C /srv/stacks status --porcelain --untracked-files=no)" ''
 same "$(containers)" "$before"
+step migrating/going-back.1
+eventually web_has LEVEL=held
 set_level back
 eventually web_has LEVEL=back
 has_data shop
