@@ -17,7 +17,9 @@ groups:
         annotations:
           summary: "{{ $labels.service }} has missed three runs; see `renew status`"
       - alert: RenewServiceFailing
-        expr: renew_service_failing == 1 unless renew_quarantined == 1
+        expr: >-
+          renew_service_failing == 1
+          unless ignoring (state) renew_service_state{state=~"quarantined|rolled_back"} == 1
         for: 15m
         labels: {severity: critical}
         annotations:

@@ -7,6 +7,7 @@ use super::signals::Signals;
 use super::{audit, load, output};
 use crate::config::{Config, ConfigFile};
 use crate::doctor::{self, Host};
+use crate::events::{self, Event};
 use crate::harmless;
 use crate::problem::Problem;
 use crate::reconcile::{self, Handback};
@@ -59,6 +60,7 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
     if config.state_dir.exists() {
         for service in load::selected(config, name.map(str::to_owned).as_slice()) {
             audit::record(config, "leave", service.name.as_str(), "");
+            events::publish(config, clock.now(), None, Event::GivenBack(service.name.as_str()));
         }
     }
     let (subject, path) = (name.unwrap_or("every service"), config.path.display());

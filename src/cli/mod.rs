@@ -57,8 +57,7 @@ use command::{Command, Usage};
 use logging::FinalTable;
 use output::{EXIT_USAGE, exit_after};
 
-use crate::config::ConfigFile;
-use crate::status::hints;
+use crate::config::{ConfigFile, hints};
 use crate::sys;
 
 /// All commands, in the order of `renew --help`. The first one is the default.
@@ -107,6 +106,9 @@ pub fn main() -> ExitCode {
     }
     let parsed = args::parse(COMMANDS, std::env::args_os().skip(1));
     let code = parsed.and_then(execute).unwrap_or_else(|message| {
+        if let Some((file, _)) = launcher::scan(COMMANDS, lexopt::Parser::from_env()) {
+            self_update::excuse_mistake(&file);
+        }
         exit_after(writeln!(io::stderr(), "renew: {message}\nTry `renew --help`."), EXIT_USAGE)
     });
     ExitCode::from(code)

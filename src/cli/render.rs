@@ -8,11 +8,11 @@ use super::last_output;
 use super::screen::Screen;
 use super::table::Table;
 use super::untrusted_text::{self, one_line};
+use crate::config::hints;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, ContainerEvidence};
-use crate::status::hints;
 use crate::status::time;
 
 /// Services with the same problem are named up to this number, and counted above it.

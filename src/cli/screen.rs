@@ -2,7 +2,8 @@
 
 use super::table::{WIDTH, wrap};
 use super::untrusted_text::{lines, one_line};
-use crate::status::{hints, time};
+use crate::config::hints;
+use crate::status::time;
 use crate::sys::env;
 
 /// The properties of standard output.

@@ -119,7 +119,12 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
         report: Report { problems, ..Report::default() },
         config: None,
     });
-    let code = print(&result, signals.exit_code().unwrap_or(code), args);
+    let state_dir = match &result.config {
+        Some(config) => Some(config.state_dir.clone()),
+        None => file.map(|file| config::last_good::find_state_dir(&file.path)),
+    };
+    let code =
+        print(&result.report, state_dir.as_deref(), signals.exit_code().unwrap_or(code), args);
     // An operator's `rollback` or `retry` is no time for an update.
     if let Some(config) = result.config.as_ref().filter(|_| !args.dry_run && !args.attended) {
         self_update::after_sync(config, &result.report, signals);
@@ -162,7 +167,9 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
         Urgency { asked_at: is_asked_for.then(|| clock.now()), ignores_windows: args.now };
     match args.dry_run {
         true => plan(&clients, first, args),
-        false => sync(&clients, first, file, args),
+        false => {
+            sync(&clients, first, file, args).inspect_err(|_| self_update::excuse_mistake(file))
+        }
     }
 }
 
@@ -366,11 +373,10 @@ pub fn exit_code(report: &Report) -> u8 {
 
 /// Prints the report: with `--json` one document and nothing else, on a terminal always, and
 /// otherwise only if it has news, since cron mails all output. Returns the exit code.
-fn print(result: &PassReport, code: u8, args: &SyncArgs) -> u8 {
-    let (report, now) = (&result.report, SystemClock::default().now());
+fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -> u8 {
+    let now = SystemClock::default().now();
     let attended = args.json || args.attended || logging::has_terminal();
     let audience = if attended { Audience::Attended } else { Audience::Unattended };
-    let state_dir = result.config.as_ref().map(|config| config.state_dir.as_path());
     let output = match args.dry_run {
         true => SyncOutput::All(Vec::new()),
         false => choose_output(report, state_dir, audience, now),

@@ -45,6 +45,8 @@ pub enum Event<'a> {
         /// The arguments in words.
         detail: &'a str,
     },
+    /// `renew leave` has given this service back, so no run will end its problems.
+    GivenBack(&'a str),
     /// A fact for the record, which causes no notice.
     Note {
         /// Its stable key.

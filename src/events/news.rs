@@ -13,6 +13,7 @@ use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::event_summary::{Concern, OpenProblem};
 use crate::state::history::{HistoryEntry, UncheckedImage};
+use crate::state::reported::ReportedProblem;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
 /// outages are shorter.
@@ -71,6 +72,11 @@ impl<'a> News<'a> {
                 let message = format!("{action}, asked by {name}: {detail}");
                 news.add(EventName::Operator, service, &message).reason = action.to_owned();
             }
+            Event::GivenBack(service) => {
+                for concern in [Concern::Service, Concern::Pending, Concern::Tags] {
+                    news.close(&concern(service.to_owned()), "given back; its last problem");
+                }
+            }
             Event::Note { reason, service, message } => {
                 news.add(EventName::Note, service, message).reason = reason.to_owned();
             }
@@ -128,7 +134,7 @@ impl<'a> News<'a> {
         self.add(name, None, &message);
         let since = known.map_or(self.at.now, |known| known.problem.since);
         let problem = Lasting::new(name, name.name(), &message, "").reported(since);
-        self.open.push(OpenProblem { concern, topics: Vec::new(), problem });
+        self.keep_open(concern, Vec::new(), problem);
     }
 
     /// Closes the problems that a complete pass no longer has, and those of removed services.
@@ -200,7 +206,12 @@ impl<'a> News<'a> {
             }
         }
         self.lines.push(EventLine { since: Some(problem.since), ..line });
-        self.open.push(OpenProblem { concern, topics, problem });
+        self.keep_open(concern, topics, problem);
+    }
+
+    fn keep_open(&mut self, concern: Concern, topics: Vec<String>, problem: ReportedProblem) {
+        let config = Some(self.at.config.path.clone());
+        self.open.push(OpenProblem { concern, topics, problem, config });
     }
 
     fn close(&mut self, concern: &Concern, words: &str) {

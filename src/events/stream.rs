@@ -18,6 +18,7 @@ use crate::state::StoredKey::Known;
 use crate::state::event_log::{self, EventLog, LogLimits};
 use crate::state::event_summary::{EventSummary, OpenProblem, SummaryFile, Totals};
 use crate::sys;
+use crate::sys::fs::real;
 use crate::sys::mutex::locked;
 
 type Subscriber = dyn Fn(&Config, &EventLine, Novelty) + Send + Sync;
@@ -39,9 +40,9 @@ pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Ev
     let state = StateDir::at(&config.state_dir);
     let mut summaries = locked(&SUMMARIES);
     let file = summaries.entry(config.state_dir.clone()).or_default();
-    let open = &file.current(&state).open;
-    let mut news = News::of(event, open, at);
-    if !news.lines.is_empty() || news.open != *open {
+    let (open, _) = own_and_others(&file.current(&state).open, config);
+    let mut news = News::of(event, &open, at);
+    if !news.lines.is_empty() || news.open != open {
         news = store(&state, file, event, at);
     }
     let subscribers = locked(&SUBSCRIBERS).clone();
@@ -87,7 +88,8 @@ fn store<'a>(
     let lock = event_log::lock(state).inspect_err(|problem| log::debug!("{problem}")).ok();
     // Another process may have reported the same in the meantime.
     let mut summary = file.current(state).clone();
-    let mut news = News::of(event, &summary.open, at);
+    let (open, of_others) = own_and_others(&summary.open, at.config);
+    let mut news = News::of(event, &open, at);
     let Retention { age, count, bytes } = at.config.retention;
     let mut log =
         lock.as_ref().map(|lock| EventLog::open(state, lock, LogLimits { age, count, bytes }));
@@ -103,10 +105,22 @@ fn store<'a>(
         }
         add(&mut summary.totals.events_lost, written != Some(Ok(())));
     }
-    summary.open.clone_from(&news.open);
-    summary.totals.services.retain(|name, _| at.config.service(name).is_some());
+    summary.open = [of_others, news.open.clone()].concat();
+    summary
+        .totals
+        .services
+        .retain(|name, _| at.config.service(name).is_some() || state.has_record(name));
     file.store(state, summary, lock.as_ref());
     news
+}
+
+/// Sets apart the problems of other configurations, which this one cannot see end. It inherits
+/// those of a file that is gone.
+fn own_and_others(open: &[OpenProblem], config: &Config) -> (Vec<OpenProblem>, Vec<OpenProblem>) {
+    open.iter().cloned().partition(|open| {
+        let other = open.config.as_ref().filter(|path| **path != config.path);
+        other.is_none_or(|path| !path.exists() || real(path) == real(&config.path))
+    })
 }
 
 fn count_line(summary: &mut EventSummary, line: &EventLine) {

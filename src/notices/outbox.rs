@@ -59,7 +59,8 @@ impl Outbox {
         for (index, receiver) in config.notify.iter().enumerate() {
             if is_wanted(receiver, line) {
                 let context = status_context(config, line);
-                let notice = Notice { receiver: receiver.clone(), line: line.clone(), context };
+                let (receiver, line) = (receiver.clone(), line.clone());
+                let notice = Notice { receiver, line, context, config: config.path.clone() };
                 self.enqueue(index, notice, shared.get_or_insert_with(|| Arc::new(config.clone())));
             }
         }

@@ -1,11 +1,13 @@
 //! The request that each service expects, by its API documentation. Sends nothing.
 
+use std::path::{Path, PathBuf};
+
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::select::{raises, resolved};
 use super::text::{self, cut};
-use crate::config::{HttpUrl, Notify, NotifyKind};
+use crate::config::{HttpUrl, Notify, NotifyKind, SYSTEM_FILE, hints};
 use crate::decide::outcome::Outcome;
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::state::StoredKey::Known;
@@ -21,6 +23,8 @@ pub(super) struct Notice {
     pub line: EventLine,
     /// The name of the commit status. A forge keeps one status per name.
     pub context: String,
+    /// The configuration file, for the commands in the text.
+    pub config: PathBuf,
 }
 
 /// The body of a request, with its content type.
@@ -102,9 +106,19 @@ impl Notice {
         vec![(JSON, body.to_string())]
     }
 
+    /// The standard text, with commands that work in any directory.
+    fn body(&self) -> String {
+        let body = text::body(&self.line);
+        if self.config == Path::new(SYSTEM_FILE) {
+            body
+        } else {
+            hints::with_path(&body, &self.config)
+        }
+    }
+
     /// The template or the standard text, within the length that the service takes.
     fn text(&self) -> String {
-        let (title, body) = (text::title(&self.line), text::body(&self.line));
+        let (title, body) = (text::title(&self.line), self.body());
         let (whole, first) = (format!("{title}\n{body}"), body.lines().next().unwrap_or_default());
         let (standard, bytes_max) = match self.receiver.kind {
             NotifyKind::Ntfy => (body, 4000),
@@ -168,7 +182,7 @@ impl Notice {
             trigger["payload"] = json!({
                 "summary": summary, "source": line.host, "component": self.service(),
                 "severity": self.by_level("info", "warning", "error"), "timestamp": line.ts,
-                "custom_details": { "details": text::body(line) },
+                "custom_details": { "details": self.body() },
             });
             events.push(trigger);
         }

@@ -17,7 +17,7 @@ use crate::sys::http::fake::{self, Asked, Log};
 
 const COMMIT: &str = "4f1c2ab90d7e0000000000000000000000000000";
 const TITLE: &str = "alpha: shop rolled back";
-const BODY: &str = "web exited\nReason: exited\nWhat to do: push a fix\nDetails: renew why shop\n\
+const BODY: &str = "web exited\nReason: exited\nWhat to do: push a fix\nDetails: `renew why shop`\n\
     Commit: 4f1c2ab90d7e by Ada: Update web\nLast output of web: no such table\n\
     Image of web: web:1 → web:2";
 
@@ -49,7 +49,8 @@ impl Host {
         let dir = tempfile::tempdir().unwrap();
         let services = json!([{ "name": "shop", "compose_files": ["c.yaml"] }]);
         let text = json!({ "state_dir": "s", "notify": notify, "services": services }).to_string();
-        let config = config::parse(text.as_bytes(), &dir.path().join("renew.json")).unwrap().config;
+        let loaded = config::parse(text.as_bytes(), &dir.path().join("renew.json")).unwrap();
+        let config = Config { path: config::SYSTEM_FILE.into(), ..loaded.config };
         StateDir::at(&config.state_dir).prepare().unwrap();
         fs::write(dir.path().join("token"), "tk_9f8e7d\n").unwrap();
         let pauses = Arc::new(Pauses::default());
@@ -310,4 +311,13 @@ fn a_full_queue_drops_its_oldest_notices() {
     drop(closed);
     assert_eq!(host.send(&[]), ["notify[0]: the queue was full; notices dropped: 30"]);
     assert_eq!(values(&log.all()[1..], "/seq"), (31..=130).collect::<Value>());
+}
+
+#[test]
+fn commands_name_a_configuration_that_renew_would_not_find() {
+    let (url, log) = server(200, &[]);
+    let mut host = Host::new(json!([{ "url": url, "kind": "slack" }]));
+    host.config.path = "/etc/renew/lab.json".into();
+    host.send(&[failed()]);
+    assert!(body(&log.all()[0]).to_string().contains("why shop --config /etc/renew/lab.json`"));
 }

@@ -26,7 +26,7 @@ pub(super) fn body(line: &EventLine) -> String {
     }
     match (&line.change, &line.service) {
         (Some(change), Some(service)) => {
-            lines.push(format!("Details: renew why {service}"));
+            lines.push(format!("Details: `renew why {service}`"));
             describe_change(change, &mut lines);
         }
         _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),

@@ -2,6 +2,7 @@
 //! decides by it; if it is lost, open problems are reported once more.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +43,9 @@ pub struct OpenProblem {
     pub topics: Vec<String>,
     /// The last report.
     pub problem: ReportedProblem,
+    /// The configuration file that reported it. Several may share a state directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config: Option<PathBuf>,
 }
 
 /// A thing that has at most one open problem.

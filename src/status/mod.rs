@@ -1,7 +1,6 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
 //! from stored state: no request, no lock, no write.
 
-pub mod hints;
 pub mod leases;
 mod live;
 pub mod metrics;

@@ -7,7 +7,8 @@ use chrono::{DateTime, Local, Utc};
 use sha2::{Digest, Sha256};
 
 use super::time::{ago, ahead, localize, minute};
-use super::{Attention, HostStatus, ServiceStatus, hints};
+use super::{Attention, HostStatus, ServiceStatus};
+use crate::config::hints;
 use crate::config::{Config, Service};
 use crate::decide::outcome::Outcome;
 use crate::decide::window::{Opening, opening};

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
-use crate::support::{Endpoint, Output, Sandbox, text};
+use crate::support::{Endpoint, Front, Output, Sandbox, Turn, text};
 
 /// A stack of one container that needs no network.
 pub const ONE: &str = "services:\n  web: {image: 'IMAGES/web:1', network_mode: none}\n";
@@ -80,12 +80,16 @@ fn broken_tools_and_disks_are_named() {
         )
     };
     let plugins = "docker/cli-plugins";
+    let old = "HTTP/1.1 200 OK\r\nApi-Version: 1.40\r\nContent-Length: 0\r\n\r\n";
+    let socket = sandbox.root().join("old.sock");
+    Front::unix(&socket, &socket, |_, _| Turn::Answer(old.to_owned()));
     for (damage, expected) in [
         ("PATH=/nowhere", "fail git git_missing, ok engine"),
         (&says("bin", "git", "git version 2.20.1"), "fail git git_too_old"),
         (&says(plugins, "docker-compose", "1.29.2"), "fail compose compose_too_old, ok remote"),
         (&says(plugins, "docker-compose", "2.3.3"), "fail compose compose_too_old"),
         ("export DOCKER_HOST=unix:///nowhere", "fail engine engine_not_running, ok stack"),
+        ("export DOCKER_HOST=unix://$PWD/old.sock", "fail engine engine_too_old"),
         ("mount -o bind,ro SANDBOX SANDBOX", "fail tree tree_unwritable"),
         ("mount -t tmpfs -o mode=755 none SANDBOX", "fail tree not_a_repository, ok state"),
         ("mount -t tmpfs none remote.git", "fail remote git_fetch, ok stack"),
@@ -138,8 +142,9 @@ fn env_files_peers_commits_and_a_silent_remote_are_checked() {
     let url = format!("git://{}/stacks", silent.local_addr().expect("an address"));
     sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
     service["timeouts"] = json!({ "git": "5s" });
+    service["lease"] = json!({ "url": "etcd://127.0.0.1:1" });
     sandbox.config(json!([service]));
-    finds(&after(&sandbox, ""), "fail remote git_timeout");
+    finds(&after(&sandbox, ""), "fail remote git_timeout, fail lease lease_unreachable");
 }
 
 #[test]

@@ -98,6 +98,32 @@ fn each_turn_of_a_bad_night_is_told_once() {
 }
 
 #[test]
+fn a_problem_is_closed_by_leave_and_not_by_another_configuration() {
+    let Some(sandbox) = pushed(json!([recorder()])) else { return };
+    sandbox.amend_config(|config| {
+        let mut other = config.clone();
+        other["services"] =
+            json!([{ "name": "other", "compose_files": ["compose.yaml"], "mode": "observe" }]);
+        sandbox.write("other.json", &other.to_string());
+        config["services"][0]["env_file"] = json!("missing.env");
+    });
+    syncs(&sandbox, 1, &["failed"]);
+    sandbox.renew(["--config", "other.json", "sync"]).expect(0);
+    sandbox.renew(["sync"]).expect(1);
+    hears(&sandbox, &["deferred"]);
+    sandbox.renew(["leave"]).expect(0);
+    assert_eq!(hears(&sandbox, &["recovered"])["service"], "app");
+}
+
+#[test]
+fn cron_hears_once_of_a_service_that_does_not_exist() {
+    let Some(sandbox) = pushed(json!([])) else { return };
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["sync", "former"]).fails_with("former");
+    assert_eq!(sandbox.renew(["sync", "former"]).expect(1).stderr, "");
+}
+
+#[test]
 fn the_daemon_and_commands_write_one_stream() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
     sandbox.amend_config(|config| config["defaults"]["schedule"] = json!("@every 1s"));

@@ -157,3 +157,28 @@ fn a_long_run_does_not_hide_a_fetch_that_failed_meanwhile() {
     slow.finish().expect(0);
     assert_eq!(sample(&sandbox.renew(["metrics"]).expect(0).stdout, "renew_fetch_ok"), 0.0);
 }
+
+#[test]
+fn a_quarantine_does_not_hide_runs_that_fail() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut tests = Vec::new();
+    for (state, alerts) in [("quarantined", 0), ("rolled_back", 0), ("failed", 1)] {
+        let series = ["failing{service='a'}", &format!("state{{service='a',state='{state}'}}")];
+        let mut input = series.map(|name| format!("renew_service_{name}")).to_vec();
+        input.push("renew_quarantined{service='a'}".to_owned());
+        let input = input.iter().map(|series| json!({ "series": series, "values": "1x20" }));
+        let expr = "count(ALERTS{alertname='RenewServiceFailing'}) or vector(0)";
+        let samples = json!([{ "labels": "{}", "value": alerts }]);
+        tests.push(json!({
+            "interval": "1m", "input_series": Vec::from_iter(input),
+            "promql_expr_test": [{ "expr": expr, "eval_time": "20m", "exp_samples": samples }],
+        }));
+    }
+    let file = json!({ "rule_files": ["alerts.yml"], "tests": tests }).to_string();
+    for (name, text) in [("alerts.yml", ALERTS), ("tests.yml", &file)] {
+        std::fs::write(dir.path().join(name), text).expect("a file");
+    }
+    let mut promtool = Command::new("promtool");
+    promtool.args(["test", "rules", "tests.yml"]).current_dir(dir.path());
+    run(promtool).expect(0);
+}

@@ -1,5 +1,5 @@
-//! The status page after a bad night. With `RENEW_CHROMIUM=chromium-headless-shell` a real browser
-//! also opens it.
+//! The status page after a bad night, as text and in a real browser. `SCREENSHOTS=DIR` keeps
+//! pictures of it, narrow and wide, light and dark.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::support::http::ask;
-use crate::support::{Sandbox, run};
+use crate::support::{Front, Output, Sandbox, Turn, run};
 
 const GOOD: &str = "services:\n  web:\n    image: IMAGES/web:1\n";
 const BAD: &str = r#"services:
@@ -70,12 +70,31 @@ fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() 
     assert!(ask(address, "GET /", "", "").body.contains("pushed by ann, not in main"));
     assert_eq!(sandbox.metric("renew_pushed"), 1.0);
 
-    let Some(chromium) = std::env::var_os("RENEW_CHROMIUM") else { return };
-    let mut browser = Command::new(chromium);
-    browser.args(["--headless", "--no-sandbox", "--no-proxy-server", "--enable-logging=stderr"]);
-    browser.args(["--virtual-time-budget=25000", "--dump-dom", &format!("http://{address}/")]);
-    browser.env("HOME", sandbox.root());
-    let shown = run(browser).expect(0);
+    let counter = Front::tcp(&address.to_string(), |_, _| Turn::Pass);
+    let shown = browse(&sandbox, &counter.address, &["--virtual-time-budget=25000", "--dump-dom"]);
     assert!(!shown.stderr.contains("CONSOLE"), "the policy or the script complains: {shown}");
     assert!(shown.stdout.contains(r#"role="alert" hidden"#), "the refresh failed: {shown}");
+    assert_eq!(counter.asked(), ["GET /"; 3], "it refreshes itself, and loads nothing else");
+    if let Ok(folder) = std::env::var("SCREENSHOTS") {
+        photograph(&sandbox, &counter.address, &folder);
+    }
+}
+
+fn browse(sandbox: &Sandbox, address: &str, args: &[&str]) -> Output {
+    let mut browser = Command::new("chromium-headless-shell");
+    browser.args(["--headless", "--no-sandbox", "--no-proxy-server", "--enable-logging=stderr"]);
+    browser.args(args).arg(format!("http://{address}/")).env("HOME", sandbox.root());
+    run(browser).expect(0)
+}
+
+fn photograph(sandbox: &Sandbox, address: &str, folder: &str) {
+    for width in [360, 1280] {
+        // The numbers are those of Blink's `PreferredColorScheme`.
+        for (name, scheme) in [("dark", 0), ("light", 1)] {
+            let size = format!("--window-size={width},1100");
+            let colours = format!("--blink-settings=preferredColorScheme={scheme}");
+            let file = format!("--screenshot={folder}/{width}-{name}.png");
+            browse(sandbox, address, &[&size, &colours, &file]);
+        }
+    }
 }

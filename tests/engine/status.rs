@@ -154,6 +154,16 @@ fn fits_the_terminal(sandbox: &Sandbox, retry: &str) {
 }
 
 #[test]
+fn no_all_is_well_without_an_engine() {
+    let Some(sandbox) = web_running() else { return };
+    let socket = sandbox.root().join("engine.sock");
+    let env = [("DOCKER_HOST", &*format!("unix://{}", socket.display()))];
+    sandbox.renew_with(["status", "--check"], &env).expect(2).shows(&["engine_not_running"]);
+    let _silent = std::os::unix::net::UnixListener::bind(&socket).expect("a socket");
+    sandbox.renew_with(["status"], &env).shows(&["no answer"]);
+}
+
+#[test]
 fn the_screen_is_not_overfilled_and_watch_redraws_it() {
     let Some(sandbox) = web_running() else { return };
     let low = sandbox.on_terminal((80, 9), "status", PLAIN).shows(&["1 of 1 services are ok"]);

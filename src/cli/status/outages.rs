@@ -10,15 +10,15 @@ use crate::cli::clients::clients;
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
 use crate::docker::engine::State;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::{Incident, IncidentKind, find_incidents};
 use crate::state::Record;
 use crate::status::{Attention, HostStatus, ServiceStatus};
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 
-/// After this time the stored status is shown as it is.
-const DEADLINE: Duration = Duration::from_secs(3);
+/// After this time the stored status is shown, with a warning.
+const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Adds the containers that are down now, and takes back the assurance that their service runs.
 pub fn add(status: &mut HostStatus, config: Config) {
@@ -29,14 +29,22 @@ pub fn add(status: &mut HostStatus, config: Config) {
     }
     let (sender, receiver) = mpsc::sync_channel(1);
     thread::spawn(move || drop(sender.send(find(&config, &records))));
-    match receiver.recv_timeout(DEADLINE) {
-        Ok(Ok(found)) => found.iter().for_each(|(name, incident)| report(status, name, incident)),
-        Ok(Err(problem)) => {
-            status.needs_human.iter_mut().for_each(|part| part.meanwhile = None);
-            status.warnings.push(problem.into());
-        }
-        Err(cause) => log::debug!("no answer from the engine: {cause}"),
+    let problem = match receiver.recv_timeout(DEADLINE).unwrap_or_else(|_| Err(silence())) {
+        Ok(found) => return found.iter().for_each(|(name, one)| report(status, name, one)),
+        Err(problem) => problem,
+    };
+    status.needs_human.iter_mut().for_each(|part| part.meanwhile = None);
+    if problem.cause != Cause::EngineNotRunning {
+        status.warnings.push(problem.into());
+    } else if status.needs_human.iter().all(|part| Cause::from_key(&part.reason) != problem.cause) {
+        status.needs_human.push(problem.into());
     }
+}
+
+fn silence() -> Problem {
+    let limit = DEADLINE.as_secs();
+    let message = format!("the engine gave no answer in {limit} s, so no container was checked");
+    Problem::engine(Cause::Engine, message, "check `docker ps` and `journalctl -u docker`")
 }
 
 fn is_believed_to_run(service: &ServiceStatus) -> bool {
