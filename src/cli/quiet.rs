@@ -63,9 +63,10 @@ fn compare(
     let found = current_problems(report, before, now);
     let mut after = before.clone();
     let mut resolved = Vec::new();
+    let has_begun = report.commit.is_some() || report.problems.is_empty();
     for (key, entry) in before {
-        let checked =
-            key.starts_with('~') || report.services.iter().any(|service| service.name == *key);
+        let checked = has_begun && key.starts_with('~')
+            || report.services.iter().any(|service| service.name == *key);
         if checked && !found.contains_key(key) {
             after.remove(key);
             if Cause::from_key(&entry.reason) != Cause::Busy {

@@ -17,6 +17,9 @@ const BURST_MAX: Duration = Duration::from_secs(10);
 /// The time after which a fault is left to the schedule, and a count of wake-ups starts again.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 
+/// The time that a run gets to see a fault and store its back-off.
+const VERDICT_DELAY: Duration = Duration::from_secs(5);
+
 /// The limit of each table. Events beyond it are left to the schedule.
 const ENTRIES_MAX: usize = 4096;
 
@@ -49,7 +52,8 @@ pub enum Lifecycle {
 /// The origin of a fault, which decides how often it may wake a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Origin {
-    Container,
+    Crash,
+    Health,
     Outside,
 }
 
@@ -110,11 +114,12 @@ impl<T> Debounce<T> {
                 return;
             }
             Lifecycle::Died if self.signalled.remove(&replica).is_some() => Origin::Outside,
-            Lifecycle::Died | Lifecycle::Unhealthy => Origin::Container,
+            Lifecycle::Died => Origin::Crash,
+            Lifecycle::Unhealthy => Origin::Health,
             Lifecycle::Removed | Lifecycle::Disconnected => Origin::Outside,
         };
         let since = self.faults.remove(&replica).map_or(now, |earlier| earlier.since);
-        let due = (now + QUIET).max(self.earliest(&replica, origin));
+        let due = (now + QUIET).max(self.earliest(&replica, origin, now));
         if self.faults.len() < ENTRIES_MAX {
             let fault = SuspectedFault {
                 replica: replica.clone(),
@@ -169,15 +174,21 @@ impl<T> Debounce<T> {
 
     /// The end of the back-off after earlier wake-ups. Without one, a container that dies shortly
     /// after each start would be started as fast as the host can.
-    fn earliest(&self, replica: &ReplicaKey, origin: Origin) -> Duration {
+    fn earliest(&self, replica: &ReplicaKey, origin: Origin, now: Duration) -> Duration {
         let Some(wakeups) = self.wakeups.get(&(replica.clone(), origin)) else {
             return Duration::ZERO;
         };
         let backoff = match origin {
-            Origin::Container => HEAL,
+            Origin::Crash | Origin::Health => HEAL,
             Origin::Outside => DISTURBANCE,
         };
-        wakeups.last + backoff.after(wakeups.count).to_std().unwrap_or_default()
+        let pause = backoff.after(wakeups.count).to_std().unwrap_or_default();
+        if origin == Origin::Outside || now >= wakeups.last + pause {
+            return wakeups.last + pause;
+        }
+        // The run that watches this container begins a back-off of its own when it sees the fault. An
+        // earlier wake-up would meet that, and a dead container sends no further event.
+        now + pause + VERDICT_DELAY
     }
 }
 
@@ -243,10 +254,23 @@ mod tests {
 
     #[test]
     fn crashes_back_off_as_healing_does_and_removals_much_later() {
-        assert_eq!(delays(&[Started, Died], 7), [0, 0, 60, 120, 240, 300, 300]);
+        assert_eq!(delays(&[Started, Died], 7), [0, 0, 65, 125, 245, 305, 305]);
         for changes in [&[Started, Signalled, Died][..], &[Started, Died, Removed]] {
             assert_eq!(delays(changes, 34)[30..], [0, 1, 2, 4]);
         }
+    }
+
+    #[test]
+    fn a_flapping_health_check_does_not_delay_the_first_crash() {
+        let mut all = Debounce::default();
+        for now in [0, 10].map(Duration::from_secs) {
+            note(&mut all, 1, &[Lifecycle::Unhealthy], now);
+            let fault = all.take_due(now + QUIET).remove(0);
+            all.count_wakeup(fault, now + QUIET);
+        }
+        let now = Duration::from_secs(20);
+        note(&mut all, 1, &[Died], now);
+        assert_eq!(all.next_due(), Some(now + QUIET));
     }
 
     #[test]

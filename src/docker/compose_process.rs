@@ -33,8 +33,9 @@ pub struct ComposeProcess {
     project: Option<String>,
     /// The path from which compose finds the project, if it is known.
     path: Option<PathBuf>,
-    /// True for an `up` that stays in the foreground, perhaps for months.
-    attached: bool,
+    /// True for a command that may take long, during which it changes no container: a build, a pull,
+    /// or an `up` that stays in the foreground. Unless its project is known, it holds up no healing.
+    lingers: bool,
 }
 
 impl ComposeProcess {
@@ -50,7 +51,7 @@ impl ComposeProcess {
         match (&self.project, &self.path) {
             (Some(named), _) => named == project,
             (None, Some(path)) => path.starts_with(dir),
-            (None, None) => !self.attached,
+            (None, None) => !self.lingers,
         }
     }
 
@@ -76,7 +77,8 @@ impl ComposeProcess {
         (is_compose && CHANGING.contains(&command)).then(|| ComposeProcess {
             project: project.map(str::to_owned),
             path: path.is_absolute().then(|| normal(&path)),
-            attached: command == "up" && !args.any(|a| ["-d", "--detach", "--wait"].contains(&a)),
+            lingers: ["build", "pull"].contains(&command)
+                || command == "up" && !args.any(|a| ["-d", "--detach", "--wait"].contains(&a)),
         })
     }
 }
@@ -94,6 +96,8 @@ mod tests {
             ("docker -H x compose --project-name=shop stop", Some("/"), true),
             ("docker compose up -d", None, true),
             ("docker compose up", None, false),
+            ("docker compose build", None, false),
+            ("docker compose build", Some("/srv/shop"), true),
             ("docker compose -p blog down", Some("/srv/shop"), false),
             ("docker compose down", Some("/srv/shop2"), false),
             ("docker compose logs -f", Some("/srv/shop"), false),

@@ -42,7 +42,6 @@ use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
 use crate::reconcile::record::history;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::target::short;
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
@@ -224,8 +223,9 @@ impl Run {
         }
         locked.record = record?;
         if self.chosen_at.is_some_and(|at| is_overtaken(cx, &locked.record, at)) {
-            let message =
-                format!("another run has meanwhile deployed {}", short(&locked.record.commit));
+            // Like a run that is locked out, this one leaves the history alone.
+            self.locked = None;
+            let message = "another run has meanwhile deployed a newer commit";
             return Err(
                 Problem::new(Trouble::Busy, Cause::Busy, message, "nothing is needed").into()
             );
@@ -244,7 +244,7 @@ impl Locked {
 /// Returns true if a later pass has chosen another target and deployed it. This one would undo that.
 fn is_overtaken(cx: &Context<'_>, record: &Record, chosen_at: DateTime<Utc>) -> bool {
     record.at.is_some_and(|at| (chosen_at..=cx.clients.clock.now()).contains(&at))
-        && record.commit != cx.target.id
+        && (record.behind || record.commit != cx.target.id)
         && commits::head(&cx.state).is_some_and(|(newest, _)| newest != cx.target.id)
 }
 

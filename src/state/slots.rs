@@ -106,7 +106,7 @@ pub struct Trial {
     pub known_errors: BTreeMap<String, BTreeSet<String>>,
     /// The services that had a good run in a `renew sync`.
     pub proven: BTreeSet<String>,
-    /// True if a daemon was started, and no sync has found it gone. A sync then cannot give the proof.
+    /// True if a daemon was started, until a sync finds it stopped. A sync then cannot give the proof.
     pub needs_daemon: bool,
     /// The process of the last start; `None` before the first.
     pub process: Option<ChildRecord>,

@@ -36,10 +36,12 @@ pub fn take_try(
         end_if_hopeless(slots);
         let trial = slots.trial.as_mut().filter(|trial| trial.config == real(config));
         let Some(trial) = trial else { return Ok(None) };
+        // The start of a daemon may be far away, which says nothing against a version without a crash.
+        let awaits_daemon = trial.needs_daemon && trial.tries == TRIES;
         match &trial.process {
             Some(process) if process.is_alive() => return Ok(None),
             // A daemon counts its own time. Between two syncs nobody is there to do so.
-            Some(process) if kind == StartKind::Sync => {
+            Some(process) if kind == StartKind::Sync && !awaits_daemon => {
                 trial.spent_s = trial.spent_s.saturating_add(process.age().as_secs());
             }
             Some(_) => {}

@@ -84,11 +84,11 @@ pub fn judge_sync(updater: &Updater<'_>, evidence: &TrialEvidence) -> Result<(),
     }
     trial.tries = TRIES.min(trial.tries.saturating_add(1));
     let has_daemon = updater.has_daemon();
-    if trial.needs_daemon && !has_daemon {
-        // The daemon is gone, so the syncs give the proof, from this one on.
-        trial.spent_s = 0;
+    if trial.needs_daemon && !has_daemon && trial.tries == TRIES {
+        // The daemon is gone without a crash, so the syncs give the proof, from this one on.
+        (trial.needs_daemon, trial.spent_s) = (false, 0);
     }
-    trial.needs_daemon = has_daemon;
+    trial.needs_daemon |= has_daemon;
     trial.proven.extend(evidence.runs.keys().cloned());
     trial.missing = if trial.needs_daemon {
         Some("the daemon has not run it for a minute".to_owned())

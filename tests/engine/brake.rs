@@ -116,15 +116,14 @@ fn a_damaged_journal_lifts_no_brake() {
 
 #[test]
 fn a_version_that_is_down_keeps_the_slot_of_a_killed_run() {
-    let Some((hosts, etcd)) = with_lease(json!({ "heal": "none", "clean_script": "die.sh" }))
-    else {
-        return;
-    };
+    let verify = json!({ "soak": "0s", "probation": "0s" });
+    let settings = json!({ "heal": "none", "clean_script": "die.sh", "verify": verify });
+    let Some((hosts, etcd)) = with_lease(settings) else { return };
     hosts.commit("die.sh", "#!/bin/sh\nkill -9 $PPID\n");
     hosts.push("1", 1);
     hosts.renew("a", &["sync"]).expect(137);
     let web = hosts.sandbox.fill("SANDBOX-a-web-1");
-    hosts.sandbox.docker(["stop", &web]);
+    hosts.sandbox.docker(["kill", &web]);
     hosts.renew("a", &["sync"]);
     assert_eq!(etcd.holders("app").len(), 1);
     hosts.sandbox.docker(["start", &web]);

@@ -94,6 +94,20 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
 }
 
 #[test]
+fn a_fault_waits_for_the_run_of_another_process() {
+    let Some(sandbox) = three_running() else { return };
+    let listening = Listening::start(&sandbox, json!({}), 0);
+    let other = std::fs::File::open(sandbox.state().join("locks/app")).expect("the lock");
+    other.lock().expect("a free lock");
+    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    listening.daemon.wait_for_log("begins (engine)");
+    wait_for("the parked run", 120, || (sandbox.metric("renew_workers_busy") == 0.0).then_some(()));
+    drop(other);
+    sandbox.come_up(&["cache", "db", "web"]);
+    assert_eq!(listening.finish().0, 1);
+}
+
+#[test]
 fn compose_by_hand_is_not_disturbed_and_all_its_events_make_one_run() {
     let Some(sandbox) = slow_running() else { return };
     let listening = Listening::start(&sandbox, json!({}), 0);

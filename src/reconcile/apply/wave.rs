@@ -7,7 +7,7 @@ use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, signal};
 use crate::config::value::choice::OnFailure;
-use crate::decide::plan::{Action, Sequence, Step};
+use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::docker::compose::Existing;
 use crate::docker::engine::ContainerId;
 use crate::problem::{Blame, Problem, Trouble};
@@ -143,10 +143,17 @@ impl StartedWave {
             let action = work.acting.get(name.as_str());
             matches!(verdict, Verdict::Bad(problem) if problem.cause.blame() == Blame::Change)
                 && work.apply.sequence == Sequence::Forward
-                && action.is_some_and(|action| action.makes() && !action.reason.is_repair())
+                && action.is_some_and(|action| changes_version(work, action))
                 && work.apply.service.for_compose_service(&name).on_failure != Some(OnFailure::Keep)
         })
     }
+}
+
+/// Returns false for an action that only heals.
+fn changes_version(work: &StackWork<'_>, action: &Action) -> bool {
+    let is_recorded = work.apply.observation.record.service(&action.key()).is_some();
+    let heals = action.reason.is_repair() || is_recorded && action.reason == Reason::Missing;
+    action.makes() && !heals
 }
 
 fn announce(service: &str, action: &Action) {

@@ -42,6 +42,8 @@ pub struct Pass {
     waiting: Option<Waiting>,
     /// The stored list of services when the pass began, and its configuration was still current.
     known: Option<Stamp>,
+    /// The wait for another run of a service that has a fault.
+    other_run: LockWait,
 }
 
 /// The state of a pass between two turns.
@@ -113,6 +115,7 @@ impl Pass {
 
     /// Syncs with the looks of other runs if that is enough.
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
+        self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
             && let Some(report) = round.try_run(clients, request.config, service)
         {
@@ -122,6 +125,23 @@ impl Pass {
             clients.round.within_pass();
         }
         self.open(clients, request)
+    }
+
+    /// Waits while a push or a `renew sync` has a service with a fault. That run may have observed the
+    /// containers before the fault, and the engine does not report it again.
+    fn await_other_run(
+        &mut self,
+        clients: &Clients<'_>,
+        request: &PassRequest<'_>,
+    ) -> Resumable<()> {
+        if let [service] = &request.services[..]
+            && clients.fault.load(Ordering::SeqCst)
+            && let Err(busy) = StateDir::at(&request.config.state_dir).lock(service.name.as_str())
+            && busy.trouble == Trouble::Busy
+        {
+            self.other_run.retry(service.longest_wait(), (clients.clock, &clients.cancel))?;
+        }
+        Ok(())
     }
 
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {

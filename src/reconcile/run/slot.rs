@@ -8,7 +8,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::waits;
-use crate::decide::plan::{Action, Lifetime, Reason, ServiceKey, Step, Wait};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
 use crate::lease::Slot;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::quorum_gate::stops;
@@ -198,6 +198,7 @@ fn progress(
     let Plan { target, observation, .. } = plan;
     let images = Some(&observation.observed.images);
     let waits = waits::from_record(scope, record, &target.stacks, &target.desired, images);
+    let failed = waits::of_failed(scope, record, target, images);
     let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
     keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
     let mut progress = Progress::Done;
@@ -211,12 +212,12 @@ fn progress(
         // Whatever keeps the target from being tried hides its failure, and mends nothing.
         let hides_failure = record.hold.is_some()
             || applied.blocked.contains_key(&key)
-            || is_put_off(plan, &key)
+            || is_put_off(plan, &key) && failed.contains_key(&key)
             || target.stacks.fallen_back.is_some();
         if journal.kept.is_some() && hides_failure
             || wait.is_some_and(Wait::follows_failure)
             || record.attempt(&key).is_some()
-            || !applied.is_good(&key) && is_unwell(plan, &key)
+            || !applied.is_good(&key) && is_unwell(plan, record, &key)
         {
             progress = Progress::Open;
         }
@@ -230,10 +231,11 @@ fn is_put_off(plan: &Plan, key: &ServiceKey) -> bool {
     own.any(|action| matches!(action.reason, Reason::Deferred | Reason::Refused))
 }
 
-/// Returns true if a compose service is not healthy, or should run and does not.
-fn is_unwell(plan: &Plan, key: &ServiceKey) -> bool {
-    let declared = plan.target.effective().service(key);
-    let should_run = declared.is_some_and(|it| it.lifetime == Lifetime::Lasting && it.replicas > 0);
+/// Returns true if a compose service is not healthy, or neither runs nor has done its work.
+fn is_unwell(plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
+    let should_run = plan.target.effective().service(key).is_some_and(|it| it.replicas > 0)
+        && !plan.observation.is_completed(key)
+        && !record.service(key).is_some_and(|recorded| recorded.completed);
     plan.observation.lacks_health(key) || should_run && !plan.is_running(key)
 }
 

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono::DateTime;
+use chrono::{DateTime, Utc};
 
 use super::scope::RunScope;
+use super::target::Target;
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait, Waits};
 use crate::decide::quarantine;
 use crate::problem::{Cause, Problem};
@@ -52,6 +53,17 @@ pub(super) fn from_record(
         }
     }
     waits
+}
+
+/// Lists the compose services whose target has failed, also if it is due for another try.
+pub(super) fn of_failed(
+    scope: RunScope<'_>,
+    record: &Record,
+    target: &Target,
+    images: Option<&BTreeMap<String, ImageFact>>,
+) -> BTreeMap<ServiceKey, Wait> {
+    let failed = failed_targets(scope, record, &target.stacks);
+    quarantine::waits(&failed, &target.desired, images, DateTime::<Utc>::MIN_UTC)
 }
 
 /// The error of every run of `service` for as long as a failed target keeps a compose service

@@ -157,6 +157,12 @@ fn syncs_finish_the_trial_of_a_daemon_that_is_gone() {
     site.install(2, "");
     stop(site.daemon(&v(2)));
     site.pass_trial();
+    site.install(3, "");
+    site.daemon(&v(3)).kill_alone();
+    site.renew(["sync"]).expect(0);
+    site.spend(3600);
+    site.renew(["sync"]).expect(0);
+    site.has_pinned(3, "the daemon has not run it");
 }
 
 #[test]
