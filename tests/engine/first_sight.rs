@@ -256,7 +256,7 @@ fn what_runs_under_another_project_name_is_not_begun_a_second_time() {
     // Who declares both means it.
     let one =
         json!({ "name": "app", "compose_files": ["compose.yaml"], "compose_project_name": theirs });
-    let two = json!({ "name": "two", "compose_files": ["two/compose.yaml"] });
+    let two = json!({ "name": "two", "compose_files": ["two/compose.yaml"], "compose_project_name": "SANDBOX-two" });
     sandbox.config(json!([one, two]));
     sandbox.commit(
         &[("two/compose.yaml", &stack.replace("db:\n", "db:\n    container_name: SANDBOX-two\n"))],

@@ -184,7 +184,9 @@ impl Sandbox {
         // Compose gives up where a container ends with the one whose processes it shares.
         super::wait_for("the stack to be gone", 300, || {
             let done = self.tries(&["down", "-v", "-t", "0"]);
-            (done.code == 0 && self.containers().is_empty()).then_some(())
+            // Under load engine 20.10 miscounts the endpoints of a network, and then keeps it for good.
+            let is_down = done.code == 0 || done.stderr.contains("has active endpoints");
+            (is_down && self.containers().is_empty()).then_some(())
         });
     }
 
