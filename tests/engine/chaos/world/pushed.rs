@@ -31,9 +31,10 @@ impl World {
         stop(daemon);
         sandbox.write("renew.json", &config);
         let answer = &last.json()["hosts"][0]["answer"];
-        // A fault that hit a child of the daemon is a failed run, which the next one mends.
+        // After a kill between record and history the result is `ok`. A fault that hit a child of the
+        // daemon is a failed run, which the next one mends.
         match (answer["result"].as_str(), &answer["services"][0]["release"]["commit"]) {
-            (Some("changed"), release) if *release == first["commit"] => Ok(hunted),
+            (Some("changed" | "ok"), release) if *release == first["commit"] => Ok(hunted),
             (Some("failed"), _) => Ok(hunted),
             _ => Err(format!("the operator gets no true result:\n{}\n{last}", hunted.output)),
         }
