@@ -208,9 +208,9 @@ impl Traps {
             self.arm(point);
         }
         let output = run(push);
-        if let Some(mut tracer) = tracer {
-            tracer.terminate();
-            tracer.wait();
+        // On TERM, strace can wait for ever to detach from a thread. After KILL the kernel detaches.
+        if let Some(tracer) = tracer {
+            tracer.kill_alone();
         }
         let _ = fs::remove_file(self.root.join("trap"));
         let log = fs::read_to_string(log).unwrap_or_default();
