@@ -286,10 +286,11 @@ fn tries_are_bounded_and_the_error_shows_no_token() {
 
 #[test]
 fn a_command_gets_the_notice_on_its_input() {
-    let host = Host::new(json!([
+    let mut host = Host::new(json!([
         { "command": ["tee", "got"], "template": "Subject: {service}\n\n{detail}\n" },
         { "command": ["sh", "-c", "echo $0 >&2; exit 3", "tk_9f8e7d"] },
     ]));
+    host.config.path = host.dir.path().join("renew.json");
     let error = host.send(&[failed()]).concat();
     assert!(error.contains("exit code 3") && !error.contains("tk_"), "{error}");
     assert_eq!(fs::read(host.dir.path().join("got")).unwrap(), b"Subject: shop\n\nweb exited\n");

@@ -198,7 +198,7 @@ fn progress(
     let Plan { target, observation, .. } = plan;
     let images = Some(&observation.observed.images);
     let waits = waits::from_record(scope, record, &target.stacks, &target.desired, images);
-    let failed = waits::of_failed(scope, record, target, images);
+    let failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
     let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
     keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
     let mut progress = Progress::Done;

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::scope::RunScope;
-use super::target::Target;
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait, Waits};
 use crate::decide::quarantine;
 use crate::problem::{Cause, Problem};
@@ -59,11 +58,12 @@ pub(super) fn from_record(
 pub(super) fn of_failed(
     scope: RunScope<'_>,
     record: &Record,
-    target: &Target,
+    stacks: &Stacks,
+    desired: &Desired,
     images: Option<&BTreeMap<String, ImageFact>>,
 ) -> BTreeMap<ServiceKey, Wait> {
-    let failed = failed_targets(scope, record, &target.stacks);
-    quarantine::waits(&failed, &target.desired, images, DateTime::<Utc>::MIN_UTC)
+    let failed = failed_targets(scope, record, stacks);
+    quarantine::waits(&failed, desired, images, DateTime::<Utc>::MIN_UTC)
 }
 
 /// The error of every run of `service` for as long as a failed target keeps a compose service
