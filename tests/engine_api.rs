@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use renew::docker::credentials::{Credentials, CredentialsError, Keychain, RegistryAuth};
 use renew::docker::engine::{
-    ContainerId, Engine, EngineError, HealthStatus, Image, InsecureRegistries, PullFailure,
-    RestartPolicy, State, pull_image,
+    ContainerId, Engine, EngineError, HealthStatus, Image, ImagePull, InsecureRegistries,
+    PullFailure, PullProgress, RestartPolicy, State,
 };
 use renew::docker::reference::{Named, Reference};
 use renew::docker::registry::{RegistryClient, RegistryConfig, RegistryError};
@@ -190,9 +190,17 @@ fn client(insecure: InsecureRegistries, keychain: Keychain, certs_dir: PathBuf) 
     RegistryClient::new(config, Arc::new(keychain))
 }
 
-fn pull(engine: &Engine, name: &Named, auth: Option<&RegistryAuth>) -> Result<(), PullFailure> {
-    let pulled = pull_image(engine, name, auth, STALL, &Cancel::default(), &mut |_| {});
-    pulled.map_err(|error| error.failure)
+fn pull(
+    engine: &Engine,
+    name: &Named,
+    auth: Option<&RegistryAuth>,
+) -> Result<PullProgress, PullFailure> {
+    let (clock, cancel) = (SystemClock::default(), Cancel::default());
+    let mut pull = ImagePull::start(engine, name, auth, Duration::ZERO).map_err(|e| e.failure)?;
+    while !pull.poll(clock.monotonic(), STALL, &cancel).map_err(|error| error.failure)? {
+        clock.sleep(Duration::from_millis(20));
+    }
+    Ok(pull.progress())
 }
 
 fn local(engine: &Engine, name: &Named) -> Option<Image> {
@@ -236,10 +244,7 @@ fn a_plain_registry_from_push_to_pull() {
     engine.remove(&ContainerId(holder)).unwrap();
     engine.remove_image(&name.listed()).unwrap();
     assert_eq!(local(&engine, &name), None);
-    let mut layers = 0;
-    let progress = &mut |now: &renew::docker::engine::PullProgress| layers = now.layers;
-    pull_image(&engine, &name, None, STALL, &Cancel::default(), progress).unwrap();
-    assert_eq!(layers, 1);
+    assert_eq!(pull(&engine, &name, None).unwrap().layers, 1);
     assert_eq!(local(&engine, &name).unwrap().id, image.id);
     engine.remove_image(&name.listed()).unwrap();
     pull(&engine, &name.at(&digest), None).unwrap();

@@ -297,7 +297,12 @@ fn the_changelog_has_this_version() {
 fn no_unit_test_outside_of_sys_sleeps() {
     // Clippy lets unit tests make the calls that it bans, for the sake of their files.
     for (path, text) in sources("src").iter().filter(|(path, _)| module_of(path) != "sys") {
-        assert!(!text.contains("thread::sleep"), "{}: use a played clock", path.display());
+        let is_test = path.to_string_lossy().contains("tests");
+        let tests =
+            if is_test { text } else { text.split_once("mod tests {").unwrap_or_default().1 };
+        for call in ["thread::sleep", "park_timeout", ".sleep(Duration"] {
+            assert!(!tests.contains(call), "{}: use a played clock, or `wait_for`", path.display());
+        }
     }
 }
 

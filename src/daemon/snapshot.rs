@@ -62,7 +62,7 @@ pub struct ActiveRun {
 
 impl ActiveRun {
     fn is_stuck(&self) -> bool {
-        self.stop.cancel().unseen_for() > self.silence_max
+        self.stop.cancel().unseen_for() >= self.silence_max
     }
 }
 
@@ -209,7 +209,7 @@ mod tests {
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::scheduler::Trigger;
     use crate::decide::supervisor::Pauses;
-    use crate::sys::clock::{Clock, SystemClock};
+    use crate::sys::clock::Clock;
     use crate::sys::stop::Stop;
 
     /// A clock that is set, in seconds.
@@ -242,7 +242,6 @@ mod tests {
             silence_max: Duration::from_secs(960).saturating_sub(*silent),
         };
         snapshot.jobs = silent_for.iter().enumerate().map(active).collect();
-        SystemClock::default().sleep(Duration::from_millis(5));
         let clock: Arc<dyn Clock> = Arc::clone(clock) as _;
         let supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
         SharedStatus::new(clock, supervisor.components(), snapshot)

@@ -38,6 +38,8 @@ pub struct Supervisor {
     settings: BTreeMap<&'static str, String>,
     /// The number of components started so far.
     started: usize,
+    /// [`FIRST_TRY`] and [`LAST_WAIT`], which tests change.
+    patience: (Duration, Duration),
 }
 
 struct ComponentThread {
@@ -48,10 +50,10 @@ struct ComponentThread {
 }
 
 impl ComponentThread {
-    fn stop(self) {
+    fn stop(self, patience: Duration) {
         drop(self.end);
         // A component that does not end in time ends later, or with the process.
-        let _ = self.gone.recv_timeout(LAST_WAIT);
+        let _ = self.gone.recv_timeout(patience);
     }
 }
 
@@ -80,6 +82,7 @@ impl Supervisor {
             threads: Vec::new(),
             settings: BTreeMap::new(),
             started: 0,
+            patience: (FIRST_TRY, LAST_WAIT),
         }
     }
 
@@ -114,7 +117,7 @@ impl Supervisor {
         });
         spawned.map_err(fail)?;
         self.threads.push(ComponentThread { name, end, gone });
-        first_result.recv_timeout(FIRST_TRY).ok().flatten().map_or(Ok(()), Err)
+        first_result.recv_timeout(self.patience.0).ok().flatten().map_or(Ok(()), Err)
     }
 
     /// Keeps an optional component in step with the configuration: it runs while there is a
@@ -129,7 +132,9 @@ impl Supervisor {
             return;
         }
         self.settings.remove(name);
-        self.threads.extract_if(.., |thread| thread.name == name).for_each(ComponentThread::stop);
+        for thread in self.threads.extract_if(.., |thread| thread.name == name) {
+            thread.stop(self.patience.1);
+        }
         locked(&self.components.known).retain(|_, known| known.name != name);
         let Some(setting) = setting else { return };
         self.settings.insert(name, setting);
@@ -141,7 +146,7 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.threads.drain(..).for_each(ComponentThread::stop);
+        self.threads.drain(..).for_each(|thread| thread.stop(self.patience.1));
     }
 }
 
@@ -228,10 +233,11 @@ mod tests {
     use crate::decide::backoff::Backoff;
     use crate::decide::supervisor::Pauses;
     use crate::problem::{Cause, Problem};
-    use crate::sys::clock::{Clock, SystemClock};
+    use crate::sys::clock::{SystemClock, wait_for};
     use crate::sys::stoppable_wait::StoppableWait;
     use chrono::TimeDelta;
 
+    const LONG: Duration = Duration::from_secs(120);
     const SHORT: Pauses = Pauses {
         backoff: Backoff {
             free: 0,
@@ -245,6 +251,7 @@ mod tests {
     #[test]
     fn whoever_fails_or_panics_is_started_again_and_ends_when_it_is_to() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
+        supervisor.patience = (LONG, LONG);
         let components = supervisor.components();
         let tries = Arc::new(AtomicUsize::new(0));
         let seen = Arc::clone(&tries);
@@ -260,11 +267,7 @@ mod tests {
             }),
         );
         assert_eq!(first.unwrap_err().cause.key(), "full");
-        let clock = SystemClock::default();
-        while tries.load(Ordering::SeqCst) < 5 {
-            assert!(clock.monotonic() < Duration::from_secs(60));
-            clock.sleep(Duration::from_millis(2));
-        }
+        wait_for("five tries", || (tries.load(Ordering::SeqCst) >= 5).then_some(()));
         let [component] = &components.live()[..] else { panic!("one") };
         assert_eq!(
             (component.name.as_str(), &*component.state.to_string()),
@@ -281,8 +284,9 @@ mod tests {
 
     #[test]
     fn whoever_does_not_end_is_not_waited_for_for_ever() {
-        let clock = SystemClock::default();
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
+        supervisor.patience = (LONG, Duration::ZERO);
+        let components = supervisor.components();
         let (free, held) = channel::<()>();
         let held = Mutex::new(held);
         let deaf = move |_: &StoppableWait, ready: &dyn Fn()| {
@@ -291,9 +295,8 @@ mod tests {
             Ok(())
         };
         supervisor.start("deaf", Box::new(deaf)).unwrap();
-        let began = clock.monotonic();
         drop(supervisor);
-        assert!(clock.monotonic() - began >= super::LAST_WAIT);
+        assert_eq!(components.live()[0].state.to_string(), "running");
         drop(free);
     }
 }

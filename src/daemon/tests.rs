@@ -13,7 +13,8 @@ use crate::config::{self, Config};
 use crate::control;
 use crate::reconcile::Report;
 use crate::status::{Live, LiveService};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::clock::{Clock, SystemClock, wait_for};
+use crate::sys::stop::Stop;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -113,6 +114,15 @@ impl Played {
     fn stop(&self) {
         self.inbox.send(Message::Stop).unwrap();
     }
+
+    /// Has the main thread take some turns, each of which looks at the clock.
+    fn take_turns(&self, clock: &Set) {
+        clock.wall.lock().unwrap().1 = 0;
+        wait_for("some turns", || {
+            self.inbox.send(Message::Reload).unwrap();
+            (clock.wall.lock().unwrap().1 >= 20).then_some(())
+        });
+    }
 }
 
 fn done() -> JobResult {
@@ -121,9 +131,7 @@ fn done() -> JobResult {
 
 /// Until it is cancelled.
 fn hang(job: &RunJob) -> JobResult {
-    while !job.stop.cancel().is_set() {
-        SystemClock::default().sleep(Duration::from_millis(5));
-    }
+    wait_for("the run to be cancelled", || job.stop.cancel().is_set().then_some(()));
     done()
 }
 
@@ -152,19 +160,26 @@ fn one_that_hangs_keeps_nobody_else_waiting_and_is_cancelled_by_a_stop() {
     assert!(played.thread.join().unwrap());
 }
 
-#[test]
-fn a_change_that_has_begun_is_waited_for_until_the_second_stop() {
+/// A daemon that was told to stop during a change, and the handle of that change.
+fn stopping_in_a_change(clock: &Arc<Set>) -> (Played, Stop) {
     let (begun, has_begun) = channel();
-    let begun = Mutex::new(begun);
-    let played = Played::begin(&["changes"], 1, move |job| {
+    let played = Played::by(&["changes"], 1, Arc::clone(clock) as _, move |job| {
         assert!(job.stop.may_change());
-        begun.lock().unwrap().send(()).unwrap();
+        begun.send(job.stop.clone()).unwrap();
         hang(job)
     });
-    has_begun.recv_timeout(PATIENCE).expect("a change");
+    let change = has_begun.recv_timeout(PATIENCE).expect("a change");
     played.stop();
-    SystemClock::default().sleep(Duration::from_millis(200));
-    assert!(!played.thread.is_finished(), "the change goes on");
+    wait_for("the stop", || played.live().filter(|live| live.stopping));
+    (played, change)
+}
+
+#[test]
+fn a_change_that_has_begun_is_waited_for_until_the_second_stop() {
+    let clock = Set::new();
+    let (played, change) = stopping_in_a_change(&clock);
+    played.take_turns(&clock);
+    assert!(!change.cancel().is_set(), "the change goes on");
     played.stop();
     assert!(played.thread.join().unwrap());
 }
@@ -206,7 +221,7 @@ impl Clock for Set {
     }
 
     fn sleep(&self, pause: Duration) {
-        self.real.sleep(pause);
+        self.ahead_s.fetch_add(pause.as_secs(), Ordering::SeqCst);
     }
 }
 
@@ -217,20 +232,11 @@ fn a_clock_that_is_wrong_at_the_start_and_set_later_costs_one_run_and_no_wait() 
     let mut at_start = [played.next(), played.next()];
     at_start.sort();
     assert_eq!(at_start, ["a", "b"], "run_on_start does not ask what time it is");
-    // Some turns of the main thread, each of which looks at the clock.
-    let turns = |wall: DateTime<Utc>| {
-        *clock.wall.lock().unwrap() = (wall, 0);
-        while clock.wall.lock().unwrap().1 < 20 {
-            played.inbox.send(Message::Reload).unwrap();
-            clock.sleep(Duration::from_millis(2));
-        }
-    };
     let set = |number: u32, to: &str| {
         // A tick that comes while a run has not ended is skipped.
-        while !played.has_ended(number) {
-            clock.sleep(Duration::from_millis(2));
-        }
-        turns(to.parse().unwrap());
+        wait_for("the end of the runs", || played.has_ended(number).then_some(()));
+        clock.wall.lock().unwrap().0 = to.parse().unwrap();
+        played.take_turns(&clock);
     };
     // The time arrives: 56 new years were left out.
     set(2, "2026-11-21T12:00:00Z");
@@ -250,23 +256,13 @@ fn a_clock_that_is_wrong_at_the_start_and_set_later_costs_one_run_and_no_wait() 
 
 #[test]
 fn a_change_that_takes_too_long_is_cancelled_at_its_deadline() {
-    let (begun, has_begun) = channel();
-    let begun = Mutex::new(begun);
     let clock = Set::new();
-    let played = Played::by(&["changes"], 1, Arc::clone(&clock) as _, move |job| {
-        assert!(job.stop.may_change());
-        begun.lock().unwrap().send(()).unwrap();
-        hang(job)
-    });
-    has_begun.recv_timeout(PATIENCE).expect("a change");
-    played.stop();
-    while !played.live().is_some_and(|live| live.stopping) {
-        clock.sleep(Duration::from_millis(2));
-    }
+    let (played, change) = stopping_in_a_change(&clock);
     clock.ahead_s.store(30, Ordering::SeqCst);
-    clock.sleep(Duration::from_millis(300));
-    assert!(!played.thread.is_finished(), "it has time left");
+    played.take_turns(&clock);
+    assert!(!change.cancel().is_set(), "it has time left");
     clock.ahead_s.store(76, Ordering::SeqCst);
-    // It is looked at within two seconds, as the configuration is.
+    // The daemon may have ended already.
+    let _ = played.inbox.send(Message::Reload);
     assert!(played.thread.join().unwrap());
 }

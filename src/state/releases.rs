@@ -99,3 +99,18 @@ fn save(
     }
     file::write(&path, &text)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::File;
+
+    #[test]
+    fn the_first_format_is_read_for_ever() {
+        let golden = include_str!("../../tests/golden/releases-v1.json");
+        let file: File = serde_json::from_str(golden).unwrap();
+        let [release] = &file.releases[..] else { panic!("one release") };
+        assert!(release.id == 3 && release.at.is_some() && !release.commit.is_empty());
+        let services = release.projects.values().flat_map(|project| project.services.values());
+        assert!(services.map(|service| &service.image_id).any(|id| !id.is_empty()));
+    }
+}

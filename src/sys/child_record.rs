@@ -166,7 +166,7 @@ mod tests {
     use std::time::Duration;
 
     use super::{ChildRecord, MARK};
-    use crate::sys::clock::{Clock, SystemClock};
+    use crate::sys::clock::SystemClock;
     use crate::sys::exec::{Exec, ExecError, Exit, Job, SystemExec};
 
     fn sh(script: &str, record: PathBuf) -> Job {
@@ -205,9 +205,7 @@ mod tests {
                 let script = format!("echo >'{}'; sleep 20 & wait", ready.display());
                 let job = sh(&script, record.clone());
                 scope.spawn(move || tell.send(SystemExec::default().run(&job).unwrap().exit));
-                while !ready.exists() {
-                    SystemClock::default().sleep(Duration::from_millis(5));
-                }
+                crate::sys::clock::wait_for("the child", || ready.exists().then_some(()));
                 if !written {
                     // As when its maker dies before it knows which process it made.
                     ChildRecord::announce(&record);

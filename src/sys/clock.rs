@@ -49,3 +49,21 @@ impl Clock for SystemClock {
 pub fn local_time() -> String {
     chrono::Local::now().format("%Y-%m-%dT%H:%M:%S%:z").to_string()
 }
+
+/// Polls until `probe` finds something. A unit test waits only in this way: for a condition, with a
+/// bound that no busy machine reaches.
+///
+/// # Panics
+/// If the bound is reached.
+#[cfg(test)]
+#[track_caller]
+pub fn wait_for<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
+    let clock = SystemClock::default();
+    loop {
+        if let Some(found) = probe() {
+            return found;
+        }
+        assert!(clock.monotonic() < Duration::from_secs(120), "waited in vain for {what}");
+        clock.sleep(Duration::from_millis(2));
+    }
+}

@@ -6,7 +6,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Sandbox, label, text, wait_for};
+use crate::support::{Output, Sandbox, label, text, wait_for};
 
 const LONE: &str = "\
 services:
@@ -22,6 +22,10 @@ services:
 ";
 
 const STAYS: &str = "    command: [\"sleep\", \"100000\"]\n";
+
+/// Runs well, until the host has the file `flags/bad` when it starts.
+const BAD: &str = "    command: [/bin/sh, -c, '[ ! -e /flags/bad ] || exit 3; \
+    : >/flags/$$HOSTNAME; exec sleep 100000']\n    volumes: ['../flags:/flags']\n";
 
 /// A database that comes up at once when it is made, and at its fifth try when it is started again.
 const FLAKY: &str = "\
@@ -59,6 +63,23 @@ fn comes_up(sandbox: &Sandbox, release: &str) -> Value {
         let found = sandbox.containers().into_iter().find(is_it)?;
         (!text(&found, "/State/StartedAt").starts_with("0001")).then_some(found)
     })
+}
+
+/// Ends the engine while a sync watches a release, which fails at each start from then on.
+fn turns_bad_without_its_engine(sandbox: &Sandbox, release: &str, signal: Signal) -> Output {
+    let flags = sandbox.root().join("flags");
+    let _ = fs::remove_dir_all(&flags);
+    fs::create_dir(&flags).expect("a folder");
+    let sync = sandbox.start_renew(["sync"]);
+    let web = comes_up(sandbox, release);
+    // Renew does not see the soak end, however long the engine takes.
+    sync.suspended(|| {
+        wait_for("its start", 120, || flags.join(&text(&web, "/Id")[..12]).exists().then_some(()));
+        sandbox.write("flags/bad", "");
+        sandbox.own_engine().end(signal);
+    });
+    sandbox.own_engine().start();
+    sync.finish()
 }
 
 fn release(stack: &str, number: &str) -> String {
@@ -116,14 +137,9 @@ fn a_target_is_not_condemned_for_an_engine_that_ends() {
     sandbox.runs(&["db", "web"]);
 
     // One that ends by itself is found out by the next look at it.
-    let bad = "    command: [\"/bin/sh\", \"-c\", \"sleep 2; exit 3\"]\n";
-    let stack = release(&LONE.replace(STAYS, bad), "bad");
+    let stack = release(&LONE.replace(STAYS, BAD), "bad");
     sandbox.commit(&[("compose.yaml", &stack)], "A bad release");
-    let sync = sandbox.start_renew(["sync"]);
-    comes_up(&sandbox, "bad");
-    sandbox.own_engine().end(Signal::TERM);
-    sandbox.own_engine().start();
-    let output = sync.finish();
+    let output = turns_bad_without_its_engine(&sandbox, "bad", Signal::TERM);
     assert_eq!(quarantine(&sandbox), Value::Null, "{output}");
     let output = sandbox.renew(["sync"]).expect(2);
     assert_ne!(quarantine(&sandbox), Value::Null, "{output}");
@@ -131,13 +147,9 @@ fn a_target_is_not_condemned_for_an_engine_that_ends() {
     assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"));
 
     // One that the engine itself starts over and over has one more try when all others are there.
-    let again = format!("{}    restart: always\n", release(&LONE.replace(STAYS, bad), "again"));
+    let again = format!("{}    restart: always\n", release(&LONE.replace(STAYS, BAD), "again"));
     sandbox.commit(&[("compose.yaml", &again)], "A bad release that is started again");
-    let sync = sandbox.start_renew(["sync"]);
-    comes_up(&sandbox, "again");
-    sandbox.own_engine().end(Signal::KILL);
-    sandbox.own_engine().start();
-    sync.finish();
+    turns_bad_without_its_engine(&sandbox, "again", Signal::KILL);
     let output = sandbox.renew(["sync"]).expect(2);
     assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"), "{output}");
     let failed = &quarantine(&sandbox)[&sandbox.id]["web"];

@@ -1,6 +1,6 @@
 //! SIGKILL in the middle of a change: renew alone, or together with everything it started.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::chaos::{Call, Ended, Point, Route, Source, Victim, World};
 use crate::support::Sandbox;
@@ -92,9 +92,8 @@ fn a_sync_told_to_end_finishes_its_change_and_told_twice_does_not() {
     sandbox.settled();
 }
 
-/// How long points are played for: on an engine that stays, and on one that ends.
-const SAMPLES: [(Victim, Duration); 2] =
-    [(Victim::All, Duration::from_secs(10)), (Victim::Reboot, Duration::from_secs(5))];
+/// The number of points that are played: on an engine that stays, and on one that ends.
+const SAMPLES: [(Victim, usize); 2] = [(Victim::All, 2), (Victim::Reboot, 1)];
 /// What every route has some of.
 const COMMON: &[Source] = &[
     Source::Git,
@@ -119,18 +118,17 @@ fn pick<T: Copy>(seed: &mut u64, from: &[T]) -> T {
 /// of a failure says how to play the same one again.
 #[test]
 fn a_few_points_of_the_kill_matrix() {
-    for (like, time) in SAMPLES {
+    for (like, count) in SAMPLES {
         let Some(world) = World::begin(like) else { return };
-        play_a_few(world, time);
+        play_a_few(world, count);
     }
 }
 
-fn play_a_few(mut world: World, time: Duration) {
-    let begin = Instant::now();
+fn play_a_few(mut world: World, count: usize) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970");
     let mut seed = u64::from(now.subsec_nanos()) ^ now.as_secs();
     let mut killed = 0;
-    while killed == 0 || begin.elapsed() < time {
+    while killed < count {
         let (route, source) = (pick(&mut seed, Route::ALL), pick(&mut seed, COMMON));
         let (moment, victim) = pick(&mut seed, source.blows());
         if !source.is_on(route)

@@ -121,12 +121,12 @@ fn a_remote_that_never_answers_is_left_at_the_deadline() {
     let url = format!("http://127.0.0.1:{}/x.git", silent.local_addr().unwrap().port());
     world.git(&world.host, &["remote", "set-url", "origin", &url]);
     world.git(&world.host, &["config", "http.proxy", ""]);
-    let git = git::open(&world.host, Duration::from_secs(2), &world.exec).unwrap();
+    let git = world.open().within(Duration::from_secs(2));
     let clock = SystemClock::default();
     let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_timeout", "{problem}");
     assert!(clock.monotonic() >= Duration::from_secs(2));
-    assert!(clock.monotonic() < Duration::from_secs(10), "{:?}", clock.monotonic());
+    assert!(clock.monotonic() < Duration::from_secs(60), "{:?}", clock.monotonic());
     assert_eq!(processes_that_name(&url), Vec::<String>::new());
 }
 

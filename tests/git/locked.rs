@@ -96,7 +96,7 @@ fn a_lock_stays_while_a_git_works_in_the_tree() {
         let waiting = scope.spawn(move || {
             world.git(&world.host, &["-c", &format!("alias.wait={wait}"), "wait"]);
         });
-        while !ready.exists() {
+        while !ready.exists() && !waiting.is_finished() {
             SystemClock::default().sleep(Duration::from_millis(10));
         }
         let said = fetch(world);

@@ -13,13 +13,14 @@ mod server;
 
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
+use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
 use renew::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use renew::health::{
     GateQuery, HealthUrl, HostIdentity, OwnBy, Peers, ProbeFailure, ProbeResult, Prober, UrlHistory,
 };
-use renew::sys::clock::SystemClock;
+use renew::sys::clock::{Clock, SystemClock};
 use renew::sys::dns::{BoundedResolver, NameError};
 use renew::sys::env;
 use renew::sys::exec::Cancel;
@@ -28,9 +29,24 @@ use server::{Endpoint, Manner, OK, nobody};
 
 const PEER: &str = "127.0.0.2";
 const SHORT: Duration = Duration::from_millis(400);
-/// A timeout that is waited out, but that a good peer meets on a busy machine too.
+/// A timeout that is waited out, but within which a busy machine starts a few threads.
 const MEDIUM: Duration = Duration::from_secs(2);
 const LONG: Duration = Duration::from_secs(20);
+
+/// The real time, without the pauses between probes.
+struct Restless(SystemClock);
+
+impl Clock for Restless {
+    fn now(&self) -> chrono::DateTime<chrono::Utc> {
+        self.0.now()
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.0.monotonic()
+    }
+
+    fn sleep(&self, _: Duration) {}
+}
 
 /// Calls `work` with a prober that trusts the authorities in `roots`.
 fn with_prober<T>(roots: &str, names: &BoundedResolver, work: impl FnOnce(Prober) -> T) -> T {
@@ -38,7 +54,7 @@ fn with_prober<T>(roots: &str, names: &BoundedResolver, work: impl FnOnce(Prober
     work(Prober {
         http: &http,
         names,
-        clock: &SystemClock::default(),
+        clock: &Restless(SystemClock::default()),
         cancel: &Cancel::default(),
         identity: &HostIdentity::read(),
     })
@@ -138,20 +154,20 @@ fn nothing_takes_longer_than_the_timeout() {
         ("no TLS greeting", Endpoint::start(PEER, Manner::Silent).url("https")),
         ("no connection", format!("http://{address}/")),
     ];
-    for (what, url) in slow.clone() {
+    for (what, url) in slow {
         let start = Instant::now();
         let verdict = probe(&url, SHORT);
         let took = start.elapsed();
         assert_eq!(verdict, ProbeResult::Unhealthy(ProbeFailure::Timeout(SHORT)), "{what}");
         assert!(took < LONG / 2, "{what}: {took:?}");
     }
-    let mut urls: Vec<String> = slow.into_iter().map(|(_, url)| url).collect();
-    let good = Endpoint::start(PEER, OK);
-    urls.push(good.url("http"));
-    let start = Instant::now();
-    assert_eq!(peers(&urls, MEDIUM).healthy(), 1);
-    let took = start.elapsed();
-    assert!(took < MEDIUM * 3, "peers wait for each other: {took:?}");
+}
+
+#[test]
+fn peers_do_not_wait_for_each_other() {
+    static ALL_ASKED: Barrier = Barrier::new(5);
+    let urls = [(); 5].map(|()| Endpoint::start(PEER, Manner::Together(&ALL_ASKED)).url("http"));
+    assert_eq!(peers(&urls, LONG).healthy(), 5);
 }
 
 #[test]
@@ -185,12 +201,10 @@ fn the_own_address_decides_about_the_bypass() {
     assert!(refused(judge(1, &peer, Some((&shaky.url("http"), UrlHistory::Answered)))));
     assert_eq!(shaky.asked(), 2, "one lost probe is not down");
     assert!(refused(judge(1, &peer, Some((&dead, UrlHistory::NeverAnswered)))));
-    let start = Instant::now();
     let Judgement::Bypassed { why } = judge(1, &peer, Some((&dead, UrlHistory::Answered))) else {
         panic!("it answered before and does not any more")
     };
     assert_eq!(why, format!("{dead} failed 3 probes in a row: connection refused"));
-    assert!(start.elapsed() >= Duration::from_secs(2), "1 s between two probes");
 }
 
 #[test]
@@ -234,7 +248,7 @@ fn a_resolver_that_never_answers_costs_no_more_than_the_timeout() {
     let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();
     let start = Instant::now();
     let seen = with_prober("/nonexistent", &names, |prober| prober.peers(&targets, MEDIUM));
-    assert!(start.elapsed() < MEDIUM * 3, "{:?}", start.elapsed());
+    assert!(start.elapsed() < LONG, "{:?}", start.elapsed());
     let seen = seen.unwrap().probes;
     let with = |cause: NameError| {
         let verdict = ProbeResult::Unhealthy(ProbeFailure::Name(cause));

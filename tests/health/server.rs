@@ -3,8 +3,8 @@
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
@@ -25,6 +25,8 @@ pub enum Manner {
     Closes,
     /// Fails the first time, answers 200 ever after.
     LosesOne,
+    /// Answers 200 once all endpoints that share the barrier have been asked.
+    Together(&'static Barrier),
 }
 
 pub const OK: Manner = Manner::Says("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok");
@@ -100,6 +102,10 @@ fn play(manner: Manner, count: usize, stream: &mut (impl Read + Write)) {
         Manner::Closes => {}
         Manner::LosesOne if count == 0 => {}
         Manner::LosesOne => play(OK, count, stream),
+        Manner::Together(all) => {
+            all.wait();
+            play(OK, count, stream);
+        }
         Manner::Says(text) => {
             read_head(stream);
             let _ = stream.write_all(text.as_bytes());

@@ -365,6 +365,11 @@ impl Sandbox {
         self.wrappers.write_down_gits()
     }
 
+    /// Has the compose that renew starts name this version from now on.
+    pub fn compose_claims_version(&self, version: &str) {
+        self.wrappers.claim_version(version);
+    }
+
     /// Begins a new count of started processes.
     pub fn forget_started(&self) {
         self.wrappers.forget();

@@ -71,6 +71,14 @@ impl Wrappers {
         fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a mode");
     }
 
+    /// Has the compose plugin name this version from now on, as after an upgrade.
+    pub fn claim_version(&self, version: &str) {
+        let path = self.docker_config.join("cli-plugins/docker-compose");
+        let text = fs::read_to_string(&path).expect("the wrapper");
+        let answer = format!("[ \"$*\" != 'version --short' ] || exec echo {version}\nexec '");
+        fs::write(path, text.replacen("exec '", &answer, 1)).expect("a wrapper");
+    }
+
     /// Puts one before git as well, which writes into a file of its own: this one.
     pub fn write_down_gits(&self) -> PathBuf {
         let log = self.bin_dir.with_file_name("git.log");

@@ -20,7 +20,7 @@ pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub use logs::{LogTail, log_tail};
-pub use pull::{ImagePull, PullError, PullFailure, PullProgress, pull_image};
+pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
     AddressPool, Container, ContainerId, ContainerMount, Environment, HealthStatus, Healthcheck,

@@ -13,14 +13,11 @@ use crate::docker::credentials::RegistryAuth;
 use crate::docker::reference::Named;
 use crate::problem::Cause;
 use crate::problem::foreign::pull::{LayerStatus, pull_cause};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
 use crate::sys::http::{HttpError, PolledResponse, escape};
 
 /// No line of a pull comes near this; a longer one is an error.
 const LINE_BYTES_MAX: usize = 1024 * 1024;
-/// The pause between two polls of [`pull_image`].
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The progress of a pull, summed over the layers reported so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -94,30 +91,6 @@ impl fmt::Display for PullError {
 }
 
 impl std::error::Error for PullError {}
-
-/// Pulls an image on this thread, and calls `progress` after every poll.
-///
-/// # Errors
-/// See [`PullFailure`].
-pub fn pull_image(
-    engine: &Engine,
-    reference: &Named,
-    auth: Option<&RegistryAuth>,
-    stall: Duration,
-    cancel: &Cancel,
-    progress: &mut dyn FnMut(&PullProgress),
-) -> Result<(), PullError> {
-    let clock = SystemClock::default();
-    let mut pull = ImagePull::start(engine, reference, auth, clock.monotonic())?;
-    loop {
-        let is_complete = pull.poll(clock.monotonic(), stall, cancel)?;
-        progress(&pull.progress());
-        if is_complete {
-            return Ok(());
-        }
-        clock.sleep(POLL_INTERVAL);
-    }
-}
 
 /// A pull in progress. If it is dropped, the engine continues for a moment and keeps the layers it
 /// has. All times are monotonic.

@@ -83,10 +83,8 @@ fn trouble_says_what_to_do() {
     let socket = dir.path().join("stale");
     drop(std::os::unix::net::UnixListener::bind(&socket).unwrap());
     // A test beside this one may be between fork and exec, and hold the listener that much longer.
-    let held = || std::os::unix::net::UnixStream::connect(&socket).is_ok();
-    (0..1000)
-        .take_while(|_| held())
-        .for_each(|_| std::thread::park_timeout(Duration::from_millis(10)));
+    let connect = || std::os::unix::net::UnixStream::connect(&socket).err();
+    crate::sys::clock::wait_for("the listener to close", connect);
     let stale = Engine::connect(Some(&format!("unix://{}", socket.display()))).unwrap_err();
     assert!(matches!(stale, EngineError::NotRunning(_)), "{stale}");
 
@@ -102,7 +100,7 @@ fn trouble_says_what_to_do() {
         } else if asked.line.contains("/images") {
             answer(out, 200, &[], "[{]");
         } else {
-            std::thread::park_timeout(Duration::from_secs(20));
+            std::thread::park();
         }
     });
     let mut engine = engine.unwrap();

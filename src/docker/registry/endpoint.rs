@@ -140,7 +140,7 @@ mod tests {
         assert_eq!(later.digest(&name("nginx")).unwrap(), known);
         assert_eq!(log.lines().len(), 1, "it is left alone");
         // Where the mirrors have nothing, it is the hub that is named.
-        let alone = client_with_mirrors(&mirrors[..1], Duration::from_secs(5));
+        let alone = client_with_mirrors(&mirrors[..1], Duration::from_secs(60));
         alone.skip_rate_limited(&tired, wanted);
         alone.skip_rate_limited("docker.io", wanted);
         let said = alone.digest(&name("nginx")).unwrap_err().to_string();

@@ -45,7 +45,7 @@ pub(super) fn client_with(credentials: impl Credentials + 'static) -> RegistryCl
         insecure: InsecureRegistries::default(),
         certs_dir: PathBuf::from("/nonexistent"),
         system_roots: PathBuf::from("/nonexistent"),
-        timeout: Duration::from_secs(5),
+        timeout: Duration::from_secs(60),
     };
     RegistryClient::new(config, Arc::new(credentials))
 }

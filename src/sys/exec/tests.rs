@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, test_kill_process_group};
 
 use super::{Cancel, Exec, ExecError, Exit, Job, Output, SystemExec};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::clock::{Clock, SystemClock, wait_for};
 
 /// Half of the minute that the children sleep: a run that takes less did not wait for them.
 const EARLY: Duration = Duration::from_secs(30);
@@ -33,6 +33,16 @@ fn group_ends(file: &Path) -> bool {
     (0..3_000).any(|_| {
         SystemClock::default().sleep(Duration::from_millis(10));
         test_kill_process_group(Pid::from_raw(pid).unwrap()).is_err()
+    })
+}
+
+/// Runs a job, and cancels it once it has written to `file`.
+fn cancel_when_ready(exec: &SystemExec, job: &Job, file: &Path) -> Result<super::Done, ExecError> {
+    std::thread::scope(|scope| {
+        let child = scope.spawn(|| exec.run(job));
+        wait_for("the child", || file.metadata().ok().filter(|meta| meta.len() > 0));
+        exec.cancel.set();
+        child.join().unwrap()
     })
 }
 
@@ -87,11 +97,12 @@ fn a_child_that_ignores_term_is_killed_with_its_group() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("pid");
     let script = format!("trap '' TERM; echo $$ >{}; sleep 60 & sleep 60", file.display());
-    let mut job = sh(&script, 3_000);
-    job.grace = Duration::from_millis(300);
-    let (done, took) = timed(|| run(&job));
-    assert!(matches!(done, Err(ExecError::Deadline(..))), "{done:?}");
-    assert!(took >= Duration::from_millis(3_300) && took < EARLY, "{took:?}");
+    let mut job = sh(&script, 60_000);
+    job.grace = Duration::from_millis(50);
+    let exec = SystemExec::until(Cancel::default());
+    let (done, took) = timed(|| cancel_when_ready(&exec, &job, &file));
+    assert!(matches!(done, Err(ExecError::Cancelled)), "{done:?}");
+    assert!(took >= job.grace && took < EARLY, "{took:?}");
     assert!(group_ends(&file));
 }
 
@@ -132,15 +143,10 @@ fn output_without_end_is_cut_off() {
 #[test]
 fn a_cancelled_child_is_ended_and_none_is_begun_after_it() {
     let exec = SystemExec::until(Cancel::default());
-    let cancel = exec.cancel.clone();
-    let (done, took) = timed(|| {
-        std::thread::scope(|scope| {
-            let child = scope.spawn(|| exec.run(&sh("sleep 60", 60_000)));
-            SystemClock::default().sleep(Duration::from_millis(200));
-            cancel.set();
-            child.join().unwrap()
-        })
-    });
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("pid");
+    let job = sh(&format!("echo $$ >{}; sleep 60", file.display()), 60_000);
+    let (done, took) = timed(|| cancel_when_ready(&exec, &job, &file));
     assert!(matches!(done, Err(ExecError::Cancelled)), "{done:?}");
     assert!(took < EARLY, "{took:?}");
     assert!(matches!(exec.run(&sh("true", 1000)), Err(ExecError::Cancelled)));

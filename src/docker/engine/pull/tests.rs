@@ -1,22 +1,25 @@
 //! Pull streams as engines send them, and as they break.
 
 use std::io::Write;
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 
-use super::{PullFailure, PullProgress, classify};
+use super::{ImagePull, PullFailure, PullProgress, classify};
 use crate::docker::credentials::RegistryAuth;
 use crate::docker::engine::tests::engine;
 use crate::docker::reference::Reference;
+use crate::sys::clock::wait_for;
 use crate::sys::exec::Cancel;
 use crate::sys::http::fake::{Asked, Log, answer};
 
-/// Long enough for a busy machine to schedule the fake engine.
-const STALL: Duration = Duration::from_secs(2);
+const STALL: Duration = Duration::from_secs(60);
 const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n";
 
+/// Pulls to the end, while the pull's time stands still.
 fn pull(
     reference: &str,
     auth: Option<&RegistryAuth>,
@@ -24,17 +27,48 @@ fn pull(
 ) -> (Log, Result<PullProgress, PullFailure>) {
     let (_dir, log, engine) = engine("1.41", script);
     let reference = Reference::parse(reference).unwrap();
-    let named = reference.named().unwrap();
-    let mut last = PullProgress::default();
+    let (named, now) = (reference.named().unwrap(), Duration::ZERO);
+    let mut pull = ImagePull::start(&engine.unwrap(), named, auth, now).unwrap();
     let result =
-        super::pull_image(&engine.unwrap(), named, auth, STALL, &Cancel::default(), &mut |now| {
-            last = now.clone();
+        wait_for("the end of the pull", || match pull.poll(now, STALL, &Cancel::default()) {
+            Ok(is_complete) => is_complete.then(|| Ok(pull.progress())),
+            Err(error) => Some(Err(error.failure)),
         });
-    (log, result.map(|()| last).map_err(|error| error.failure))
+    (log, result)
 }
 
-fn doze(pause: Duration) {
-    std::thread::park_timeout(pause);
+/// A pull whose engine sends the lines that the test hands it.
+struct Played {
+    pull: ImagePull,
+    lines: Sender<String>,
+    written: Receiver<()>,
+    _dir: tempfile::TempDir,
+}
+
+impl Played {
+    fn start() -> Played {
+        let ((lines, to_write), (done, written)) = (channel::<String>(), channel());
+        let to_write = Mutex::new(to_write);
+        let (_dir, _, engine) = engine("1.41", move |_, out| {
+            let _ = out.write_all(HEAD);
+            for line in to_write.lock().unwrap().iter() {
+                let _ = out.write_all(line.as_bytes());
+                let _ = done.send(());
+            }
+        });
+        let reference = Reference::parse("a").unwrap();
+        let named = reference.named().unwrap();
+        let pull = ImagePull::start(&engine.unwrap(), named, None, Duration::ZERO).unwrap();
+        Played { pull, lines, written, _dir }
+    }
+
+    /// Has the engine send a line, and polls at `seconds`.
+    fn poll_after(&mut self, line: &str, seconds: u64) -> Result<bool, PullFailure> {
+        self.lines.send(format!("{line}\n")).unwrap();
+        self.written.recv().unwrap();
+        let polled = self.pull.poll(Duration::from_secs(seconds), STALL, &Cancel::default());
+        polled.map_err(|error| error.failure)
+    }
 }
 
 #[test]
@@ -110,55 +144,35 @@ fn a_stream_cut_short_is_an_error() {
 
 #[test]
 fn silence_and_talk_without_progress_both_stall() {
-    let (_, silent) = pull("a", None, |_, out| {
-        let _ = out.write_all(HEAD);
-        let _ = out.write_all(b"{\"status\":\"x\"}\r\n");
-        doze(Duration::from_secs(20));
-    });
-    assert!(matches!(silent, Err(PullFailure::Stalled(_))), "{silent:?}");
-    let (_, talk) = pull("a", None, |_, out| {
-        let _ = out.write_all(HEAD);
-        for seconds in (0..200).rev() {
-            let line = format!("{{\"status\":\"Retrying in {seconds} seconds\",\"id\":\"a\"}}\n");
-            if out.write_all(line.as_bytes()).is_err() {
-                return;
-            }
-            doze(STALL / 8);
+    for line in ["", r#"{"status":"Retrying in NUMBER seconds","id":"a"}"#] {
+        let mut played = Played::start();
+        for seconds in [0, 30, 60] {
+            let line = line.replace("NUMBER", &seconds.to_string());
+            assert!(matches!(played.poll_after(&line, seconds), Ok(false)), "{line}");
         }
-    });
-    assert!(matches!(talk, Err(PullFailure::Stalled(_))), "{talk:?}");
+        let late = played.poll_after(line, 61);
+        assert!(matches!(late, Err(PullFailure::Stalled(_))), "{late:?}");
+    }
 }
 
 #[test]
 fn slow_is_not_stalled() {
-    let (_, result) = pull("a", None, |_, out| {
-        let _ = out.write_all(HEAD);
-        for bytes in 1..8 {
-            let line = format!(
-                "{{\"status\":\"Downloading\",\"id\":\"aaaaaaaaaaaa\",\
-                 \"progressDetail\":{{\"current\":{bytes},\"total\":9}}}}\n"
-            );
-            let _ = out.write_all(line.as_bytes());
-            doze(STALL / 5);
-        }
-    });
-    assert_eq!(result.unwrap().bytes, 7);
+    let mut played = Played::start();
+    for bytes in 1..8 {
+        let line = format!(
+            "{{\"status\":\"Downloading\",\"id\":\"aaaaaaaaaaaa\",\
+             \"progressDetail\":{{\"current\":{bytes},\"total\":9}}}}"
+        );
+        assert!(matches!(played.poll_after(&line, 50 * bytes), Ok(false)));
+    }
+    assert_eq!(played.pull.progress().bytes, 7);
 }
 
 #[test]
 fn a_request_to_stop_ends_it() {
     let cancel = Cancel::default();
-    let stop = cancel.clone();
-    let (_dir, _, engine) = engine("1.41", move |_, out| {
-        let _ = out.write_all(HEAD);
-        stop.set();
-        doze(Duration::from_secs(20));
-    });
-    let reference = Reference::parse("a").unwrap();
-    let named = reference.named().unwrap();
-    let long = Duration::from_secs(600);
-    let error =
-        super::pull_image(&engine.unwrap(), named, None, long, &cancel, &mut |_| {}).unwrap_err();
+    cancel.set();
+    let error = Played::start().pull.poll(Duration::ZERO, STALL, &cancel).unwrap_err();
     assert!(matches!(error.failure, PullFailure::Cancelled), "{error}");
 }
 
