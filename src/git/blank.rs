@@ -4,12 +4,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::checkout::EMPTY_TREES;
 use super::clone::{cannot_make, rename_durably, staging_dir};
 use super::discovery::owner_of;
 use super::handle::Git;
 use super::incoming::PUSHED_REFS;
-use super::objects::Commit;
+use super::objects::{Commit, EMPTY_TREES};
 use super::settings::check_tree_path;
 use crate::problem::Problem;
 use crate::sys::exec::Exec;

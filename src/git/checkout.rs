@@ -10,30 +10,26 @@ use super::filtered::{self, LfsFilter};
 use super::handle::Git;
 use super::index::{self, push_entry};
 use super::moves::{Move, Moves, movable};
-use super::objects::{Blob, Commit, SUBMODULE};
+use super::objects::{Blob, Commit, EMPTY_TREES, SUBMODULE};
 use super::stash::{self, SavedWork};
 use super::submodules::connected::{self, StoreLink};
 use super::submodules::gitmodules;
 use super::submodules::updates::{self, SubmoduleUpdate};
-use super::{differences, in_the_way, partial_checkout};
+use super::{differences, in_the_way, partial_checkout, sparse};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
-
-/// The id of the empty tree in SHA-1 and SHA-256 (`git hash-object -t tree /dev/null`).
-pub(super) const EMPTY_TREES: [&str; 2] = [
-    "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
-    "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
-];
 
 /// Moves files, index and branch to the target. Returns the local work that had to be saved.
 ///
 /// # Errors
 /// When an untracked file is in the way (nothing was moved then), or git fails.
 pub fn follow(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Problem> {
-    let (moving, mut failing) = split_by_filter(git, moves)?;
+    let (mut moving, mut failing) = split_by_filter(git, moves)?;
     in_the_way::check(git, &moving, moves.target)?;
     let saved = stash::save_local_work(git, moves, &moving)?;
+    sparse::remove_replaced_files(git, moves, &mut moving)?;
     failing.extend(write_paths(git, moves, &moving)?);
+    sparse::update_index(git, moves)?;
     let leaves = moving.iter().any(|change| change.to.is_none());
     let stays = !moves.staying.is_empty() || !failing.is_empty();
     if moves.from.head.id != moves.target.id || leaves || stays {
@@ -142,6 +138,7 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
         "checkout",
         "--quiet",
         "--no-overlay",
+        "--ignore-skip-worktree-bits",
         "--pathspec-from-file=-",
         "--pathspec-file-nul",
         &target.id,
@@ -162,7 +159,7 @@ fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(
     let mut feed = Vec::new();
     for change in moves.staying.iter().chain(failing) {
         let (Some(to), Some(indexed)) = (&change.to, &change.indexed) else { continue };
-        if to != indexed {
+        if to != indexed && !change.is_left_out {
             push_entry(&mut feed, &to.mode, &to.oid, &change.name);
         }
     }
@@ -188,7 +185,12 @@ fn clear_submodule(
         && let Some(head) = module.commit(&id)?
     {
         // A move to its own head saves local edits.
-        move_submodule(&module, &head, None, save_as)?;
+        if let Some(reference) = move_submodule(&module, &head, None, save_as)? {
+            let (top, store) = (module.top.display(), store.display());
+            log::warn!(
+                "local work in {top} was put aside: `git --git-dir {store} show {reference}`"
+            );
+        }
         for path in gitmodules::followed_paths(&module) {
             if let StoreLink::Own(store) = connected::connection(&module, &path) {
                 clear_submodule(&module, &path, &store, save_as)?;
@@ -228,27 +230,28 @@ fn move_submodules(git: &Git<'_>, moves: &Moves<'_>, moving: &[&Move]) -> Result
     Ok(())
 }
 
-/// Moves the submodule `git` to `target`. `known` is its entry in the parent's index.
+/// Moves the submodule `git` to `target`. `known` is its entry in the parent's index. Returns the
+/// reference to local work that had to be saved.
 fn move_submodule(
     git: &Git<'_>,
     target: &Commit,
     known: Option<&Blob>,
     save_as: &str,
-) -> Result<(), Problem> {
+) -> Result<Option<String>, Problem> {
     partial_checkout::recover(git)?;
     let (from, changes) = (updates::position(git, target)?, differences::list(git, target)?);
     let (moving, staying) = (changes.iter().collect(), Vec::new());
     let moves = Moves { from: &from, target, moving, staying, save_as };
     let (saved, is_whole) = restore_paths(git, &moves)?;
-    match saved {
-        Some(saved) => stash::log_saved(git, &saved.reference),
+    let reference = match saved {
+        Some(saved) => Some(saved.reference),
         None => stash::save_submodule_commits(git, &from.head.id, known, save_as)?,
-    }
+    };
     // HEAD moves only once every file is written.
     if is_whole && connected::checked_out_id(git).as_ref() != Some(&target.id) {
         git.check(&["update-ref", "--no-deref", "-m", "renew: follow", "HEAD", &target.id])?;
     }
-    Ok(())
+    Ok(reference)
 }
 
 fn log_failing(failing: &[&Move]) {

@@ -30,6 +30,9 @@ const SETTINGS: &[&str] = &[
     "http.lowSpeedLimit=1000",
     "http.lowSpeedTime=20",
     "advice.detachedHead=false",
+    // With a sparse index, commands that only read write tree objects, and `diff-index` of git 2.47
+    // aborts where a folder that is left out becomes a file. The set of files stays the same.
+    "index.sparse=false",
 ];
 
 /// Git checks every object that a remote sends (git-config(1), `fetch.fsckObjects`).
@@ -66,7 +69,7 @@ pub(super) const IGNORED_FINDINGS: &[&str] = &[
 ];
 
 /// The commands that change the repository, and lock parts of it meanwhile.
-const CHANGING: &[&str] = &["fetch", "checkout", "read-tree", "update-index", "update-ref"];
+const CHANGING: &[&str] = &["fetch", "checkout", "read-tree", "rm", "update-index", "update-ref"];
 
 /// The commands that write files as git checks them out.
 const FILLING: &[&str] = &["cat-file", "checkout"];

@@ -6,11 +6,11 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
 use super::handle::Git;
-use super::index;
 use super::moves::Move;
 use super::objects::{Blob, Commit, SUBMODULE};
 use super::submodules::{connected, gitmodules, updates};
 use super::worktree_hash::{self, DiskHash};
+use super::{index, sparse};
 use crate::problem::{Cause, Problem};
 
 /// Lists the tracked paths in which the working tree differs from `target`. Costs one git process
@@ -39,11 +39,13 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         }
     }
     let disk = worktree_hash::hash_paths(git, &doubtful)?;
+    let left_out = left_out(git, &raw)?;
     let mut moves = Vec::new();
     for line in &raw {
         let (indexed, on_disk) = (index.paths.get(&line.name), disk.get(line.name.as_os_str()));
-        let in_place = is_in_place(git, line, on_disk);
-        if in_place && indexed == line.old.as_ref() {
+        let is_left_out = left_out.contains(&line.name);
+        let in_place = is_left_out || is_in_place(git, line, on_disk);
+        if in_place && !is_left_out && indexed == line.old.as_ref() {
             continue;
         }
         moves.push(Move {
@@ -53,6 +55,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             on_disk: on_disk.cloned().map(Box::new),
             name: line.name.clone(),
             in_place,
+            is_left_out,
         });
     }
     for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
@@ -65,13 +68,30 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         }
         let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
         let path = name.to_string_lossy().into_owned();
-        let change = Move { path, to, indexed, on_disk: None, name, in_place: false };
+        let (on_disk, in_place, is_left_out) = (None, false, false);
+        let change = Move { path, to, indexed, on_disk, name, in_place, is_left_out };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {
             moves.push(change);
         }
     }
     Ok(moves)
+}
+
+/// The differing paths that a sparse checkout leaves out, and that have no file either.
+fn left_out(git: &Git<'_>, raw: &[RawLine]) -> Result<BTreeSet<OsString>, Problem> {
+    let has_no_file = |line: &&RawLine| match git.top.join(&line.name).symlink_metadata() {
+        Ok(found) => found.is_dir() && line.old.as_ref().is_some_and(|to| to.mode != SUBMODULE),
+        Err(_) => true,
+    };
+    let mut found = BTreeSet::new();
+    // Old and new paths are asked for apart, since a file of one side may be a folder of the other.
+    for in_target in [false, true] {
+        let side = raw.iter().filter(|line| line.old.is_some() == in_target);
+        let absent = side.filter(has_no_file);
+        found.extend(sparse::left_out(git, absent.map(|line| line.name.as_os_str()))?);
+    }
+    Ok(found)
 }
 
 /// Returns true if a path on disk matches the commit, regardless of the index.

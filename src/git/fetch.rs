@@ -1,12 +1,9 @@
 //! Fetches the remote branch: into the repository for a run, into a temporary folder for a plan.
 
-use std::path::Path;
-
 use super::handle::Git;
 use super::objects::Commit;
 use super::unreachable::{self, check_fetch, no_such_branch, remote_label, run_remote};
 use crate::problem::{Cause, Problem};
-use crate::sys;
 use crate::sys::exec::Exit;
 use crate::sys::temp::TempDir;
 
@@ -104,45 +101,27 @@ pub fn preview<'a>(
     branch: &str,
 ) -> Result<RemotePreview<'a>, Problem> {
     let id = remote_id(git, remote, branch)?;
-    let known = git.commit(&id)?;
+    // A partial clone fetches whatever it is asked for and lacks, even a commit.
+    let known = if git.is_partial() { None } else { git.commit(&id)? };
     if let (Some(target), None) = (&known, &git.submodules) {
         return Ok(RemotePreview { git: git.clone(), target: target.clone(), _objects: None });
     }
-    let temp_store = temp_object_dir(git)?;
+    let temp_store = git.temp_dir()?;
     let mut reader = git.clone();
     if let Some(submodules) = &mut reader.submodules {
         submodules.temp_store = Some(temp_store.path().join("submodules"));
     }
-    let target = match known {
-        Some(target) => target,
-        None => fetch_to_temp(&mut reader, remote, branch, &id, temp_store.path())?,
-    };
+    if known.is_none() {
+        reader.env.push(("GIT_OBJECT_DIRECTORY".into(), temp_store.path().to_path_buf()));
+        reader.alternates.push(git.common_dir().join("objects"));
+    }
+    let target = known.map_or_else(|| fetch_to_temp(&reader, remote, branch, &id), Ok)?;
     Ok(RemotePreview { git: reader, target, _objects: Some(temp_store) })
 }
 
-/// A temporary folder in which the owner of the tree can write.
-fn temp_object_dir(git: &Git<'_>) -> Result<TempDir, Problem> {
-    let parent = sys::trust::temp_dir();
-    TempDir::create_as(git.files(), &parent).map_err(|cause| {
-        Problem::setup(
-            Cause::TempDir,
-            format!("cannot make a temporary folder: {cause}"),
-            format!("make {} writable for the owner of the tree, or set TMPDIR", parent.display()),
-        )
-    })
-}
-
-/// Fetches missing objects into `temp_store`, and makes `git` read them from there.
-fn fetch_to_temp(
-    git: &mut Git<'_>,
-    remote: &str,
-    branch: &str,
-    id: &str,
-    temp_store: &Path,
-) -> Result<Commit, Problem> {
+/// Fetches the objects of a branch into the temporary store of `git`, and moves no reference.
+fn fetch_to_temp(git: &Git<'_>, remote: &str, branch: &str, id: &str) -> Result<Commit, Problem> {
     let full = format!("refs/heads/{branch}");
-    git.env.push(("GIT_OBJECT_DIRECTORY".into(), temp_store.to_path_buf()));
-    git.alternates.push(git.common_dir().join("objects"));
     // Keep one pack: unpacking would update the times of objects that the repository already has.
     let pack = ["-c", "fetch.unpackLimit=1"];
     run_fetch(git, remote, branch, &pack, &["--refmap=", "--", remote, &full])?;

@@ -39,7 +39,7 @@ pub fn may_filter(git: &Git<'_>, attributes: &[u8]) -> bool {
 }
 
 /// Returns the converted content of each of `files` that git converts on checkout, or `None` if its
-/// filter fails. Skips files in large file storage.
+/// filter fails or hangs. Skips files in large file storage.
 ///
 /// # Errors
 /// When git cannot be run.
@@ -52,12 +52,27 @@ pub fn contents(
     let feed: Vec<u8> = files.keys().flat_map(|path| [path.as_bytes(), b"\0"].concat()).collect();
     let args = [&["check-attr", "-z", "--stdin"], ATTRIBUTES].concat();
     let found = git.check_with_input(&args, Some(feed))?.text();
-    let mut contents = BTreeMap::new();
+    let words: Vec<&str> = found.split('\0').collect();
+    let filters = words.chunks_exact(3).filter(|record| record[1] == "filter");
+    let filters: BTreeMap<&str, &str> = filters.map(|record| (record[0], record[2])).collect();
+    let (mut contents, mut hanging) = (BTreeMap::new(), Vec::new());
     for path in changed(&found) {
         let Some(entry) = files.get(path) else { continue };
+        // A filter that hangs costs its deadline once, and not for each of its files.
+        if hanging.contains(&filters.get(path)) {
+            contents.insert(path.to_owned(), None);
+            continue;
+        }
         let named = format!("--path={path}");
-        let done = git.run(&["cat-file", "--filters", &named, entry.oid])?;
-        contents.insert(path.to_owned(), done.ok().then_some(done.stdout));
+        let content = match git.run(&["cat-file", "--filters", &named, entry.oid]) {
+            Ok(done) => done.ok().then_some(done.stdout),
+            Err(problem) if problem.cause == Cause::GitTimeout => {
+                hanging.push(filters.get(path));
+                None
+            }
+            Err(problem) => return Err(problem),
+        };
+        contents.insert(path.to_owned(), content);
     }
     Ok(contents)
 }

@@ -27,7 +27,7 @@ use crate::fuzz::{Parser, seen, text};
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "tree-listing",
-        sources: &["git/listing.rs", "git/names.rs"],
+        sources: &["git/listing.rs", "git/names.rs", "git/tree.rs"],
         words: &["100644 blob ", "100755 blob ", "120000 blob ", "160000 commit ", "040000 tree "],
         pace_us: 5,
         read: tree_listing,
@@ -114,6 +114,7 @@ fn tree_listing(input: &[u8]) -> Option<u64> {
             EntryKind::Link => "120000 blob",
             EntryKind::Submodule => "160000 commit",
             EntryKind::Folder => "040000 tree",
+            EntryKind::LeftOut => "100644 left-out",
         };
         written.push_str(&format!("{mode} {} {}\t{}\0", entry.oid, entry.size, entry.path));
     }

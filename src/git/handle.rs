@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Exec, Identity};
 use crate::sys::files::Files;
+use crate::sys::temp::TempDir;
 
 /// A handle for running git in one working tree.
 #[derive(Clone)]
@@ -201,6 +202,25 @@ impl<'a> Git<'a> {
         let named = self.files().read(&self.git_dir.join("commondir"), 4096);
         let named = named.ok().and_then(|text| String::from_utf8(text).ok());
         named.map_or_else(|| self.git_dir.clone(), |text| self.git_dir.join(text.trim()))
+    }
+
+    /// Makes a temporary folder in which the owner of the tree can write.
+    pub(super) fn temp_dir(&self) -> Result<TempDir, Problem> {
+        let parent = sys::trust::temp_dir();
+        TempDir::create_as(self.files(), &parent).map_err(|cause| {
+            let parent = parent.display();
+            Problem::setup(
+                Cause::TempDir,
+                format!("cannot make a temporary folder: {cause}"),
+                format!("make {parent} writable for the owner of the tree, or set TMPDIR"),
+            )
+        })
+    }
+
+    /// Returns true for a partial clone, which gets file contents only when they are needed.
+    pub(super) fn is_partial(&self) -> bool {
+        let packs = self.files().list(&self.common_dir().join("objects/pack")).unwrap_or_default();
+        packs.iter().any(|path| path.extension().is_some_and(|ending| ending == "promisor"))
     }
 
     pub(super) fn runs_as_root(&self) -> bool {

@@ -59,7 +59,7 @@ pub fn check(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
 }
 
 fn inspect<'m>(git: &Git<'_>, change: &'m Move, leaving: &BTreeSet<PathBuf>) -> Destination<'m> {
-    let Some(to) = &change.to else { return Destination::Free };
+    let (Some(to), false) = (&change.to, change.is_left_out) else { return Destination::Free };
     let path = Path::new(&change.name);
     for above in path.ancestors().skip(1).filter(|above| *above != Path::new("")) {
         let meta = git.top.join(above).symlink_metadata();

@@ -20,6 +20,8 @@ pub enum EntryKind {
     Submodule,
     /// A folder.
     Folder,
+    /// Anything but a folder that a sparse checkout leaves out. Its content may not be on the host.
+    LeftOut,
 }
 
 /// One path of a commit.
@@ -31,7 +33,7 @@ pub struct TreeEntry<'l> {
     pub kind: EntryKind,
     /// Object id of its content.
     pub oid: &'l str,
-    /// Its size in bytes; 0 for a folder or a submodule.
+    /// Its size in bytes; 0 for a folder, a submodule, or what is left out.
     pub size: u64,
 }
 
@@ -194,19 +196,21 @@ impl TreeEntry<'_> {
             EntryKind::Link => "120000 blob",
             EntryKind::Submodule => "160000 commit",
             EntryKind::Folder => "040000 tree",
+            EntryKind::LeftOut => "100644 left-out",
         };
         format!("{mode} {} {}\t{path}\0", self.oid, self.size)
     }
 }
 
-/// `<mode> <type> <oid> <size>\t<path>`.
+/// `<mode> <type> <oid> <size>\t<path>`. The size may be missing, and the type `left-out` is renew's.
 fn read_record(record: &str) -> Option<TreeEntry<'_>> {
     let (head, path) = record.split_once('\t')?;
     let mut fields = head.split_ascii_whitespace();
-    let (mode, _type, oid) = (fields.next()?, fields.next()?, fields.next()?);
-    let size = fields.next()?.parse().unwrap_or(0);
+    let (mode, object_type, oid) = (fields.next()?, fields.next()?, fields.next()?);
+    let size = fields.next().and_then(|size| size.parse().ok()).unwrap_or(0);
     // Git itself reads only the type and the owner's execute bit (`canon_mode` in its cache.h).
     let kind = match (mode.get(..3)?, u32::from_str_radix(mode.get(3..)?, 8).ok()? & 0o100) {
+        _ if object_type == "left-out" => EntryKind::LeftOut,
         ("100", 0) => EntryKind::File,
         ("100", _) => EntryKind::Program,
         ("120", _) => EntryKind::Link,

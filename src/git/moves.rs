@@ -39,6 +39,8 @@ pub struct Move {
     pub(super) name: OsString,
     /// True if the file already matches the target and only the index differs.
     pub(super) in_place: bool,
+    /// True if a sparse checkout leaves the path out, so that it has no file and gets none.
+    pub(super) is_left_out: bool,
 }
 
 impl Move {
@@ -54,7 +56,7 @@ impl Move {
     #[must_use]
     pub fn after_index_update(&self) -> Option<Move> {
         let is_submodule = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
-        if self.on_disk.is_some() || is_submodule {
+        if self.on_disk.is_some() || is_submodule || self.is_left_out {
             return None;
         }
         let mut updated = self.clone();
@@ -65,9 +67,11 @@ impl Move {
     }
 }
 
-/// Returns the moving paths, except for ancestors and descendants of a path that stays.
+/// Returns the moving paths that have files, except for ancestors and descendants of a path that
+/// stays.
 pub(super) fn movable<'m>(moves: &Moves<'m>) -> Vec<&'m Move> {
     let mut moving = moves.moving.clone();
+    moving.retain(|change| !change.is_left_out);
     let mut stays: Vec<&Move> = moves.staying.clone();
     let mut pinned: BTreeSet<&Path> = BTreeSet::new();
     let mut above_pinned: BTreeSet<&Path> = BTreeSet::new();

@@ -26,6 +26,12 @@ pub(super) const FILE: &str = "100644";
 pub(super) const LINK: &str = "120000";
 pub(super) const SUBMODULE: &str = "160000";
 
+/// The id of the empty tree in SHA-1 and SHA-256 (`git hash-object -t tree /dev/null`).
+pub(super) const EMPTY_TREES: [&str; 2] = [
+    "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
+    "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
+];
+
 /// The most content to request from one `git cat-file`, whose output is kept in memory.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
 

@@ -57,9 +57,9 @@ pub(super) fn check(git: &Git<'_>, named: &Path) -> Result<(), Problem> {
         return Ok(());
     }
     for (part, levels) in PARTS {
-        let path = common.join(part);
-        trust::check_below(&path, levels)
-            .map_err(|distrust| open_to_others(git, &path, &distrust))?;
+        // The way to its `config` was checked above, and so was the folder itself.
+        trust::check_below(&common, Path::new(part), levels)
+            .map_err(|distrust| open_to_others(git, &common.join(part), &distrust))?;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
 
 use super::differences;
 use super::handle::Git;
@@ -22,7 +23,7 @@ const SOUGHT_MAX: usize = 1000;
 const NEWEST: &str = "--max-count=32";
 
 /// The prefix of the references to saved work.
-const SAVED: &str = "refs/renew/saved";
+pub(super) const SAVED: &str = "refs/renew/saved";
 
 /// The most local commits to name in a message.
 const COMMITS_NAMED: &str = "--max-count=5";
@@ -44,8 +45,18 @@ pub struct LocalWork {
 pub struct SavedWork {
     /// The full name of the reference that keeps it.
     pub reference: String,
+    /// The working tree: the repository's own, or that of a submodule.
+    pub tree: PathBuf,
+    /// The git directory that has the reference.
+    pub repository: PathBuf,
     /// The saved edits and commits.
     pub work: LocalWork,
+}
+
+impl SavedWork {
+    pub(super) fn new(git: &Git<'_>, reference: String, work: LocalWork) -> SavedWork {
+        SavedWork { reference, tree: git.top.clone(), repository: git.common_dir(), work }
+    }
 }
 
 impl LocalWork {
@@ -98,7 +109,7 @@ pub(super) fn save_local_work(
     // The local commits are ancestors of the commit that records the edits.
     let head = (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
     let Some(commit) = edits.or(head) else { return Ok(None) };
-    Ok(Some(SavedWork { reference: save(git, &commit, moves.save_as)?, work }))
+    Ok(Some(SavedWork::new(git, save(git, &commit, moves.save_as)?, work)))
 }
 
 /// Saves local edits only, for a move that leaves the branch where it is.
@@ -112,29 +123,7 @@ pub(super) fn save_edits(
         return Ok(None);
     }
     let Some(commit) = record_edits(git, moving)? else { return Ok(None) };
-    Ok(Some(SavedWork { reference: save(git, &commit, moves.save_as)?, work }))
-}
-
-/// The references that keep local work, the oldest first.
-///
-/// # Errors
-/// When git fails.
-pub fn references(git: &Git<'_>) -> Result<Vec<String>, Problem> {
-    let listed = git.check(&["for-each-ref", "--format=%(refname)", SAVED])?;
-    Ok(listed.text().lines().map(str::to_owned).collect())
-}
-
-/// Deletes references to saved work. Git's garbage collection removes the objects later.
-///
-/// # Errors
-/// When git fails.
-pub fn delete(git: &Git<'_>, references: &[String]) -> Result<(), Problem> {
-    if references.is_empty() {
-        return Ok(());
-    }
-    let feed: String = references.iter().map(|name| format!("delete {name}\n")).collect();
-    git.check_with_input(&["update-ref", "--stdin"], Some(feed.into_bytes()))?;
-    Ok(())
+    Ok(Some(SavedWork::new(git, save(git, &commit, moves.save_as)?, work)))
 }
 
 /// Creates a reference to `commit` under the first free name, and returns that name.
@@ -319,25 +308,17 @@ fn edited_in_submodules(
     Ok(edited)
 }
 
-/// Saves the commit that is checked out if only this submodule has it.
+/// Saves the commit that is checked out if only this submodule has it, and returns the reference.
 pub(super) fn save_submodule_commits(
     git: &Git<'_>,
     head: &str,
     known: Option<&Blob>,
     save_as: &str,
-) -> Result<(), Problem> {
+) -> Result<Option<String>, Problem> {
     if known.is_some_and(|known| known.oid == head) {
-        return Ok(());
+        return Ok(None);
     }
     let which = ["for-each-ref", "--count=1", "--format=%(refname)", "--contains", head];
     let known = git.check(&[&which[..], &["refs/remotes", "refs/renew"]].concat())?;
-    if known.stdout.is_empty() {
-        log_saved(git, &save(git, head, save_as)?);
-    }
-    Ok(())
-}
-
-pub(super) fn log_saved(git: &Git<'_>, reference: &str) {
-    let top = git.top.display();
-    log::warn!("local work in {top} was put aside: `git -C {top} show {reference}`");
+    known.stdout.is_empty().then(|| save(git, head, save_as)).transpose()
 }

@@ -1,13 +1,15 @@
 //! Lists the tree of a commit with its submodules, and refuses a malformed one. Never touches the
 //! working tree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree, malformed};
 use super::submodules::fetch::{ParentRepository, ensure_commit};
 use super::submodules::gitmodules;
+use super::{promisor, sparse};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Problem, Trouble};
 
@@ -27,7 +29,10 @@ struct ExpandedTree {
 /// `git_tree_malformed` when it has a path that no tree of git may have, `git_tree_too_large` when
 /// it is made to fill disks; or git cannot read the tree.
 pub fn list(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
-    let own = list_without_submodules(git, tree)?;
+    let own = match sparse::stamp(git).is_some() || git.is_partial() {
+        true => list_in_part(git, tree)?,
+        false => list_without_submodules(git, tree)?,
+    };
     if git.submodules.is_none() || own.entries().all(|entry| entry.kind != EntryKind::Submodule) {
         return Ok(own);
     }
@@ -35,16 +40,53 @@ pub fn list(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
     let above = ParentRepository { place: PathBuf::new(), address, path: String::new(), depth: 0 };
     let mut whole = ExpandedTree::default();
     add_repository(git, &own, &above, &mut whole)?;
-    let listing = Listing::parse(whole.text.into_bytes())
-        .map_err(|flaw| malformed(tree, &flaw.to_string()))?;
-    let mut listing = listing.within_limits(tree)?;
+    let mut listing = parse(whole.text.into_bytes(), tree)?.within_limits(tree)?;
     (listing.submodules, listing.unavailable) = (whole.submodules, whole.unavailable);
     Ok(listing)
 }
 
 /// Lists and checks the paths of a tree, with submodules as single entries.
 fn list_without_submodules(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
-    let args = ["ls-tree", "-r", "-t", "-z", "-l", "--full-tree", tree];
+    list_checked(git, tree, &["-l"])
+}
+
+/// The same for a sparse or a partial clone. Git would fetch every file to tell its size, so only
+/// the files that get checked out are measured.
+fn list_in_part(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
+    let names = list_checked(git, tree, &[])?;
+    let mut entries: Vec<TreeEntry<'_>> = names.entries().collect();
+    let leaves = entries.iter().filter(|entry| entry.kind != EntryKind::Folder);
+    let left_out = sparse::left_out(git, leaves.map(|entry| entry.path.as_ref()))?;
+    let mut wanted = BTreeSet::new();
+    for entry in &mut entries {
+        if left_out.contains(OsStr::new(entry.path)) {
+            entry.kind = EntryKind::LeftOut;
+        } else if ![EntryKind::Folder, EntryKind::Submodule].contains(&entry.kind) {
+            wanted.insert(entry.oid);
+        }
+    }
+    promisor::fetch_missing(git, tree, &wanted)?;
+    let feed = wanted.iter().flat_map(|oid| [oid, "\n"]).collect::<String>().into_bytes();
+    let args = ["cat-file", "--batch-check=%(objectname) %(objectsize)"];
+    let answers = git.check_with_input(&args, Some(feed))?.text();
+    let sizes: BTreeMap<&str, &str> = answers.lines().filter_map(|l| l.split_once(' ')).collect();
+    let mut text = String::new();
+    for mut entry in entries {
+        if entry.kind != EntryKind::LeftOut {
+            entry.size = sizes.get(entry.oid).and_then(|size| size.parse().ok()).unwrap_or(0);
+        }
+        text.push_str(&entry.record(entry.path));
+    }
+    parse(text.into_bytes(), tree)?.within_limits(tree)
+}
+
+fn parse(records: Vec<u8>, tree: &str) -> Result<Listing, Problem> {
+    Listing::parse(records).map_err(|flaw| malformed(tree, &flaw.to_string()))
+}
+
+/// Runs `git ls-tree` with more `options`, and checks the result.
+fn list_checked(git: &Git<'_>, tree: &str, options: &[&str]) -> Result<Listing, Problem> {
+    let args = [&["ls-tree", "-r", "-t", "-z", "--full-tree"], options, &[tree]].concat();
     let done = git.run(&args)?;
     if !done.ok() {
         let output = done.complaint();
@@ -53,7 +95,7 @@ fn list_without_submodules(git: &Git<'_>, tree: &str) -> Result<Listing, Problem
             false => git.failed(&args, &done),
         });
     }
-    let listing = Listing::parse(done.stdout).map_err(|flaw| malformed(tree, &flaw.to_string()))?;
+    let listing = parse(done.stdout, tree)?;
     check_names(git, tree, &listing)?;
     listing.within_limits(tree)
 }

@@ -1,5 +1,5 @@
 //! Problems for content that renew cannot check out: submodules without `repo.submodules`, large
-//! file storage, and failing filters. Runs no git.
+//! file storage, failing filters, and paths outside a sparse checkout. Runs no git.
 
 use crate::problem::{Cause, Problem};
 
@@ -12,6 +12,8 @@ pub enum Unsupported {
     LargeFile(String),
     /// The path of a file whose filter fails.
     Filter(String),
+    /// A path that a sparse checkout leaves out.
+    LeftOut(String),
 }
 
 impl Unsupported {
@@ -41,6 +43,12 @@ impl Unsupported {
                     "see what `git cat-file --filters HEAD:{path}` says as the owner of the working \
                      tree: a program or a key may be missing; until then the last good target stays"
                 ),
+            ),
+            Unsupported::LeftOut(path) => Problem::setup(
+                Cause::OutsideSparse,
+                format!("the service uses {path}, which the sparse checkout leaves out"),
+                "add its folder with `git sparse-checkout add`, as the owner of the working tree; \
+                 until then the last good target stays in use",
             ),
         }
     }

@@ -108,7 +108,7 @@ causes! {
     }
     (Owner::Commit, Blame::None, Retry::Later) {
         GitTreeMalformed = "git_tree_malformed", GitTreeTooLarge = "git_tree_too_large",
-        StateInCommit = "state_in_commit",
+        StateInCommit = "state_in_commit", GitPartialClone = "git_partial_clone",
     }
     (Owner::Repository, Blame::None, Retry::Later) {
         RepoMissing = "repo_missing", NotARepository = "not_a_repository",
@@ -122,6 +122,7 @@ causes! {
         NotFastForward = "not_fast_forward", RemoteUnprotected = "remote_unprotected",
         Submodule = "submodule", UnsupportedSubmodule = "unsupported_submodule",
         UnsupportedLfs = "unsupported_lfs", UnsupportedFilter = "unsupported_filter",
+        OutsideSparse = "outside_sparse_checkout", InputTooLarge = "input_too_large",
         UntrackedInTheWay = "untracked_in_the_way", CommitGone = "commit_gone",
     }
     // Pushes and enrolment.
@@ -274,7 +275,7 @@ mod tests {
             ),
             (
                 keys(|c| c.owner() == Owner::Commit),
-                "git_tree_malformed git_tree_too_large state_in_commit",
+                "git_tree_malformed git_tree_too_large state_in_commit git_partial_clone",
             ),
             (
                 keys(|c| c.owner() == Owner::Engine),

@@ -15,6 +15,7 @@ use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::variables::{for_compose, hidden};
 use crate::reconcile::model::{Model, difference, mounts, parse};
 use crate::reconcile::resolve::export::links::Links;
+use crate::reconcile::resolve::export::needed;
 use crate::reconcile::resolve::export::selection::Selection;
 use crate::reconcile::resolve::profiles;
 use crate::reconcile::resolve::referenced_files::{Variables, mounted, named_files};
@@ -47,6 +48,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "reconcile/resolve/profiles.rs",
             "reconcile/resolve/unset_variables.rs",
             "reconcile/resolve/export/selection.rs",
+            "reconcile/resolve/export/needed.rs",
         ],
         words: &[
             "env_file: ",
@@ -114,6 +116,8 @@ fn compose_file(input: &[u8]) -> Option<u64> {
     let meant: Vec<bool> = text.lines().map(|line| selection.includes(line)).collect();
     let env_files = [(PathBuf::from("/srv/shop/.env"), text.to_string())];
     let unset = unset_variables(&text, &env_files);
+    let redirected = needed::replace_path(&text, "/etc/", "/copy/etc/");
+    assert_eq!(needed::replace_path(&redirected, "/etc/", "/copy/etc/"), redirected);
     let shows_all = profiles::shows_all(input);
     if files.is_empty() { None } else { seen(&(files, meant, unset, shows_all)) }
 }

@@ -250,19 +250,7 @@ impl<'m> Model<'m> {
     /// Paths inside the repository that one service mounts, or takes a config or secret from.
     #[must_use]
     pub fn mounted(&self, service: &Value, top: &Path) -> BTreeSet<String> {
-        let mut paths = BTreeSet::new();
-        for volume in service["volumes"].as_array().into_iter().flatten() {
-            if volume["type"] == "bind" {
-                paths.extend(volume["source"].as_str().and_then(|path| inside(&plain(path), top)));
-            }
-        }
-        for section in ["configs", "secrets"] {
-            for name in referred(&service[section]) {
-                let file = self.0[section][&name]["file"].as_str();
-                paths.extend(file.and_then(|path| inside(&plain(path), top)));
-            }
-        }
-        paths
+        self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
     }
 
     /// Classifies a service. It is a one-shot if another waits for its completion, or if it has no

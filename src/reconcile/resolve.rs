@@ -5,6 +5,7 @@ pub mod env_command;
 pub mod env_file;
 pub mod export;
 mod inputs;
+mod mounted;
 mod outside_paths;
 pub mod profiles;
 pub mod referenced_files;
@@ -24,10 +25,11 @@ use serde_json::Value;
 
 use crate::config::Service;
 use crate::docker::compose::{Compose, Scope, TempFile};
-use crate::git::{Commit, Git, Listing};
+use crate::git::{self, Commit, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::private_paths::refuse_private;
+use crate::reconcile::model::privileges::asked_paths;
 use crate::reconcile::model::{Model, parse, variables};
 use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
@@ -38,12 +40,13 @@ use crate::sys::sha256::sha256;
 use env_file::Env;
 use export::selection::Selection;
 use export::{Export, Opened};
+use mounted::MountedPaths;
 use profiles::may_hide_services;
 use spec::{DEADLINE, StackSpec};
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -133,7 +136,8 @@ impl<'a> Resolver<'a> {
         ];
         let (env_hash, env_names) = (env.sha256().key_text(), self.env_names(spec).key_text());
         let more = if self.git.follows_submodules() { " submodules" } else { "" };
-        sha256(&format!("({}) {env_hash} {env_names}{more}", parts.join(", ")))
+        let sparse = git::sparse::stamp(self.git).map(|it| it.key_text()).unwrap_or_default();
+        sha256(&format!("({}) {env_hash} {env_names}{more}{sparse}", parts.join(", ")))
     }
 
     /// The names of possible env files beside the compose file. They are part of the cache key
@@ -160,8 +164,8 @@ impl<'a> Resolver<'a> {
         let key = self.key(spec, env);
         let export = self.export()?;
         let copy = env.copy_below(&self.temp)?;
-        let scope = self.scope(export, spec, copy.as_ref())?;
-        self.refuse_special_files(export, spec, &scope)?;
+        let mut scope = self.scope(export, spec, copy.as_ref())?;
+        let (pwd, surveyed) = (scope.pwd.clone(), self.prepare_inputs(export, spec, &mut scope)?);
         let watch = export.watch();
         let (compose_version, output) = self.version_and_config(&scope);
         // This error comes first: if the program is not compose, its other output explains nothing.
@@ -180,27 +184,22 @@ impl<'a> Resolver<'a> {
         if export.write_missing_files(self.git, message)? {
             return self.resolve(spec, env, now);
         }
+        let named = self.named_files(export, spec, env, &opened, &surveyed);
+        let texts = self.env_texts(export, spec, env, &opened, &named);
         let (text, warnings) = output.map_err(|problem| {
-            let named = self.named_files(export, spec, env, &opened);
-            let texts = self.env_texts(export, spec, env, &opened, &named);
             explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
         let mut model = parse::read(&text, |text| export.surroundings().to_host_in_model(text))?;
-        let more = variables::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
+        let real_pwd = Scope { pwd, ..scope.clone() };
+        let more = variables::learn(self.compose, &real_pwd, &mut model, &self.temp, DEADLINE)?;
         let warnings = format!("{warnings}\n{more}");
         let view = Model::new(&model);
         let active = view.services().map(|(name, _)| name.as_str());
         refuse_private(view, active, &StateDir::at(&self.state_dir))?;
-        let mounted = view.all_mounted(self.git.top());
-        let behind = export.link_chains(&mounted);
-        let mounted: BTreeSet<&String> = mounted.iter().chain(behind.values().flatten()).collect();
         export.check_inputs(self.git, opened.tracked.iter())?;
-        let remote = self.repository.map(|repository| repository.remote);
-        let large = export.prepare_mounts(self.git, remote, mounted.iter().copied())?;
-        let named = self.named_files(export, spec, env, &opened);
+        let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let services = self.services(&scope, &model)?;
-        let texts = self.env_texts(export, spec, env, &opened, &named);
         Ok(Resolved {
             key,
             spec: spec.key_text(),
@@ -209,11 +208,11 @@ impl<'a> Resolver<'a> {
             compose_version,
             compose: self.compose.executable(),
             tracked: export.object_ids(&opened.tracked),
-            untracked: self.stamps(export, spec, &opened, &named, &model),
-            submodules: export.submodules_of(opened.tracked.iter().chain(mounted.iter().copied())),
+            untracked: self.stamps(export, spec, &opened, (&named, &surveyed), &model),
+            submodules: export.submodules_of(opened.tracked.iter().chain(&mounted.all)),
             large,
-            sources: export.mount_ids(&mounted),
-            behind: Some(behind),
+            sources: export.mount_ids(&mounted.all),
+            behind: Some(mounted.behind),
             named: Some(export.input_ids(spec, &named)),
             reached: None,
             linked: self.linked_paths(export, view),
@@ -222,6 +221,25 @@ impl<'a> Resolver<'a> {
             env_sha256: env.sha256().map(str::to_owned),
             model,
         })
+    }
+
+    /// Finds and checks the paths of the commit that containers get. Also returns those with files
+    /// in large file storage.
+    fn prepare_mounts(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        model: Model<'_>,
+    ) -> Result<(MountedPaths, BTreeSet<String>), Problem> {
+        let top = self.git.top();
+        for path in model.services().flat_map(|(name, _)| asked_paths(model, name)) {
+            self.git.inside(Path::new(&path)).map_or(Ok(()), |path| export.check_way_to(path))?;
+        }
+        let mounted = MountedPaths::of(model, export, &spec.folder_in(top), top);
+        let of_root = if mounted.has_root { export.top_level() } else { Vec::new() };
+        let remote = self.repository.map(|repository| repository.remote);
+        let large = export.prepare_mounts(self.git, remote, mounted.all.iter().chain(&of_root))?;
+        Ok((mounted, large))
     }
 
     /// The names of all compose services, those of inactive profiles included.

@@ -3,24 +3,20 @@
 //! The record says which definition the containers were created from, as far as that can be found
 //! out. The planner then treats it like any other record.
 
+mod likeness;
 pub mod origin;
 
 use std::collections::BTreeSet;
-use std::path::Path;
-
-use serde_json::Value;
 
 use crate::config::Service;
 use crate::decide::plan::{Desired, Lifetime, ServiceKey};
-use crate::docker::engine::{Container, Inspected, State};
+use crate::docker::engine::{Container, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
 use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::difference;
-use crate::reconcile::model::ports::published;
-use crate::reconcile::model::variables::plain;
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::sharing::Joins;
 use crate::reconcile::record::declared_record;
@@ -29,6 +25,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord, Unlike, commits};
 use crate::sys::sha256::sha256;
+use likeness::{describe_origin, resembles, visible_difference};
 use origin::{Origin, Unrecorded, definition_from_labels};
 
 /// The number of commits to a stack that are searched for the definition of its containers.
@@ -233,10 +230,12 @@ impl StackTakeover<'_> {
         let (origin, note) = match (made, unrecorded.incomparable_reason(&self.target.stack, top)) {
             (Some(origin), _) => (origin, String::new()),
             (None, Some(why)) => {
-                let origin = self.stack_origin();
-                let declares = origin.declared.services.contains_key(&unrecorded.name);
-                let origin = if declares { origin } else { &self.target };
-                (origin, format!("not compared with git: {why}"))
+                let candidates = [self.stack_origin(), &self.target].into_iter();
+                let mut candidates = candidates.chain(&self.others);
+                match candidates.find(|origin| resembles(origin, unrecorded)) {
+                    Some(origin) => (origin, format!("not compared with git: {why}")),
+                    None => return self.unlike(unrecorded),
+                }
             }
             (None, None) => return self.unlike(unrecorded),
         };
@@ -314,37 +313,4 @@ impl StackTakeover<'_> {
             ..record
         }))
     }
-}
-
-/// Describes the origin of containers from their labels, as a phrase that follows "made".
-fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top: &Path) -> String {
-    let Origin { stack, declared, .. } = target;
-    let files = unrecorded.containers.iter().find_map(|c| c.config_files.as_deref());
-    let files = files.filter(|files| *files != stack.files_label(top));
-    let differs = if keys.is_empty() { String::new() } else { format!(" (differs in {keys})") };
-    let Some(files) = files else { return format!("from another definition{differs}") };
-    let mut names = Vec::new();
-    for path in files.split(',').map(Path::new) {
-        let relative = path.strip_prefix(&declared.directory).or_else(|_| path.strip_prefix(top));
-        names.push(relative.unwrap_or(path).display().to_string());
-    }
-    format!("from {}{differs}", names.join(" and "))
-}
-
-/// The keys in which an inspected container differs from the declared service. Used if its compose
-/// files are no longer available.
-fn visible_difference(declared: &Value, container: &Inspected) -> String {
-    let mut keys = BTreeSet::new();
-    for (name, value) in declared["environment"].as_object().into_iter().flatten() {
-        let Some(value) = value.as_str() else { continue };
-        if !container.env.0.contains(&format!("{name}={}", plain(value))) {
-            keys.insert(format!("environment.{name}"));
-        }
-    }
-    let published: BTreeSet<u16> = published(declared).collect();
-    let has: BTreeSet<u16> = container.ports.iter().map(|port| port.number).collect();
-    if published != has {
-        keys.insert("ports".to_owned());
-    }
-    keys.into_iter().collect::<Vec<_>>().join(", ")
 }

@@ -47,8 +47,8 @@ pub struct Resolved {
     /// Mounted paths that contain files in git's large file storage.
     #[serde(default)]
     pub large: BTreeSet<String>,
-    /// For sources behind symlinks of the repository: the links and their targets. `None` in the
-    /// cache of an older renew.
+    /// For sources that lead into the repository through links, and for seccomp profiles: the links
+    /// and their targets. `None` in the cache of an older renew.
     #[serde(default)]
     pub behind: Option<BTreeMap<String, BTreeSet<String>>>,
     /// Repository paths that the compose files name, and the links on the way: path and object id.

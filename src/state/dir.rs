@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::files::Files;
+use crate::sys::fs::real;
 use crate::sys::trust::{self, Distrust, Owners};
 
 /// Number of stacks per service whose cache files are searched, renamed or removed.
@@ -59,10 +60,12 @@ impl StateDir {
         &self.root
     }
 
-    /// Returns true if `path` is inside one of the state folders, where renew may remove files.
+    /// Returns true if `path` is inside one of the state folders, where renew may remove files, or
+    /// leads there through links.
     #[must_use]
     pub fn keeps(&self, path: &Path) -> bool {
-        FOLDERS.iter().any(|folder| path.starts_with(self.root.join(folder)))
+        let forms = [(path.to_path_buf(), self.root.clone()), (real(path), real(&self.root))];
+        forms.iter().any(|(path, root)| FOLDERS.iter().any(|one| path.starts_with(root.join(one))))
     }
 
     /// Creates the directory and its folders, private to this user, and checks their owners.

@@ -39,9 +39,10 @@ pub struct ServiceRecord {
     /// Object id per mounted path of the repository.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
-    /// True if `files` covers executable bits and link targets, and the definition covers the
-    /// content of variables. An older renew recorded neither.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    /// True if `files` covers executable bits, link targets and indirect mounts, and the definition
+    /// covers the content of variables. The key changes whenever more is covered, so that the
+    /// entries of an older renew are completed.
+    #[serde(default, rename = "whole_2", skip_serializing_if = "is_zero")]
     pub whole: bool,
     /// A commit that has these files; empty for the commit of the whole record.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -173,6 +173,15 @@ fn what_is_not_allowed_is_refused_until_it_is() {
 }
 
 #[test]
+fn a_file_that_is_included_through_the_working_tree_hides_nothing() {
+    let Some(sandbox) = contained() else { return };
+    let stack = "include: ['${PWD}/part.yaml']\nservices: {db: {image: 'IMAGES/db:1'}}\n";
+    let part = "services: {web: {image: 'IMAGES/web:1', env_file: OUT/secret.env}}\n";
+    sandbox.commit(&[("compose.yaml", stack), ("part.yaml", &out(&sandbox, part))], "A detour");
+    refused_for(&planned(&sandbox), "web", &out(&sandbox, "path:OUT/secret.env"), "by PWD");
+}
+
+#[test]
 fn no_way_of_writing_hides_what_is_asked_for() {
     let Some(sandbox) = contained() else { return };
     fs::create_dir_all(sandbox.root().join("author/hidden")).expect("a folder");

@@ -67,6 +67,29 @@ fn nobody_takes_data_over_that_another_one_still_writes() {
 }
 
 #[test]
+fn data_is_handed_over_also_under_another_path() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("db:1");
+    sandbox.config(json!([
+        { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
+    ]));
+    let folder = sandbox.root().join("folder").display().to_string();
+    std::fs::create_dir_all(format!("{folder}/db")).expect("a folder");
+    let above = stack(&[("b", &folder)]).replace("/data/", "/data/db/");
+    let below = stack(&[("a", &format!("{folder}/db"))]);
+    let options = format!("data: {{driver_opts: {{type: none, o: bind, device: {folder}/db}}}}");
+    let backed = stack(&[("c", "data")]).replace("data: ,", &format!("{options},"));
+    sandbox.commit(&[("compose.yaml", &above)], "The folder above");
+    sandbox.renew(["sync"]).expect(0);
+    for (text, who) in [(below, "a"), (backed, "c")] {
+        sandbox.commit(&[("compose.yaml", &text)], who);
+        sandbox.renew(["accept", "app"]).expect(0);
+        let run = sandbox.renew(["sync"]).expect(0);
+        alone(&sandbox, who, &run.to_string());
+    }
+}
+
+#[test]
 fn data_of_one_that_stays_is_waited_for() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");

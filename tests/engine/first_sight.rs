@@ -148,6 +148,20 @@ fn what_is_in_no_commit_is_left_alone_and_told_until_it_is_accepted() {
 }
 
 #[test]
+fn an_override_is_told_also_if_another_version_of_compose_made_the_containers() {
+    let quiet = "services:\n  web:\n    cap_add: [NET_ADMIN]\n";
+    for (beside, is_told) in [(vec![("compose.override.yaml", quiet)], true), (Vec::new(), false)] {
+        let Some(sandbox) = by_hand(&beside, &[]) else { return };
+        sandbox.compose_claims_version("2.99.0");
+        let told = detail(&sandbox);
+        assert_eq!(told.contains("compose.override.yaml"), is_told, "{told}");
+        sandbox.plan_then_sync(0).did(UNTOUCHED);
+        sandbox.commit(&[("compose.yaml", &STACK.replace("web:1", "web:2"))], "web 2");
+        sandbox.plan_then_sync(if is_told { 3 } else { 0 });
+    }
+}
+
+#[test]
 fn what_was_made_otherwise_and_is_put_into_git_settles() {
     let args = ["-f", "compose.yaml", "-f", "mine.yaml"];
     let Some(sandbox) = by_hand(&[("mine.yaml", MORE)], &args) else { return };

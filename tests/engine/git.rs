@@ -41,6 +41,7 @@ fn a_server_that_never_answers_keeps_nothing_down() {
     sandbox.runs(&["cache", "db", "web"]);
     sandbox.only_changed(&before, &["web"]);
     sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &remote]);
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
     sandbox.settled();
 }
 

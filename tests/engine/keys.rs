@@ -8,29 +8,39 @@ use crate::support::Sandbox;
 const KEYS: &str = "\
 annotations: {org.example.a: b}
 blkio_config: {weight: 300}
+blkio_config: {weight_device: [{path: /dev/null, weight: 400}], device_write_iops: [{path: /dev/null, rate: 30}]}
+blkio_config: {device_write_bps: [{path: /dev/null, rate: 1mb}], device_read_iops: [{path: /dev/null, rate: 30}]}
 build: {context: ./conf, args: {A: b}}
+build: {context: ., dockerfile_inline: 'FROM scratch', target: x, labels: [a=b], shm_size: 8m, tags: [t], no_cache: true}
 cgroup: host
 cgroup_parent: SANDBOX
 configs: [{source: text, target: /t, uid: '7', gid: '8', mode: 0400}]
 cpu_count: 1
 cpu_percent: 50
+cpu_period: 50000
 cpu_quota: 50000
+cpu_rt_period: 1000000
 cpu_rt_runtime: 1000
 credential_spec: {file: app.env}
 deploy: {mode: replicated, replicas: 2, endpoint_mode: vip, update_config: {order: start-first}}
 deploy: {resources: {limits: {pids: 50}, reservations: {cpus: '0.1'}}, placement: {constraints: [a==b]}}
+deploy: {restart_policy: {condition: on-failure, max_attempts: 3, window: 9s}, rollback_config: {parallelism: 1}}
+deploy: {placement: {preferences: [{spread: a}]}, resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: a, value: 1}}]}}}
 develop: {watch: [{path: ./conf, action: rebuild}]}
 device_cgroup_rules: ['c 1:3 mr']
 env_file: [{path: app.env, format: raw}]
 environment: {A: '${WORD:+set}', B: '${WORD:-none}', C: '${NONE-x$$y}', D: 1.50, E: true, F: '0x1F', G: 1_000}
-external_links: []
+external_links: ['SANDBOX-k0-1:first']
 gpus: all
 healthcheck: {test: [CMD, 'true'], interval: 5s, start_interval: 1s, start_period: 9s}
 healthcheck: {test: [NONE]}
+healthcheck: {disable: true}
 isolation: default
 label_file: app.env
 labels: {a.b: 'two words', c: null, d: 'ünï', e: '#5', f: \"a\\tb\"}
 logging: {driver: local}
+labels: !reset null
+labels: !override {a: b}
 mem_swappiness: 10
 networks: {default: {driver_opts: {a: b}, link_local_ips: [169.254.8.8]}}
 networks: {default: {gw_priority: 1, interface_name: eth7}}
@@ -44,8 +54,12 @@ ports: ['127.0.0.1::80-81', {target: 82, host_ip: 127.0.0.1, name: web, app_prot
 post_start: [{command: ['true']}]
 pre_stop: [{command: ['true']}]
 privileged: true
+pull_policy: always
+pull_policy: if_not_present
+pull_policy: daily
 runtime: runc
 secrets: [{source: file, target: /s, mode: 0440}]
+security_opt: ['seccomp=unconfined', 'label=disable']
 storage_opt: {size: 1G}
 tmpfs: ['/a:size=1m,mode=700', '/b:noexec']
 use_api_socket: true
@@ -56,10 +70,12 @@ volumes: [{type: tmpfs, target: /x, tmpfs: {size: 4096, mode: 0700}}]
 volumes: [{type: volume, source: data, target: /y, volume: {subpath: .}}, 'quick:/z:nocopy']
 volumes: [{type: image, source: 'IMAGES/web:1', target: /i}]
 volumes: [{type: bind, source: ./conf, target: /n, bind: {recursive: disabled}}]
+volumes: [{type: bind, source: ./conf, target: /c, consistency: cached, bind: {selinux: z, create_host_path: false}}]
 ";
 
 const REST: &str = "\
-networks: {default: {}, fixed: {ipam: {config: [{subnet: SUBNET.0/24}]}}}
+networks: {default: {}, fixed: {attachable: true, ipam: {config: [
+  {subnet: SUBNET.0/24, ip_range: SUBNET.128/25, gateway: SUBNET.2, aux_addresses: {host: SUBNET.3}}]}}}
 volumes: {data: {}, quick: {driver_opts: {type: tmpfs, device: tmpfs, o: size=1m}}}
 configs: {text: {content: 'a $${b}'}}
 secrets: {file: {file: ./conf/a}}
@@ -103,7 +119,7 @@ fn whatever_compose_takes_comes_out_as_by_hand() {
     sandbox.commit(&files, "What is mounted");
     let all: Vec<&str> = KEYS.lines().collect();
     let taken = taken(&sandbox, &all);
-    assert!(2 * taken.len() > all.len(), "hardly any of them: {taken:?}");
+    assert!(3 * taken.len() > 2 * all.len(), "hardly any of them: {taken:?}");
     sandbox.commit(&[("compose.yaml", &stack(&sandbox, &taken))], "All that is known here");
     assert!(sandbox.is_made_alike());
 }

@@ -27,7 +27,7 @@ configs: {level: {environment: LEVEL}}
 fn as_before(value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            for unknown in ["whole", "behind", "x-value"] {
+            for unknown in ["whole_2", "behind", "x-value"] {
                 fields.remove(unknown);
             }
             for part in ["files", "sources"] {
@@ -80,7 +80,7 @@ fn an_upgrade_restarts_nothing() {
     let is_whole = || {
         let record = sandbox.record();
         let services = record["projects"][&sandbox.id]["services"].as_object().expect("services");
-        services.values().all(|one| one["whole"] == true)
+        services.values().all(|one| one["whole_2"] == true)
     };
     // A real former version may be recent enough to write all of it.
     assert!(!is_whole() || std::env::var_os("RENEW_FORMER").is_some());

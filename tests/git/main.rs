@@ -21,6 +21,7 @@ mod init;
 mod locked;
 mod looking;
 mod owners;
+mod reduced;
 mod saving;
 mod signed;
 mod ssh;

@@ -109,7 +109,7 @@ fn submodules_come_from_relative_and_absolute_addresses() {
     site.world.git(&site.world.dev.join("shop/theme"), &["checkout", "-q", "HEAD~1"]);
     site.world.publish_tree();
     let said = site.synced();
-    assert!(!said.err.contains("put aside"), "{said:?}");
+    assert!(!said.err.contains("renew saved"), "{said:?}");
     assert_as_by_hand(&site);
 }
 
@@ -149,7 +149,11 @@ fn what_people_have_in_a_submodule_is_kept() {
     publish(&site.world, &site.path("theme"), &[("css/a b", "theme 2")]);
     take_new_theme(&site);
     let said = site.synced();
-    assert!(said.err.contains("put aside"), "{said:?}");
+    assert!(said.err.contains("shop/theme/css/a b was edited"), "{said:?}");
+    assert_eq!(
+        site.renew("status --json").json()["put_aside"][0]["edited"][0],
+        "shop/theme/css/a b"
+    );
     assert_eq!(site.world.read("shop/theme/css/a b"), "theme 2");
     assert_eq!(site.world.read("shop/theme/upload"), "untracked");
     let theme = site.world.host.join("shop/theme");
@@ -166,6 +170,18 @@ fn what_people_have_in_a_submodule_is_kept() {
     fs::remove_file(theme.join("upload")).unwrap();
     site.synced();
     assert_as_by_hand(&site);
+    // Saved work expires, here and in the tree itself, although nothing more is saved.
+    site.world.write("shop/c.yml", "edited");
+    site.synced();
+    let list = site.path("state/put-aside.json");
+    let mut all: serde_json::Value = serde_json::from_slice(&fs::read(&list).unwrap()).unwrap();
+    for n in 0..2 {
+        all["put_aside"][n]["at"] = "2001-01-01T00:00:00Z".into();
+    }
+    fs::write(&list, all.to_string()).unwrap();
+    site.synced();
+    assert_eq!(site.world.git(&theme, &["for-each-ref", "refs/renew/saved"]), "");
+    assert_eq!((site.saved().len(), list.exists()), (0, false));
 }
 
 #[test]

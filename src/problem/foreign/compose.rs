@@ -20,6 +20,12 @@ pub fn missing_env_file(output: &str) -> Option<&str> {
     }
 }
 
+/// Returns true if an error is about the file at `path`. Compose names a file that it cannot parse.
+#[must_use]
+pub fn blames_file(output: &str, path: &str) -> bool {
+    output.contains(path)
+}
+
 fn rest_of_line<'o>(output: &'o str, phrase: &str) -> Option<&'o str> {
     output.lines().find_map(|line| Some(line.split_once(phrase)?.1))
 }

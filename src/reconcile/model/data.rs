@@ -7,9 +7,13 @@ use std::{fmt, fs};
 use serde_json::Value;
 
 use super::Model;
+use super::mounts::host_path;
 use super::variables::plain;
 use crate::docker::engine::{Container, ContainerMount};
 use crate::sys::fs::real;
+
+/// The most components, the root included, of a folder that holds everybody's data, such as `/srv`.
+const GENERAL_DEPTH: usize = 2;
 
 /// A place where data is kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +29,24 @@ impl Data {
     #[must_use]
     pub fn is_written_by(&self, mount: &ContainerMount) -> bool {
         written(mount).as_ref() == Some(self)
+    }
+
+    /// Returns true for the same data, and for something in this folder. A mount near the root of
+    /// the host, as backups and monitors have, does not stand for all the data below it.
+    #[must_use]
+    pub fn contains(&self, other: &Data) -> bool {
+        match (self, other) {
+            (Data::Path(outer), Data::Path(inner)) if outer.iter().count() > GENERAL_DEPTH => {
+                inner.starts_with(outer)
+            }
+            _ => self == other,
+        }
+    }
+
+    /// Returns true if either contains the other.
+    #[must_use]
+    pub fn overlaps(&self, other: &Data) -> bool {
+        self.contains(other) || other.contains(self)
     }
 }
 
@@ -50,6 +72,18 @@ pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
             Some("volume") => data.push(Data::Volume(model.real_name("volumes", &source))),
             Some("bind") => data.extend(of_host(&source)),
             _ => {}
+        }
+    }
+    data
+}
+
+/// Like [`writes`], with the folders of the host that volumes are backed by.
+#[must_use]
+pub fn reaches(model: Model<'_>, declared: &Value) -> Vec<Data> {
+    let mut data = writes(model, declared);
+    for volume in declared["volumes"].as_array().into_iter().flatten() {
+        if volume["type"] == "volume" && volume["read_only"] != true {
+            data.extend(host_path(model, volume).and_then(|path| of_host(&plain(path))));
         }
     }
     data
@@ -83,6 +117,25 @@ mod tests {
 
     use super::{Data, writes};
     use crate::reconcile::model::Model;
+
+    #[test]
+    fn a_folder_overlaps_what_is_in_it() {
+        for (one, other, expected) in [
+            ("/srv/db", "/srv/db", true),
+            ("/srv/db", "/srv/db/data", true),
+            ("/srv/db", "/srv/db2", false),
+            ("/srv", "/srv", true),
+            ("/srv", "/srv/db", false),
+            ("/", "/srv/db", false),
+        ] {
+            let [one, other] = [one, other].map(|path| Data::Path(path.into()));
+            assert_eq!(
+                [one.overlaps(&other), other.overlaps(&one)],
+                [expected; 2],
+                "{one} {other}"
+            );
+        }
+    }
 
     #[test]
     fn what_is_written() {

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::Model;
 use super::sharing::volumes_from;
 use super::variables::plain;
+use super::{Model, referred};
 use crate::decide::plan::{MountSource, Mounts, Parent};
 use crate::sys::fs::real;
 use crate::sys::path::normal;
@@ -43,6 +43,41 @@ impl Model<'_> {
         }
         mounts
     }
+
+    /// Lists the paths of the host whose content a service gets: bind sources, the folders behind
+    /// volumes, the files of configs and secrets, and a seccomp profile with its `seccomp=`.
+    #[must_use]
+    pub fn host_sources(&self, service: &Value) -> Vec<String> {
+        let volumes = service["volumes"].as_array().into_iter().flatten();
+        let mut paths: Vec<&str> = volumes.filter_map(|one| host_path(*self, one)).collect();
+        for section in ["configs", "secrets"] {
+            for name in referred(&service[section]) {
+                paths.extend(self.top(section, &name)["file"].as_str());
+            }
+        }
+        for option in service["security_opt"].as_array().into_iter().flatten() {
+            paths.extend(option.as_str().filter(|option| seccomp_profile(option).is_some()));
+        }
+        paths.into_iter().map(plain).collect()
+    }
+}
+
+/// The file that an entry of `security_opt` names. Compose reads it when it creates a container,
+/// relative to the project directory (docker/compose `pkg/compose/create.go`).
+pub fn seccomp_profile(option: &str) -> Option<&str> {
+    let file = option.strip_prefix("seccomp")?.strip_prefix(['=', ':'])?;
+    (!["unconfined", "builtin"].contains(&file)).then_some(file)
+}
+
+/// The path of the host behind a bind, or behind a volume that is backed by a folder.
+pub(super) fn host_path<'m>(model: Model<'m>, mount: &'m Value) -> Option<&'m str> {
+    let source = mount["source"].as_str()?;
+    let path = match mount["type"].as_str()? {
+        "bind" => source,
+        "volume" => model.top("volumes", source)["driver_opts"]["device"].as_str()?,
+        _ => return None,
+    };
+    Path::new(path).is_absolute().then_some(path)
 }
 
 /// Lists the host paths that the services can write, through binds or volumes backed by a folder.
@@ -50,16 +85,7 @@ pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for (_, service) in model.services() {
         for volume in service["volumes"].as_array().into_iter().flatten() {
-            let source = volume["source"].as_str().unwrap_or_default();
-            let path = match volume["type"].as_str() {
-                _ if volume["read_only"] == true => None,
-                Some("bind") => Some(source),
-                Some("volume") => model.top("volumes", source)["driver_opts"]["device"].as_str(),
-                _ => None,
-            };
-            if let Some(path) = path
-                && Path::new(path).is_absolute()
-            {
+            if let Some(path) = host_path(model, volume).filter(|_| volume["read_only"] != true) {
                 paths.push(real(Path::new(&plain(path))));
             }
         }

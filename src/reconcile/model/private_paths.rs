@@ -1,5 +1,5 @@
 //! Refusal of containers that use renew's own folders, whose cleanup would delete the container's
-//! data. Changes nothing.
+//! data. Follows links on disk, and changes nothing.
 
 use std::path::Path;
 
@@ -40,6 +40,7 @@ fn private(definition: &Value, state: &StateDir) -> Option<String> {
         Value::Object(fields) => {
             for key in ["source", "file", "device"] {
                 if let Some(path) = definition[key].as_str().map(plain)
+                    && path.starts_with('/')
                     && state.keeps(Path::new(&path))
                 {
                     return Some(path);
@@ -60,6 +61,17 @@ mod tests {
     use super::refuse_private;
     use crate::reconcile::model::Model;
     use crate::state::StateDir;
+
+    #[test]
+    fn a_link_does_not_hide_our_folders() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("state/tmp")).unwrap();
+        std::os::unix::fs::symlink("state/tmp", dir.path().join("data")).unwrap();
+        let bind = json!({ "type": "bind", "source": dir.path().join("data/db"), "target": "/x" });
+        let model = json!({ "services": { "a": { "volumes": [bind] } } });
+        let state = StateDir::at(&dir.path().join("state"));
+        assert!(refuse_private(Model::new(&model), ["a"], &state).is_err());
+    }
 
     #[test]
     fn nothing_of_ours_is_mounted() {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::docker::engine::Container;
 use crate::reconcile::model::addresses::{Address, fixed};
-use crate::reconcile::model::data::{Data, writes, written_by};
+use crate::reconcile::model::data::{Data, reaches, written_by};
 use crate::reconcile::model::ports::wanted;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, referred};
@@ -103,7 +103,7 @@ fn with_ports(
     let ports = ports.flatten().map(Claim::Port);
     let addresses = fixed(model, declared).into_iter();
     let addresses = addresses.map(|(network, _, address)| Claim::Address(network, address));
-    let data = writes(model, declared).into_iter().map(Claim::Data);
+    let data = reaches(model, declared).into_iter().map(Claim::Data);
     name.into_iter().chain(ports).chain(addresses).chain(data).collect()
 }
 
@@ -117,7 +117,13 @@ pub fn claimed(
     declared: &Value,
 ) -> Vec<Claim> {
     let mut claims = with_ports(model, declared, wanted(declared).into_iter());
-    claims.retain(|claim| claim.is_of(other) && !claim.is_shared_by(own.iter().copied()));
+    claims.retain(|claim| !claim.is_shared_by(own.iter().copied()));
+    let mut theirs = written_by(other);
+    // Data is claimed as `other` mounts it, which may be a folder above or below the wanted one.
+    theirs
+        .retain(|data| claims.iter().any(|it| matches!(it, Claim::Data(it) if it.overlaps(data))));
+    claims.retain(|claim| !claim.is_data() && claim.is_of(other));
+    claims.extend(theirs.into_iter().map(Claim::Data));
     claims
 }
 
@@ -134,7 +140,7 @@ pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
         // With `volumes_from`, the lending container decides about the data.
         Claim::Data(data) => {
             let borrows = declared["volumes_from"].as_array().is_some_and(|all| !all.is_empty());
-            borrows || writes(model, declared).contains(data)
+            borrows || reaches(model, declared).iter().any(|own| own.contains(data))
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
-use crate::reconcile::model::data::writes;
+use crate::reconcile::model::data::reaches;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, declared};
 
@@ -95,7 +95,7 @@ pub fn new_data(
     observation: &Observation,
 ) -> Vec<(ServiceKey, Claim)> {
     let past = observation.record.service(taker);
-    let wrote = past.map(|past| writes(Model::new(&past.definition), &past.definition["service"]));
+    let wrote = past.map(|past| reaches(Model::new(&past.definition), &past.definition["service"]));
     let wrote = wrote.unwrap_or_default();
     let own: Vec<&Container> = observation.containers_of(taker).collect();
     let mut found = Vec::new();
@@ -104,7 +104,7 @@ pub fn new_data(
             continue;
         }
         for claim in claimed(other, &own, stack.model(), wanted) {
-            if matches!(&claim, Claim::Data(data) if !wrote.contains(data)) {
+            if matches!(&claim, Claim::Data(data) if !wrote.iter().any(|it| it.overlaps(data))) {
                 found.push((other.key(), claim));
             }
         }

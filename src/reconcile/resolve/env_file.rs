@@ -9,7 +9,7 @@ use std::{fs, io};
 use super::secrets::of_env_file;
 use crate::docker::compose::TempFile;
 use crate::docker::dotenv::assignments;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, foreign};
 use crate::reconcile::clients::Clients;
 use crate::secrets;
 use crate::sys::clock::Clock;
@@ -139,7 +139,7 @@ impl Env {
     pub fn attribute_to_original(&self, copy: Option<&TempFile>, problem: Problem) -> Problem {
         let (Env::Read(file), Some(copy)) = (self, copy) else { return problem };
         let (copy, real) = (copy.path.to_string_lossy(), file.path.to_string_lossy());
-        if !problem.message.contains(copy.as_ref()) {
+        if !foreign::compose::blames_file(&problem.message, &copy) {
             return problem;
         }
         let message = problem.message.replace(copy.as_ref(), &real);

@@ -5,6 +5,7 @@ mod external;
 mod filtered;
 mod lay_out;
 pub mod links;
+pub mod needed;
 pub mod selection;
 pub mod surroundings;
 
@@ -134,9 +135,9 @@ impl Export {
 
     /// Like [`Export::object_ids`], for mounted paths: the id of an executable ends in [`PROGRAM`].
     #[must_use]
-    pub fn mount_ids(&self, paths: &BTreeSet<&String>) -> BTreeMap<String, String> {
+    pub fn mount_ids(&self, paths: &BTreeSet<String>) -> BTreeMap<String, String> {
         let mut ids = BTreeMap::new();
-        for &path in paths {
+        for path in paths {
             let Some(entry) = self.entry(path) else { continue };
             let suffix = if entry.kind == EntryKind::Program { PROGRAM } else { "" };
             ids.insert(path.clone(), format!("{}{suffix}", entry.oid));

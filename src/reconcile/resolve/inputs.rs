@@ -14,6 +14,31 @@ use super::referenced_files;
 use super::spec::StackSpec;
 use crate::docker::dotenv::assignments;
 use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
+use crate::sys::path::normal;
+
+/// The files that a stack names for compose to read, as paths of the host.
+#[derive(Default)]
+pub(super) struct Surveyed {
+    /// All of them.
+    pub all: BTreeSet<PathBuf>,
+    /// Those that compose reads outside the export, even if they are mounted or tracked.
+    pub on_host: BTreeSet<PathBuf>,
+}
+
+impl Surveyed {
+    /// Sorts the paths that the survey of an export found.
+    pub fn new<'p>(files: impl Iterator<Item = &'p PathBuf>, export: &Export) -> Surveyed {
+        let mut surveyed = Surveyed::default();
+        for file in files {
+            let path = export.surroundings().to_host_path(file);
+            if !file.starts_with(export.root()) && !path.is_dir() {
+                surveyed.on_host.insert(path.clone());
+            }
+            surveyed.all.insert(normal(&path));
+        }
+        surveyed
+    }
+}
 
 impl Resolver<'_> {
     /// The stamps of the untracked files that compose read, or would have read if they existed.
@@ -22,7 +47,7 @@ impl Resolver<'_> {
         export: &Export,
         spec: &StackSpec,
         opened: &Opened,
-        named: &BTreeSet<PathBuf>,
+        (named, surveyed): (&BTreeSet<PathBuf>, &Surveyed),
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
         let mounted = referenced_files::mounted(model);
@@ -30,14 +55,14 @@ impl Resolver<'_> {
         let dotenv = self.git.top().join(spec.folder()).join(".env");
         for path in named.iter().cloned().chain([dotenv]) {
             let relative = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
-            if relative.and_then(|path| export.entry(path)).is_none()
-&& !mounted.contains(&path)
-// The stamp of a device changes with every write to it.
-&& fs::metadata(&path).map_or(true, |meta| meta.is_file())
-            {
+            let is_tracked = relative.is_some_and(|path| export.entry(path).is_some());
+            // The stamp of a device changes with every write to it.
+            let is_plain = fs::metadata(&path).map_or(true, |meta| meta.is_file());
+            if is_plain && !is_tracked && !mounted.contains(&path) {
                 paths.insert(path);
             }
         }
+        paths.extend(surveyed.on_host.iter().cloned());
         paths.into_iter().map(|path| (path.clone(), Stamp::of(&path))).collect()
     }
 
@@ -48,17 +73,19 @@ impl Resolver<'_> {
         spec: &StackSpec,
         env: &Env,
         opened: &Opened,
+        surveyed: &Surveyed,
     ) -> BTreeSet<PathBuf> {
         let project = self.git.top().join(spec.folder());
         let dotenv = text_or_empty(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
         let set = assignments(&dotenv).into_iter().chain(assignments(&env.text()));
         let variables = set.map(|assignment| (assignment.key, assignment.value)).collect();
-        let mut paths = BTreeSet::new();
+        let mut paths = surveyed.all.clone();
         for tracked in opened.tracked.iter().filter(|path| is_yaml(path)) {
             let text = text_or_empty(&export.root().join(tracked), BYTES_MAX);
             let real = self.git.top().join(tracked);
             let beside = real.parent().unwrap_or(&project);
-            paths.extend(referenced_files::named_files(&text, &[&project, beside], &variables));
+            let named = referenced_files::named_files(&text, &[&project, beside], &variables);
+            paths.extend(named.iter().map(|path| export.surroundings().to_host_path(path)));
         }
         paths
     }

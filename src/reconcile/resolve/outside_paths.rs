@@ -1,21 +1,25 @@
-//! Finds the paths outside the commit that the files and links of a stack lead to. Changes nothing.
+//! Finds the paths that the files and links of a stack lead to. Changes only the export.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use super::Resolver;
 use super::env_file::{BYTES_MAX, Env};
-use super::export::Export;
+use super::export::{Export, needed};
+use super::inputs::Surveyed;
 use super::secrets::of_env_file;
 use super::spec::StackSpec;
 use super::survey::{Authors, Survey};
 use crate::docker::compose::Scope;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::asked_paths;
 use crate::secrets;
 use crate::state::Resolved;
 use crate::sys::fs::{real, text_or_empty};
+
+/// The most surveys of one stack. Each further one follows a file that the last had to supply.
+const SURVEYS_MAX: usize = 8;
 
 impl Resolver<'_> {
     /// Adds to `resolved` the paths that the stack reaches outside the commit: through its files,
@@ -32,6 +36,8 @@ impl Resolver<'_> {
         let export = self.export()?;
         let copy = env.copy_below(self.temp())?;
         let mut scope = self.scope(export, spec, copy.as_ref())?;
+        // The survey has to read the same files as compose did.
+        self.prepare_inputs(export, spec, &mut scope)?;
         let model = Model::new(&resolved.model);
         scope.project = Some(model.project().to_owned());
         let mut reached = self.with_survey(export, scope, |survey| survey.reached())?;
@@ -43,23 +49,55 @@ impl Resolver<'_> {
         Ok(Resolved { reached: Some(reached), ..resolved })
     }
 
-    /// As [`Survey::refuse_special_files`].
-    pub(super) fn refuse_special_files(
+    /// Puts the commit's version of every file that the stack names where compose will read it.
+    /// Returns all named files but the stack's own.
+    pub(super) fn prepare_inputs(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        scope: &mut Scope,
+    ) -> Result<Surveyed, Problem> {
+        let mut seen = BTreeSet::new();
+        for _ in 0..SURVEYS_MAX {
+            let files = self.checked_files(export, spec, scope)?;
+            let is_new = files != seen;
+            let is_redirected = is_new && needed::redirect(export, &files)?;
+            if is_redirected {
+                // `${PWD}` may be the way by which the working tree is reached.
+                scope.pwd = Some(spec.folder_in(export.root()));
+            }
+            if !needed::supply(export, self.git, &files)? && !is_redirected {
+                let others = files.iter().filter(|file| !scope.files.contains(file));
+                return Ok(Surveyed::new(others, export));
+            }
+            seen = files;
+        }
+        let files: Vec<_> = spec.files.iter().map(|file| file.to_string_lossy()).collect();
+        Err(Problem::setup(
+            Cause::ComposeUntold,
+            format!("cannot tell which files {} lead to: the chain is too long", files.join(", ")),
+            "name included files by relative paths",
+        ))
+    }
+
+    /// As [`Survey::checked_files`].
+    fn checked_files(
         &self,
         export: &Export,
         spec: &StackSpec,
         scope: &Scope,
-    ) -> Result<(), Problem> {
+    ) -> Result<BTreeSet<PathBuf>, Problem> {
         let contained = self.revision.services.iter().filter(|service| service.contained.is_some());
         let mut their_files = contained.flat_map(|service| service.stacks.iter().flatten());
         let is_theirs = their_files.any(|file| spec.files.contains(&self.git.base().join(file)));
         let authors = if is_theirs { Authors::Contained } else { Authors::Trusted };
-        self.with_survey(export, scope.clone(), |survey| survey.refuse_special_files(authors))
-            .inspect_err(|_| {
+        self.with_survey(export, scope.clone(), |survey| survey.checked_files(authors)).inspect_err(
+            |_| {
                 // The path in the message may be the value of a secret variable.
                 let dotenv = text_or_empty(&scope.directory.join(".env"), BYTES_MAX);
                 secrets::know(of_env_file(&dotenv));
-            })
+            },
+        )
     }
 
     /// Runs `ask` on a survey of the export. A problem names the paths of the working tree.

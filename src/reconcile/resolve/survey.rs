@@ -105,11 +105,11 @@ impl Survey<'_> {
     /// # Errors
     /// A file cannot be read, or compose cannot parse it.
     pub fn reached(&self) -> Result<Reached, Problem> {
-        self.run()?.ok_or_else(|| inconclusive(&self.scope, "compose cannot parse them one by one"))
+        Ok(self.run(Authors::Contained)?.outside)
     }
 
-    /// Like [`Survey::reached`], but returns `None` if compose cannot parse the files.
-    fn run(&self) -> Result<Option<Reached>, Problem> {
+    /// Follows the files. Those of trusted authors are followed only as far as compose parses them.
+    fn run(&self, authors: Authors) -> Result<Found, Problem> {
         let (mut found, mut texts, mut seen) = (Found::default(), Texts::new(), BTreeSet::new());
         let first = Part {
             files: self.scope.files.clone(),
@@ -123,7 +123,11 @@ impl Survey<'_> {
         while !open.is_empty() {
             found.refuse_special()?;
             if !self.load_documents(&open, &mut texts)? {
-                return Ok(None);
+                let why = "compose cannot parse them one by one";
+                return match authors {
+                    Authors::Trusted => Ok(found),
+                    Authors::Contained => Err(inconclusive(&self.scope, why)),
+                };
             }
             for part in std::mem::take(&mut open) {
                 if seen.insert(part.clone()) {
@@ -135,7 +139,7 @@ impl Survey<'_> {
             }
         }
         found.refuse_special()?;
-        Ok(Some(found.outside))
+        Ok(found)
     }
 
     /// Records the files that `part` names, and returns its includes and templates.

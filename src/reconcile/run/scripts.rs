@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::Service;
 use crate::decide::plan::Action;
-use crate::git::EntryKind;
+use crate::git::{EntryKind, Unsupported};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Outcome;
@@ -181,6 +181,9 @@ impl<'a> Scripts<'a> {
         if matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule | EntryKind::Link) {
             let resolution = format!("name the file itself in {key}");
             return fail(Cause::ScriptUnusable, "is a folder, not a file", resolution);
+        }
+        if entry.kind == EntryKind::LeftOut {
+            return Err(Unsupported::LeftOut(name.into_owned()).problem());
         }
         if entry.kind == EntryKind::Program && place.is_file() {
             return Ok(place);

@@ -168,6 +168,7 @@ impl<'a> Worktree<'a> {
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
+        self.expire_saved_work(lock);
         Ok(config_moves)
     }
 
@@ -279,9 +280,9 @@ impl<'a> Worktree<'a> {
         let moves = Moves { from, target: &target, moving, staying: Vec::new(), save_as };
         *self.differences.borrow_mut() = None;
         let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
-        self.report_saved_work(&lock, saved, None);
+        self.report_saved_work(&lock, git::saved::with_submodules(self.git, saved, save_as), None);
         let paths = if count == 1 { "path" } else { "paths" };
-        log::info!("moved {count} {paths} back to {id}");
+        log::info!("restored {count} {paths} from commit {id}; git shows that as a local edit");
         let behind = self.differences()?;
         self.move_tree(self.git, &[], &behind.iter().collect::<Vec<_>>())?;
         Ok(())
@@ -312,14 +313,19 @@ impl<'a> Worktree<'a> {
         git: &Git<'_>,
         moving: &[&Move],
         staying: &[&Move],
-    ) -> Result<Option<SavedWork>, Problem> {
+    ) -> Result<Vec<SavedWork>, Problem> {
         // Drop the cache first: the checkout may fail halfway.
         *self.differences.borrow_mut() = None;
         let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
         let target = &self.choice.target;
         let moves =
             Moves { from, target, moving: moving.to_vec(), staying: staying.to_vec(), save_as };
-        let saved = git::checkout::follow(git, &moves)?;
+        let saved = git::checkout::follow(git, &moves).inspect_err(|_| {
+            for SavedWork { tree, reference, .. } in git::saved::with_submodules(git, None, save_as)
+            {
+                log::warn!("local work in {} was put aside as {reference}", tree.display());
+            }
+        })?;
         if count > 0 {
             let paths = if count == 1 { "path" } else { "paths" };
             log::info!("moved {count} {paths} to {}", short(&target.id));
@@ -333,7 +339,7 @@ impl<'a> Worktree<'a> {
         if position.head != *target {
             position.before = Some(std::mem::replace(&mut position.head, target.clone()));
         }
-        Ok(saved)
+        Ok(git::saved::with_submodules(git, saved, save_as))
     }
 
     /// Returns the paths that differ from the target. They are cached until the next move.

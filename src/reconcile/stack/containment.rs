@@ -238,7 +238,7 @@ pub fn asked_for(
         let given = service.env_file.clone().filter(|file| file.is_file());
         let scope = scope_in_tree(service, files, &here, given);
         let mut survey = Survey { compose: &compose, scope, root: top.clone(), temp: &temp };
-        survey.refuse_special_files(Authors::Contained)?;
+        survey.checked_files(Authors::Contained)?;
         let (text, _) = compose.config(&survey.scope, DEADLINE)?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
         survey.scope.project = Some(Model::new(&model).project().to_owned());

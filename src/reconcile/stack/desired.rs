@@ -9,6 +9,7 @@ use crate::config::Service;
 use crate::decide::plan::{
     Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans, Policy,
 };
+use crate::reconcile::model::inside;
 use crate::sys::fs::real;
 
 /// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
@@ -54,12 +55,11 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
         let policy = Policy { fetch, ..policy::for_compose_service(service, name, changes) };
         let mut declared = model.desired(name, value, policy, sources, top);
         declared.env.clone_from(&stack.resolved.env_sha256);
-        let mounted = model.mounted(value, top);
-        let link_targets =
-            mounted.iter().filter_map(|path| stack.resolved.behind.as_ref()?.get(path));
-        for path in link_targets.flatten() {
-            if let Some(content) = sources.get(path) {
-                declared.files.insert(path.clone(), content.clone());
+        for source in model.host_sources(value) {
+            let key = inside(&source, top).unwrap_or(source);
+            let behind = stack.resolved.behind.as_ref().and_then(|behind| behind.get(&key));
+            for path in behind.into_iter().flatten() {
+                declared.files.extend(sources.get(path).map(|oid| (path.clone(), oid.clone())));
             }
         }
         desired.services.insert(name.clone(), declared);

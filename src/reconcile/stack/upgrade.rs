@@ -1,7 +1,7 @@
 //! Conversion of records from earlier versions of renew, so that an upgrade causes no drift.
 //!
-//! Those versions did not record executable bits, the targets of links in the repository, or the
-//! variables behind configs and secrets. The present values are assumed for all three.
+//! Those versions did not record executable bits, the targets of links, indirect mounts, or the
+//! variables behind configs and secrets. The present values are assumed for all of them.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -70,7 +70,7 @@ fn another_renew_that_works_on_the_repository_is_named() {
     let held = renew::sys::lock::Lock::try_take(&path).unwrap();
     site.config(&serde_json::json!({
         "repo": { "dir": "host" }, "state_dir": "state",
-        "services": [{ "name": "shop", "compose_files": ["shop/c.yml"], "timeouts": { "git": "1s" } }],
+        "services": [{ "name": "shop", "compose_files": ["shop/c.yml"], "timeouts": { "git": "4s" } }],
     }));
     let said = site.renew("sync --json");
     let error = said.json()["services"][0]["error"].clone();

@@ -108,10 +108,10 @@ fn a_file_is_read_when_nobody_writes_it() {
 fn what_cannot_be_read_is_told_apart() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
-    // Real files need the real clock.
     let clock = SystemClock::default();
     let read = |path: &Path| {
-        content_or_cause(read_when_stable(path, || sample(path), &clock, &Cancel::default()))
+        let long_ago = || sample(path).map(|found| Sample { changed_ns: Some(0), ..found });
+        content_or_cause(read_when_stable(path, long_ago, &clock, &Cancel::default()))
     };
     fs::create_dir(at("folder")).unwrap();
     fs::write(at("large"), vec![b'#'; usize::try_from(BYTES_MAX).unwrap() + 1]).unwrap();

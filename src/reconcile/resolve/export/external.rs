@@ -1,26 +1,28 @@
-//! Checks for content that a commit only refers to: submodules, Git LFS files, and files whose
-//! filter fails. A stack that needs such content is refused unless the content is available.
+//! Checks for content that an export lacks: submodules, Git LFS files, files whose filter fails,
+//! very large files, and what a sparse checkout leaves out. A stack that needs it is refused.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Export;
+use super::selection::FILE_BYTES_MAX;
 use crate::git::{self, EntryKind, Git, POINTER_BYTES_MAX, TreeEntry, Unsupported, is_pointer};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::read_bounded;
 
 impl Export {
     /// Refuses a target in which a file that compose reads would be missing, or an LFS pointer.
     ///
     /// # Errors
-    /// `unsupported_submodule`, `unsupported_lfs`, `unsupported_filter`, or git cannot read a file.
+    /// `unsupported_submodule`, `unsupported_lfs`, `unsupported_filter`, `outside_sparse_checkout`,
+    /// `input_too_large`, or git cannot read a file.
     pub fn check_inputs<'p>(
         &self,
         git: &Git<'_>,
         read: impl Iterator<Item = &'p String>,
     ) -> Result<(), Problem> {
         for path in read {
-            self.check_available(path)?;
+            self.check_readable(path)?;
             if let Some(file) = self.first_lfs_pointer(git, path)? {
                 return Err(Unsupported::LargeFile(file).problem());
             }
@@ -61,18 +63,65 @@ impl Export {
         Ok(large)
     }
 
+    /// The entries of the root folder that get checked out.
+    #[must_use]
+    pub fn top_level(&self) -> Vec<String> {
+        let entries = self.listing.entries().filter(|entry| !entry.path.contains('/'));
+        let present = entries.filter(|entry| !self.is_left_out(Path::new(entry.path)));
+        present.map(|entry| entry.path.to_owned()).collect()
+    }
+
     /// The problem to report. For a submodule that could not be fetched, it gives the reason.
     #[must_use]
     pub fn explain(&self, unsupported: &Unsupported) -> Problem {
         let known = match unsupported {
             Unsupported::Submodule(path) => self.listing.lacks(path).cloned(),
-            Unsupported::LargeFile(_) | Unsupported::Filter(_) => None,
+            Unsupported::LargeFile(_) | Unsupported::Filter(_) | Unsupported::LeftOut(_) => None,
         };
         known.unwrap_or_else(|| unsupported.problem())
     }
 
-    /// Refuses a failed filter at or below `path`, and an empty submodule at, below or above it.
+    /// Refuses a path that leads through something that is left out: the export cannot tell where
+    /// a link there would lead.
+    ///
+    /// # Errors
+    /// `outside_sparse_checkout`.
+    pub fn check_way_to(&self, path: &Path) -> Result<(), Problem> {
+        let end = self.links.inside(path).unwrap_or_default();
+        let mut entries = end.ancestors().filter_map(|above| self.entry(above.to_str()?));
+        match entries.find(|entry| entry.kind == EntryKind::LeftOut) {
+            Some(entry) => Err(Unsupported::LeftOut(entry.path.to_owned()).problem()),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a file that compose reads, if it is too large or not available.
+    pub(super) fn check_readable(&self, path: &str) -> Result<(), Problem> {
+        if let Some(size) = self.entry(path).map(|entry| entry.size)
+            && size > FILE_BYTES_MAX
+        {
+            return Err(Problem::setup(
+                Cause::InputTooLarge,
+                format!("compose reads {path}, which has {size} bytes; the limit is 1 MiB"),
+                "split the file, or keep it outside git; the last good target stays in use",
+            ));
+        }
+        self.check_available(path)
+    }
+
+    /// Returns true if the commit has files at or below `path`, and none of them gets checked out.
+    fn is_left_out(&self, path: &Path) -> bool {
+        let leaves = self.listing.entries().filter(|entry| entry.kind != EntryKind::Folder);
+        let mut below = leaves.filter(|entry| Path::new(entry.path).starts_with(path)).peekable();
+        below.peek().is_some() && below.all(|entry| entry.kind == EntryKind::LeftOut)
+    }
+
+    /// Refuses a path that is left out, a failed filter at or below it, and an empty submodule at,
+    /// below or above it.
     fn check_available(&self, path: &str) -> Result<(), Problem> {
+        if self.is_left_out(Path::new(path)) {
+            return Err(Unsupported::LeftOut(path.to_owned()).problem());
+        }
         let path = Path::new(path);
         let failed = self.filters.failed();
         if let Some(file) = failed.iter().find(|file| Path::new(file).starts_with(path)) {

@@ -1,7 +1,7 @@
 //! Applies git's checkout filters to an export: git may store a file encrypted or re-encoded.
 
 use std::cell::{Cell, Ref, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,6 +21,8 @@ pub(super) struct Filters {
     listing: Arc<Listing>,
     /// True once attributes were found that may change files on checkout.
     in_use: Cell<bool>,
+    /// The files that were offered to their filter, if they have one.
+    done: RefCell<BTreeSet<String>>,
     failed: RefCell<BTreeSet<String>>,
 }
 
@@ -28,7 +30,8 @@ impl Filters {
     /// Creates the filters of the tree object `tree`, which is exported at `root`.
     pub(super) fn new(root: &Path, tree: &str, listing: Arc<Listing>) -> Filters {
         let (root, tree) = (root.to_path_buf(), tree.to_owned());
-        Filters { root, tree, listing, in_use: Cell::new(false), failed: RefCell::default() }
+        let (done, failed) = (RefCell::default(), RefCell::default());
+        Filters { root, tree, listing, in_use: Cell::new(false), done, failed }
     }
 
     /// The files whose filter has failed so far.
@@ -36,8 +39,7 @@ impl Filters {
         self.failed.borrow()
     }
 
-    /// Filters those of the newly written `files` that compose may read. Removes a file whose
-    /// filter fails.
+    /// Filters those of the newly written `files` whose names suggest that compose reads them.
     pub(super) fn apply(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         let attributes = self.concatenate(|path| file_name(path) == ".gitattributes");
         if !git::filtered::may_filter(git, &attributes) {
@@ -46,12 +48,26 @@ impl Filters {
         self.in_use.set(true);
         let yaml = self.concatenate(is_yaml);
         let yaml = String::from_utf8_lossy(&yaml);
-        let inputs = files
-            .iter()
-            .filter(|entry| is_yaml_or_env(entry.path) || yaml.contains(file_name(entry.path)))
-            .map(|entry| (entry.path, *entry))
-            .collect();
-        for (path, content) in git::filtered::contents(git, &self.tree, &inputs)? {
+        let mut inputs = files.to_vec();
+        inputs.retain(|entry| is_yaml_or_env(entry.path) || yaml.contains(file_name(entry.path)));
+        self.apply_to(git, &inputs).map(drop)
+    }
+
+    /// Filters written files, each only once, and removes one whose filter fails. Returns true if
+    /// any had a filter.
+    pub(super) fn apply_to(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<bool, Problem> {
+        let mut inputs = BTreeMap::new();
+        for entry in files.iter().filter(|entry| self.in_use.get() && is_exportable(entry)) {
+            if !self.done.borrow().contains(entry.path) {
+                inputs.insert(entry.path, *entry);
+            }
+        }
+        if inputs.is_empty() {
+            return Ok(false);
+        }
+        let contents = git::filtered::contents(git, &self.tree, &inputs)?;
+        let has_filtered = !contents.is_empty();
+        for (path, content) in contents {
             let place = self.root.join(&path);
             let written = match content {
                 Some(content) => Files::OWN.write(&place, &content),
@@ -65,7 +81,8 @@ impl Filters {
                 Problem::setup(Cause::Export, message, "free space there, or make it writable")
             })?;
         }
-        Ok(())
+        self.done.borrow_mut().extend(inputs.into_keys().map(str::to_owned));
+        Ok(has_filtered)
     }
 
     /// Records the files below a mounted folder whose filter fails: a container would lack them.

@@ -37,7 +37,7 @@ impl Export {
                     beneath.folder(Path::new(entry.path))?
                 }
                 EntryKind::Link if entry.size <= LINK_BYTES_MAX => links.push(entry),
-                EntryKind::File | EntryKind::Program | EntryKind::Link => {}
+                EntryKind::File | EntryKind::Program | EntryKind::Link | EntryKind::LeftOut => {}
             }
         }
         git.contents(&links, |entry, text| {
@@ -132,7 +132,7 @@ impl Export {
         self.write_more(git, &missing)
     }
 
-    fn write_more(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
+    pub(super) fn write_more(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         if files.is_empty() {
             return Ok(());
         }
@@ -143,7 +143,7 @@ impl Export {
     }
 
     /// Returns true if a file is still to be written. A file whose filter failed is not retried.
-    fn lacks(&self, entry: &TreeEntry<'_>) -> bool {
+    pub(super) fn lacks(&self, entry: &TreeEntry<'_>) -> bool {
         is_exportable(entry)
             && self.root.join(entry.path).symlink_metadata().is_err()
             && !self.filters.failed().contains(entry.path)

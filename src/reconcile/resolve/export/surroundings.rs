@@ -47,6 +47,12 @@ impl Surroundings {
         self.space.join(path.strip_prefix("/").unwrap_or(path))
     }
 
+    /// The reverse of [`Surroundings::place`]. A path of the host stays as it is.
+    #[must_use]
+    pub fn to_host_path(&self, path: &Path) -> PathBuf {
+        Path::new("/").join(path.strip_prefix(&self.space).unwrap_or(path))
+    }
+
     /// Replaces the paths of the mirror in `text` with those of the host.
     #[must_use]
     pub fn to_host(&self, text: &str) -> String {

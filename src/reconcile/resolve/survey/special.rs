@@ -2,8 +2,9 @@
 //! `include` and `extends`, so it could arm a watchdog, block on a FIFO, or fill the memory with
 //! zeros. This module opens no special file itself.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::texts::decode;
 use super::{Authors, Found, Survey};
@@ -31,20 +32,19 @@ const SIGNS: [&str; 12] = [
 ];
 
 impl Survey<'_> {
-    /// Refuses a stack that names a file which compose must not open. Starts compose only if the
-    /// stack may name any file.
+    /// Lists the files that compose may open for the stack, and refuses one that it must not open.
+    /// Starts compose only if the stack may name any file.
     ///
     /// # Errors
     /// `not_a_file`; `compose_untold` if the survey is inconclusive; or renew is asked to stop.
-    pub fn refuse_special_files(&self, authors: Authors) -> Result<(), Problem> {
-        refuse(&self.scope.directory.join(".env"))?;
-        if !self.scope.files.iter().any(|file| may_name_files(file)) {
-            return Ok(());
+    pub fn checked_files(&self, authors: Authors) -> Result<BTreeSet<PathBuf>, Problem> {
+        let dotenv = self.scope.directory.join(".env");
+        refuse(&dotenv)?;
+        let mut files: BTreeSet<_> = self.scope.files.iter().cloned().chain([dotenv]).collect();
+        if self.scope.files.iter().any(|file| may_name_files(file)) {
+            files.extend(self.run(authors)?.files);
         }
-        match authors {
-            Authors::Trusted => self.run().map(drop),
-            Authors::Contained => self.reached().map(drop),
-        }
+        Ok(files)
     }
 }
 

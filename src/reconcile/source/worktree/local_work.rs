@@ -1,16 +1,16 @@
 //! Predicts, reports and expires the local work that a checkout saves before overwriting it.
 
-use std::collections::BTreeSet;
-
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{Moving, UsedPaths, Worktree};
 use crate::config::{Retention, Service};
-use crate::git::{self, Git, LocalWork, Move, Moves};
-use crate::problem::Problem;
+use crate::git::{self, LocalWork, Move, Moves, SavedWork};
 use crate::reconcile::source::path_owners::covers;
 use crate::state::{SavedWorkEntry, local_work};
 use crate::sys::lock::Lock;
+
+/// The most edited files that a message names.
+const FILES_NAMED: usize = 10;
 
 impl Worktree<'_> {
     /// Describes the local work that a sync would save when it moves the paths no service uses.
@@ -58,41 +58,50 @@ impl Worktree<'_> {
         vec![format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…")]
     }
 
-    /// Logs saved local work, records it for `renew status`, and deletes expired entries.
+    /// Logs saved local work, and records it for `renew status`.
     pub(super) fn report_saved_work(
         &self,
         lock: &Lock,
-        saved: Option<git::SavedWork>,
+        saved: Vec<SavedWork>,
         used: Option<&UsedPaths>,
     ) {
-        let Some(git::SavedWork { reference, work }) = saved else { return };
-        let mounted_by = mounting(used, &work.edited);
-        let what = describe(&work, &mounted_by).unwrap_or_default();
-        let now = self.clients.clock.now();
-        let entry = SavedWorkEntry {
-            reference,
-            at: now,
-            tree: self.git.top().to_path_buf(),
-            repository: self.git.common_dir(),
-            edited: work.edited,
-            mounted_by,
-            commits: work.commits,
-        };
-        let mut all = local_work::load(self.state);
-        let is_repeat =
-            entry.commits.is_empty() && all.iter().any(|old| old.edited == entry.edited);
-        let (top, how) = (entry.tree.display(), entry.show_command());
-        let message =
-            format!("{what} in {top}; renew saved that and followed git: `{how}` shows it");
-        match is_repeat {
-            // A program that writes to a tracked file does so repeatedly: warn only once.
-            true => log::info!("{message}"),
-            false => log::warn!("{message}"),
+        if saved.is_empty() {
+            return;
         }
-        all.push(entry);
+        let mut all = local_work::load(self.state);
+        for SavedWork { reference, tree, repository, work } in saved {
+            let mounted_by = mounting(used, &work.edited);
+            let what = describe(&work, &mounted_by).unwrap_or_default();
+            let (at, LocalWork { edited, commits }) = (self.clients.clock.now(), work);
+            let is_repeat = commits.is_empty() && all.iter().any(|old| old.edited == edited);
+            let entry =
+                SavedWorkEntry { reference, at, tree, repository, edited, mounted_by, commits };
+            let (top, how) = (self.git.top().display(), entry.show_command());
+            // A program that writes to a tracked file does so repeatedly: warn only once.
+            let level = if is_repeat { log::Level::Info } else { log::Level::Warn };
+            log::log!(
+                level,
+                "{what} in {top}; renew saved that and followed git: `{how}` shows it"
+            );
+            all.push(entry);
+        }
+        self.store_unexpired(lock, all);
+    }
+
+    /// Deletes the saved work that `retention` no longer keeps. Writes nothing if there is none.
+    pub(super) fn expire_saved_work(&self, lock: &Lock) {
+        let (all, now) = (local_work::load(self.state), self.clients.clock.now());
+        if !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
+            self.store_unexpired(lock, all);
+        }
+    }
+
+    fn store_unexpired(&self, lock: &Lock, mut all: Vec<SavedWorkEntry>) {
         all.retain(SavedWorkEntry::exists);
-        let (kept, expired) = split_expired(all, &self.config.retention, now);
-        let deleted = delete_references(self.git, &expired);
+        let (kept, expired) = split_expired(all, &self.config.retention, self.clients.clock.now());
+        let deleted = expired
+            .iter()
+            .try_for_each(|old| git::saved::delete(self.git, &old.repository, &old.reference));
         if let Err(problem) = deleted.and_then(|()| local_work::save(self.state, lock, kept)) {
             log::warn!("{problem}");
         }
@@ -112,10 +121,12 @@ fn mounting(used: Option<&UsedPaths>, paths: &[String]) -> Vec<String> {
 
 /// Describes local work for a message. Returns `None` if there is none.
 fn describe(work: &LocalWork, mounted_by: &[String]) -> Option<String> {
-    let edited = match &work.edited[..] {
-        [] => None,
-        [file] => Some(format!("{file} was edited")),
-        [file, rest @ ..] => Some(format!("{file} and {} more files were edited", rest.len())),
+    let (named, rest) = work.edited.split_at(work.edited.len().min(FILES_NAMED));
+    let edited = match (named, rest.len()) {
+        ([], _) => None,
+        ([file], _) => Some(format!("{file} was edited")),
+        (_, 0) => Some(format!("{} were edited", named.join(", "))),
+        (_, more) => Some(format!("{} and {more} more files were edited", named.join(", "))),
     };
     let edited = edited.map(|edited| match mounted_by {
         [] => edited,
@@ -152,15 +163,6 @@ fn split_expired(
         }
     }
     (kept, expired)
-}
-
-fn delete_references(git: &Git<'_>, expired: &[SavedWorkEntry]) -> Result<(), Problem> {
-    if expired.is_empty() {
-        return Ok(());
-    }
-    let existing: BTreeSet<String> = git::stash::references(git)?.into_iter().collect();
-    let names = expired.iter().map(|entry| entry.reference.clone());
-    git::stash::delete(git, &names.filter(|name| existing.contains(name)).collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -1,0 +1,92 @@
+//! Makes sure that compose finds the commit's version of every file that a stack names, however the
+//! name is written. Changes only the export.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::selection::FILE_BYTES_MAX;
+use super::{Export, WriteError};
+use crate::git::{EntryKind, Git, TreeEntry};
+use crate::problem::Problem;
+use crate::sys::files::Files;
+use crate::sys::fs::read_bounded;
+
+/// Writes and filters those of the `files` in the export that were not known to be inputs.
+/// Returns true if that changed the export, so that they may name further files.
+///
+/// # Errors
+/// As [`Export::check_inputs`] and [`Export::make`].
+pub fn supply(export: &Export, git: &Git<'_>, files: &BTreeSet<PathBuf>) -> Result<bool, Problem> {
+    let entries: Vec<_> =
+        files.iter().filter_map(|file| file_of_commit(export, file, &export.root)).collect();
+    let lacking: Vec<_> = entries.iter().copied().filter(|entry| export.lacks(entry)).collect();
+    export.write_more(git, &lacking)?;
+    let has_filtered = export.filters.apply_to(git, &entries)?;
+    entries.iter().try_for_each(|entry| export.check_readable(entry.path))?;
+    Ok(has_filtered || !lacking.is_empty())
+}
+
+/// Points the absolute paths of tracked files, where one of `files` spells them out, at the
+/// export: the working tree still has the old content. Returns true if there are such files.
+///
+/// # Errors
+/// Fails if the export cannot be written.
+pub fn redirect(export: &Export, files: &BTreeSet<PathBuf>) -> Result<bool, Problem> {
+    let mut bypassed = files.clone();
+    bypassed.retain(|file| file_of_commit(export, file, &export.top).is_some());
+    if bypassed.is_empty() {
+        return Ok(false);
+    }
+    // Only files of the commit are rewritten; the others are links to the host's own.
+    for entry in files.iter().filter_map(|file| file_of_commit(export, file, &export.root)) {
+        let place = export.root.join(entry.path);
+        let content = read_bounded(&place, FILE_BYTES_MAX).unwrap_or_default();
+        let Ok(before) = String::from_utf8(content) else { continue };
+        let mut text = before.clone();
+        for path in &bypassed {
+            let mirrored = export.surroundings.place(path);
+            text = replace_path(&text, &path.to_string_lossy(), &mirrored.to_string_lossy());
+        }
+        if text != before && !place.is_symlink() {
+            let written = Files::OWN.write(&place, text.as_bytes());
+            written.map_err(|cause| WriteError::from(cause).into_problem(&export.root))?;
+        }
+    }
+    Ok(true)
+}
+
+/// The entry at which `path` ends after links, if it lies below `root` and is no folder.
+fn file_of_commit<'e>(export: &'e Export, path: &Path, root: &Path) -> Option<TreeEntry<'e>> {
+    let end = export.links.inside(path.strip_prefix(root).ok()?).ok()?;
+    let entry = export.entry(end.to_str()?)?;
+    let kinds = [EntryKind::File, EntryKind::Program, EntryKind::LeftOut];
+    kinds.contains(&entry.kind).then_some(entry)
+}
+
+/// Replaces an absolute path, except where it is the end of a longer one.
+pub fn replace_path(text: &str, path: &str, with: &str) -> String {
+    let (mut replaced, mut done) = (String::new(), 0);
+    for (at, _) in text.match_indices(path) {
+        let before = &text[..at];
+        let is_start = before.ends_with(|c: char| c.is_whitespace() || "\"'[,=".contains(c));
+        if is_start || before.ends_with(":-") {
+            replaced.extend([&text[done..at], with]);
+            done = at + path.len();
+        }
+    }
+    replaced + &text[done..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::replace_path;
+
+    #[test]
+    fn only_whole_paths_are_replaced() {
+        let text = "a: /r/e\nb: ['/r/e',/r/e]\nc: /copy/r/e\nd: ${E:-/r/e}\ne: ${X}/r/e";
+        let once = "a: /copy/r/e\nb: ['/copy/r/e',/copy/r/e]\nc: /copy/r/e\nd: ${E:-/copy/r/e}\n\
+                    e: ${X}/r/e";
+        assert_eq!(replace_path(text, "/r/e", "/copy/r/e"), once);
+        assert_eq!(replace_path(once, "/r/e", "/copy/r/e"), once);
+    }
+}

@@ -1,0 +1,56 @@
+//! Compares containers with a stack by what the engine shows of them, where compose's hash cannot
+//! tell, and words the difference.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::origin::{Origin, Unrecorded};
+use crate::docker::engine::Inspected;
+use crate::reconcile::model::ports::published;
+use crate::reconcile::model::variables::plain;
+
+/// Returns true if `origin` declares the compose service, and neither the containers' environment,
+/// their ports nor their list of compose files contradicts it.
+pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
+    let Some(declared) = origin.stack.model().service(&unrecorded.name) else { return false };
+    // Paths differ in a tree that has moved, and a lone file may have been renamed since.
+    let file_count = origin.stack.spec.files.len();
+    let has_override = unrecorded.containers.iter().any(|c| c.compose_files().len() > file_count);
+    !has_override && visible_difference(declared, &unrecorded.first).is_empty()
+}
+
+/// Describes the origin of containers from their labels, as a phrase that follows "made".
+pub fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top: &Path) -> String {
+    let Origin { stack, declared, .. } = target;
+    let files = unrecorded.containers.iter().find_map(|c| c.config_files.as_deref());
+    let files = files.filter(|files| *files != stack.files_label(top));
+    let differs = if keys.is_empty() { String::new() } else { format!(" (differs in {keys})") };
+    let Some(files) = files else { return format!("from another definition{differs}") };
+    let mut names = Vec::new();
+    for path in files.split(',').map(Path::new) {
+        let relative = path.strip_prefix(&declared.directory).or_else(|_| path.strip_prefix(top));
+        names.push(relative.unwrap_or(path).display().to_string());
+    }
+    format!("from {}{differs}", names.join(" and "))
+}
+
+/// The keys in which an inspected container differs from the declared service. Used if its compose
+/// files are no longer available.
+pub fn visible_difference(declared: &Value, container: &Inspected) -> String {
+    let mut keys = BTreeSet::new();
+    for (name, value) in declared["environment"].as_object().into_iter().flatten() {
+        let Some(value) = value.as_str() else { continue };
+        if !container.env.0.contains(&format!("{name}={}", plain(value))) {
+            keys.insert(format!("environment.{name}"));
+        }
+    }
+    let published: BTreeSet<u16> = published(declared).collect();
+    let has: BTreeSet<u16> = container.ports.iter().map(|port| port.number).collect();
+    // The engine keeps the ports that compose names, even where it does not publish them.
+    if published != has && declared["network_mode"] != "host" {
+        keys.insert("ports".to_owned());
+    }
+    keys.into_iter().collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,171 @@
+//! Every file that compose reads or a container gets is part of the plan, however it is named.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use serde_json::json;
+
+use crate::support::{Sandbox, label};
+
+/// Fills in `TREE` (the checkout) and `ROOT` (the folder above it).
+fn fill(sandbox: &Sandbox, text: &str) -> String {
+    let [tree, root] = [&*sandbox.host, sandbox.root()].map(|path| path.display().to_string());
+    text.replace("TREE", &tree).replace("ROOT", &root)
+}
+
+/// A stack with a service for each line of keys.
+fn stack(sandbox: &Sandbox, keys: &[&str], rest: &str) -> String {
+    let mut text = "services:\n".to_owned();
+    for (n, keys) in keys.iter().enumerate() {
+        text += &format!(
+            "  s{n}: {{image: 'IMAGES/web:1', restart: always, network_mode: none, {keys}}}\n"
+        );
+    }
+    fill(sandbox, &(text + rest))
+}
+
+/// The plan in which the service with this number, and no other, is recreated.
+fn recreates(count: usize, changed: usize, reason: &str) -> String {
+    let line = |n| match n == changed {
+        true => format!("s{n} recreate {reason}\n"),
+        false => format!("s{n} none settled\n"),
+    };
+    (0..count).map(line).collect()
+}
+
+#[test]
+fn a_file_of_the_host_is_noticed_however_its_path_is_written() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let table = [
+        ("env_file: ~/0.cfg", "home/0.cfg"),
+        ("env_file: '${HOME}/1.cfg'", "home/1.cfg"),
+        ("env_file: '${PWD}/../2.cfg'", "2.cfg"),
+        ("env_file: 'ROOT/my 3.cfg'", "my 3.cfg"),
+        ("env_file: 'ROOT/a$$4.cfg'", "a$4.cfg"),
+        ("env_file: &shared ROOT/5.cfg", "5.cfg"),
+        ("env_file: [{path: '${DIR}/6.cfg', required: false}]", "6.cfg"),
+        ("extends: {file: ROOT/base.yml, service: base}", "7.cfg"),
+    ];
+    sandbox.write("base.yml", "services: {base: {env_file: 7.cfg}}\n");
+    table.iter().for_each(|(_, file)| sandbox.write(file, "LEVEL=1\n"));
+    let text = stack(&sandbox, &table.map(|(keys, _)| keys), "");
+    let dotenv = fill(&sandbox, "BASE=ROOT\nDIR=${BASE}\n");
+    sandbox.commit(&[("compose.yaml", &text), (".env", &dotenv)], "Many spellings");
+    sandbox.renew(["sync"]).expect(0);
+    for (n, (keys, file)) in table.iter().enumerate() {
+        sandbox.write(file, "LEVEL=22\n");
+        eprintln!("{keys}");
+        sandbox.plan_then_sync(0).did(&recreates(table.len(), n, "config"));
+    }
+    sandbox.settled();
+}
+
+#[test]
+fn a_tracked_file_with_an_absolute_path_is_read_from_the_commit() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let keys = ["env_file: '${PWD}/0.cfg', labels: {dir: '${PWD}'}", "env_file: TREE/1.cfg"];
+    let text = stack(&sandbox, &keys, "");
+    sandbox.commit(&[("compose.yaml", &text), ("0.cfg", "A=1\n"), ("1.cfg", "A=1\n")], "Absolute");
+    sandbox.plan_then_sync(0);
+    for n in 0..2 {
+        sandbox.commit(&[(&format!("{n}.cfg"), "A=2\n")], "Another value");
+        sandbox.plan_then_sync(0).did(&recreates(2, n, "config"));
+        assert!(sandbox.has_env(&format!("s{n}"), "A=2"));
+    }
+    assert_eq!(label(&sandbox.the("s0"), "dir"), sandbox.host.to_str());
+    sandbox.one_leaves_the_other_alone();
+}
+
+#[test]
+fn files_that_reach_a_container_indirectly_are_drift() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    symlink(&sandbox.host, sandbox.root().join("app")).expect("a link");
+    let profile = |more: &str| format!(r#"{{"defaultAction": "SCMP_ACT_ALLOW"{more}}}"#);
+    let keys = [
+        "volumes: ['folder:/in:ro']",
+        "volumes: ['ROOT/app/1:/in:ro']",
+        "security_opt: ['seccomp=./2/a']",
+    ];
+    let rest = "volumes: {folder: {driver_opts: {type: none, o: bind, device: '${PWD}/0'}}}\n";
+    let (text, first) = (stack(&sandbox, &keys, rest), profile(""));
+    let files = [("compose.yaml", &*text), ("0/a", "1"), ("1/a", "1"), ("2/a", &first)];
+    sandbox.commit(&files, "Indirect");
+    sandbox.plan_then_sync(0);
+    for n in 0..keys.len() {
+        sandbox.commit(&[(&format!("{n}/a"), &profile(r#", "syscalls": []"#))], "Other content");
+        sandbox.plan_then_sync(0).did(&recreates(keys.len(), n, "files"));
+    }
+    sandbox.one_leaves_the_other_alone();
+}
+
+#[test]
+fn what_cannot_be_supplied_is_refused_by_name() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", &stack(&sandbox, &[""], ""))], "A stack");
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    sandbox.git(&sandbox.host, &["sparse-checkout", "set", "conf"]);
+    let settings = [("process", ""), ("smudge", ""), ("required", "false")];
+    for (key, value) in settings {
+        sandbox.git(&sandbox.host, &["config", &format!("filter.lfs.{key}"), value]);
+    }
+    let large = "# Padding\n".repeat(110_000);
+    let pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n";
+    let files = [("large.cfg", &*large), ("away/a", "A=1\n"), ("conf/logo.png", pointer)];
+    sandbox.commit(&files, "Nobody uses them");
+    sandbox.plan_then_sync(0);
+    for (keys, reason, words) in [
+        ("env_file: [{path: large.cfg, required: false}]", "input_too_large", "large.cfg"),
+        ("env_file: away/a", "outside_sparse_checkout", "away/a"),
+        ("volumes: ['./away:/in']", "outside_sparse_checkout", "away"),
+        ("volumes: ['./away/a/below:/in']", "outside_sparse_checkout", "away/a"),
+        ("volumes: ['.:/in:ro']", "unsupported_lfs", "conf/logo.png"),
+    ] {
+        sandbox.commit(&[("compose.yaml", &stack(&sandbox, &[keys], ""))], keys);
+        sandbox.plan_then_sync(1).trouble().says(reason, &[words], "last");
+        sandbox.only_changed(&before, &[]);
+    }
+    sandbox.commit(&[("compose.yaml", &stack(&sandbox, &["env_file: away/a"], ""))], "Again");
+    sandbox.git(&sandbox.host, &["sparse-checkout", "add", "away"]);
+    sandbox.plan_then_sync(0).did("s0 recreate config");
+    sandbox.one_leaves_the_other_alone();
+}
+
+#[test]
+fn an_input_goes_through_its_filter_and_a_hanging_one_blocks_nobody_else() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let timeouts = json!({ "git": "5s" });
+    sandbox.config(
+        json!([{ "name": "app", "compose_files": ["compose.yaml"], "timeouts": timeouts }]),
+    );
+    for (setting, command) in [("case.smudge", "tr a-z A-Z"), ("case.clean", "tr A-Z a-z")] {
+        sandbox.git(&sandbox.host, &["config", &format!("filter.{setting}"), command]);
+    }
+    let text = stack(&sandbox, &["env_file: ['keys/${STAGE}.secret', 'keys/${STAGE}.wide']"], "");
+    let attributes =
+        "*.secret filter=case\n*.wide working-tree-encoding=ISO-8859-1\nother.env filter=stuck\n";
+    let files = [
+        ("compose.yaml", &*text),
+        (".env", "STAGE=prod\n"),
+        (".gitattributes", attributes),
+        ("keys/prod.secret", "word=plain\n"),
+        ("keys/prod.wide", "A=1\n"),
+        ("other.env", "B=1\n"),
+    ];
+    sandbox.commit(&files, "Filtered");
+    sandbox.host_pull();
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("s0", "WORD=PLAIN"));
+    sandbox.one_leaves_the_other_alone();
+
+    sandbox.git(&sandbox.host, &["config", "filter.stuck.smudge", "sleep 600"]);
+    sandbox.commit(&[("keys/prod.secret", "word=second\n")], "Another word");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("s0", "WORD=SECOND"));
+    assert_eq!(fs::read_to_string(sandbox.host.join("other.env")).expect("a file"), "B=1\n");
+}
