@@ -1,9 +1,15 @@
 //! The events that can be published. Plain values.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, Utc};
+
 use super::condition::Lasting;
 use crate::decide::outcome::Outcome;
+use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
-use crate::state::history::{HistoryEntry, PendingService, UncheckedImage};
+use crate::state::ServiceLock;
+use crate::state::history::{HistoryEntry, RunStatus, UncheckedImage};
 
 /// Something that happened. Publish it every time: the stream drops repetitions.
 #[derive(Debug, Clone, Copy)]
@@ -90,12 +96,26 @@ pub struct RunEvent<'a> {
     pub commit: &'a str,
     /// The problem that the service has now.
     pub problem: Option<Lasting>,
-    /// Compose services with a change that is not applied.
-    pub pending: &'a [PendingService],
     /// The images whose tags cannot be checked; `None` if the run did not try.
     pub unchecked: Option<&'a [UncheckedImage]>,
-    /// The actions of the run, unless it had none or repeated a known failure.
+    /// The actions of the run, if it had any.
     pub change: Option<&'a HistoryEntry>,
+    /// The rest of what the history keeps; `None` if the run ended without its service's lock.
+    pub details: Option<&'a RunDetails<'a>>,
+}
+
+/// The findings of a run that had the lock of its service.
+#[derive(Debug)]
+pub struct RunDetails<'a> {
+    /// The lock, which the history needs to be written.
+    pub lock: &'a ServiceLock,
+    /// The lasting result, with the pending changes.
+    pub status: RunStatus,
+    /// The current release and the build times of its images, if the run acted or adopted.
+    pub release: Option<(u64, BTreeMap<String, DateTime<Utc>>)>,
+    /// The compose services whose profile is off, and the warnings about mounts of renew's own
+    /// folders; `None` if the run ended before it observed.
+    pub remarks: Option<(&'a BTreeSet<ServiceKey>, &'a [String])>,
 }
 
 impl<'a> RunEvent<'a> {
@@ -108,9 +128,9 @@ impl<'a> RunEvent<'a> {
             result,
             commit: "",
             problem,
-            pending: &[],
             unchecked: None,
             change: None,
+            details: None,
         }
     }
 }

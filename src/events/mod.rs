@@ -1,20 +1,23 @@
-//! The one stream of events. Runs, passes and operators publish here; `events.jsonl`, the counters,
-//! the daemon's log and the notices read it. Publishing never fails a run.
+//! The one stream of events. Runs, passes and operators publish here; the history and the status,
+//! `events.jsonl`, the counters, the daemon's log and the notices read it. Publishing never fails a
+//! run.
 //!
 //! In reading order: `event` is the input and `line` the output; `condition` describes a lasting
-//! problem; `news` decides which events are worth a line; `stream` stores and distributes them.
+//! problem; `history` keeps what each service did; `news` decides which events are worth a line;
+//! `stream` stores and distributes them.
 
 mod condition;
 mod event;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod history;
 mod line;
 mod news;
 mod stream;
 
 pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
 pub use condition::Lasting;
-pub use event::{Event, RunEvent};
+pub use event::{Event, RunDetails, RunEvent};
 pub use line::{EventLevel, EventLine, EventName};
 pub use news::Novelty;
 pub use stream::{open_problems, publish, read_after, subscribe, totals};

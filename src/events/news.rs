@@ -299,7 +299,8 @@ fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     if !matches!(run.result, Outcome::Deferred | Outcome::Observed) {
         return None;
     }
-    let waits = run.pending.iter().map(|wait| format!("{}: {}", wait.compose_service, wait.detail));
+    let pending = run.details.map_or(&[][..], |details| &details.status.waits);
+    let waits = pending.iter().map(|wait| format!("{}: {}", wait.compose_service, wait.detail));
     // The count comes first, so that a longer list does not pass for the same message.
     let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
     let advice = format!("see `renew plan {}`", run.service);

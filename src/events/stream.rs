@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use chrono::{DateTime, Utc};
 
 use super::event::Event;
+use super::history::{HistoryUpdate, store_pass};
 use super::line::{EventLevel, EventLine, EventName};
 use super::news::{News, Novelty, Occasion};
 use crate::config::{Config, Retention};
@@ -38,12 +39,30 @@ pub fn subscribe(reader: impl Fn(&Config, &EventLine, Novelty) + Send + Sync + '
 pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Event<'_>) {
     let at = Occasion { config, host: &sys::env::hostname(), now, run };
     let state = StateDir::at(&config.state_dir);
+    // The lines come first, so a crash repeats a line rather than losing it.
+    if let Event::Run(run) = event
+        && let Some(update) = HistoryUpdate::of(&state, run)
+    {
+        distribute(&state, Event::Run(&update.in_context()), at);
+        return update.store(&state);
+    }
+    distribute(&state, event, at);
+    match event {
+        Event::Pass(problems) => store_pass(&state, problems, now),
+        Event::PassFailed(problem) => store_pass(&state, std::slice::from_ref(problem), now),
+        _ => {}
+    }
+}
+
+/// Stores the lines of an event, and passes them to the subscribers.
+fn distribute(state: &StateDir, event: Event<'_>, at: Occasion<'_>) {
+    let config = at.config;
     let mut summaries = locked(&SUMMARIES);
     let file = summaries.entry(config.state_dir.clone()).or_default();
-    let (open, _) = own_and_others(&file.current(&state).open, config);
+    let (open, _) = own_and_others(&file.current(state).open, config);
     let mut news = News::of(event, &open, at);
     if !news.lines.is_empty() || news.open != open {
-        news = store(&state, file, event, at);
+        news = store(state, file, event, at);
     }
     let subscribers = locked(&SUBSCRIBERS).clone();
     for reader in subscribers {

@@ -22,9 +22,9 @@ const SETTLED: RunEvent<'_> = RunEvent {
     result: Outcome::Ok,
     commit: "",
     problem: None,
-    pending: &[],
     unchecked: Some(&[]),
     change: None,
+    details: None,
 };
 
 struct Host {

@@ -187,7 +187,7 @@ impl Run {
         };
         let is_repeated = cx.queue.is_postponed(name) || cx.clients.round.must_repeat();
         if let Some(locked) = self.locked.take().filter(|_| !is_repeated) {
-            history::write(cx, &locked.lock, &report, locked.began);
+            history::publish(cx, &locked.lock, &report, locked.began);
         }
         Ok(report)
     }

@@ -1,12 +1,13 @@
 //! Named points in time that outlive this process but not a boot. Each is the modification time of
 //! an empty file in shared memory, so setting one never writes to a disk.
 
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
+use rustix::fs::{AtFlags, CWD, Mode, Timespec, Timestamps, utimensat};
 
 use super::env::effective_uid;
 use super::files::Files;
@@ -22,20 +23,44 @@ impl Marks {
     /// Opens the marks without creating anything.
     ///
     /// # Errors
-    /// Fails if none was set yet, or if somebody else made their folder.
+    /// Fails if none was set yet.
     pub fn open() -> io::Result<Marks> {
-        Marks::checked(folder())
+        Marks::open_in(Path::new(SHARED_MEMORY))
     }
 
     /// Opens the marks, and makes their folder if there is none.
     ///
     /// # Errors
-    /// Fails without shared memory, or if somebody else made the folder.
+    /// Fails without shared memory.
     pub fn create() -> io::Result<Marks> {
-        Marks::open().or_else(|_| {
-            Files::OWN.create_private_dirs(&folder())?;
-            Marks::open()
+        Marks::create_in(Path::new(SHARED_MEMORY))
+    }
+
+    /// Finds the first folder of ours. Every process finds the same one, also if two made one.
+    fn open_in(parent: &Path) -> io::Result<Marks> {
+        let name = folder_name();
+        Marks::checked(parent.join(&name)).or_else(|refusal| {
+            let prefix = format!("{name}-");
+            let mut others = Files::OWN.list(parent)?;
+            others.retain(|path| {
+                path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&prefix))
+            });
+            others.sort();
+            others.into_iter().find_map(|path| Marks::checked(path).ok()).ok_or(refusal)
         })
+    }
+
+    /// Any user can take the usual name first. The folder then gets one that nobody can guess.
+    fn create_in(parent: &Path) -> io::Result<Marks> {
+        let usual = folder_name();
+        for name in [usual.clone(), format!("{usual}-{:016x}", RandomState::new().hash_one(0))] {
+            if let Ok(marks) = Marks::open_in(parent) {
+                return Ok(marks);
+            }
+            // The next look tells whether this worked.
+            let _ = rustix::fs::mkdir(parent.join(name), Mode::RWXU);
+        }
+        Marks::open_in(parent)
     }
 
     /// Accepts only our own private folder. Its parent is sticky, so nobody can swap it later.
@@ -79,13 +104,26 @@ pub fn booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
     uptime.and_then(|uptime| now.checked_sub_signed(uptime)).unwrap_or(now)
 }
 
-fn folder() -> PathBuf {
-    PathBuf::from(format!("{SHARED_MEMORY}/renew-{}", effective_uid()))
+fn folder_name() -> String {
+    format!("renew-{}", effective_uid())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{DateTime, Files, Marks};
+    use super::{DateTime, Files, Marks, folder_name};
+
+    #[test]
+    fn marks_work_when_somebody_else_has_taken_the_name() {
+        let root = tempfile::tempdir().unwrap();
+        for taken in [folder_name(), folder_name() + "-0"] {
+            Files::OWN.write(&root.path().join(taken), b"").unwrap();
+        }
+        let at = DateTime::from_timestamp(1_000_000, 0).unwrap();
+        Marks::create_in(root.path()).unwrap().set("a", at).unwrap();
+        Marks::create_in(root.path()).unwrap().set("b", at).unwrap();
+        let marks = Marks::open_in(root.path()).unwrap();
+        assert_eq!([marks.get("a"), marks.get("b")], [Some(at); 2]);
+    }
 
     #[test]
     fn marks_are_kept_only_in_a_private_folder() {

@@ -1,4 +1,4 @@
-//! Writes the history of runs. Decides nothing; a failed write does not fail the run.
+//! Describes a finished run as one event, from which the history is kept. Decides nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +9,21 @@ use super::publish;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
+use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::report::{Baseline, Outcome, ServiceReport};
+use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::history::{
-    HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunEnding, RunStatus,
+    HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
     StoredProblem, UncheckedImage,
 };
 use crate::state::{History, Record, ServiceLock};
 
-/// Publishes and stores the result and the actions of a run. Writes nothing if only the time
-/// differs from the previous run.
-pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
+/// Publishes the result and the actions of a run that had the lock of its service.
+pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let Some(result) = report.result else { return };
     let interrupted =
         report.error.as_ref().map(|error| error.trouble) == Some(Trouble::Interrupted);
@@ -31,58 +31,54 @@ pub fn write(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began
         // An interruption says nothing about the service.
         return;
     }
-    let has_acted = !report.tried.is_empty()
-        || report.actions.iter().any(|action| action.reason == Reason::Adopted);
-    let read = if has_acted { History::read } else { History::read_status };
-    let stored = read(&cx.state, lock.service());
-    let before = stored.inspect_err(|problem| log::debug!("{problem}")).ok();
-    let (mut history, now) = (before.clone().unwrap_or_default(), cx.clients.clock.now());
-    let ending = ending(result);
     let status = RunStatus {
         result: Known(at_rest(result)),
         error: report.error.as_ref().map(StoredProblem::from),
         gate: Known(report.gate),
         waits: report.actions.iter().filter_map(pending).collect(),
-        since: now,
+        since: cx.clients.clock.now(),
         until: None,
     };
-    let mut change = None;
-    if !report.tried.is_empty() {
-        let entry = entry(cx, report, &status, result, began);
-        history.add(entry.clone(), ending);
-        // A run that fails exactly like the one before writes nothing.
-        let is_new = before.as_ref().is_some_and(|before| before.entries != history.entries);
-        change = (is_new || result != Outcome::Failed).then_some(entry);
+    let change = (!report.tried.is_empty()).then(|| entry(cx, report, &status, result, began));
+    let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
+    let remarks = report.remarks.as_ref();
+    let unchecked = remarks.map(|remarks| unchecked_images(remarks, status.since));
+    let details = RunDetails {
+        lock,
+        status,
+        release: (change.is_some() || has_adopted).then(|| release(cx, &report.name)),
+        remarks: remarks.map(|remarks| (&remarks.inactive, &remarks.exposures[..])),
+    };
+    let run = RunEvent {
+        service: &report.name,
+        result,
+        commit: target_commit(cx, report),
+        problem: lasting(report, change.as_ref()),
+        unchecked: unchecked.as_deref(),
+        change: change.as_ref(),
+        details: Some(&details),
+    };
+    publish::event(cx.clients, cx.config, Event::Run(&run));
+}
+
+/// The problem of the service. A rollback also names the images that it undid, since a tag can move
+/// to another bad image without a new commit.
+fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
+    let mut problem = report.lasting()?;
+    if let (Some(undone), Some(change)) = (&mut problem.undone, change) {
+        undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
     }
-    history.end(status, ending);
-    if has_acted {
-        let record = cx.state.record(&report.name).unwrap_or_default();
-        history.record_release(record.release, now);
-        history.built = build_times(cx, &record, &history.built);
-    }
-    if let Some(remarks) = &report.remarks {
-        let unasked = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
-            image: image.clone(),
-            why: unknown.why.clone(),
-            resolution: unknown.resolution.to_owned(),
-            since: now,
-        });
-        history.record_unchecked(unasked.collect());
-        history.inactive.clone_from(&remarks.inactive);
-        history.exposures.clone_from(&remarks.exposures);
-    }
-    let commit = target_commit(cx, report);
-    publish::run(cx.clients, cx.config, report, commit, &history, change.as_ref());
-    if before.is_none_or(|before| before == history) {
-        return;
-    }
-    if !has_acted {
-        let Ok(whole) = History::read(&cx.state, lock.service()) else { return };
-        history.entries = whole.entries;
-    }
-    if let Err(problem) = history.write(&cx.state, lock) {
-        log::debug!("{problem}");
-    }
+    Some(problem)
+}
+
+fn unchecked_images(remarks: &Remarks, now: DateTime<Utc>) -> Vec<UncheckedImage> {
+    let images = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
+        image: image.clone(),
+        why: unknown.why.clone(),
+        resolution: unknown.resolution.to_owned(),
+        since: now,
+    });
+    images.collect()
 }
 
 /// The commit that the events of a run are about. One that does not resolve is not the baseline,
@@ -93,12 +89,10 @@ fn target_commit<'a>(cx: &'a Context<'_>, report: &'a ServiceReport) -> &'a str 
     if is_held { &report.baseline.commit } else { &cx.target.id }
 }
 
-/// The build times of the images of the current release. The engine is asked only for new ones.
-fn build_times(
-    cx: &Context<'_>,
-    record: &Record,
-    known: &BTreeMap<String, DateTime<Utc>>,
-) -> BTreeMap<String, DateTime<Utc>> {
+/// The current release, and the build times of its images. The engine is asked only for new ones.
+fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<Utc>>) {
+    let record = cx.state.record(service).unwrap_or_default();
+    let known = History::read_status(&cx.state, service).unwrap_or_default().built;
     let mut times = BTreeMap::new();
     for id in record.image_pairs().map(|(_, id)| id).collect::<BTreeSet<_>>() {
         let built = known.get(id).copied().or_else(|| {
@@ -106,7 +100,7 @@ fn build_times(
         });
         times.extend(built.map(|built| (id.to_owned(), built)));
     }
-    times
+    (record.release, times)
 }
 
 /// The history's entry for an action whose change is pending.
@@ -142,23 +136,6 @@ fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantin
 /// The lasting status after a run. `Changed` becomes `Ok`, so the next settled run writes nothing.
 fn at_rest(result: Outcome) -> Outcome {
     if result == Outcome::Changed { Outcome::Ok } else { result }
-}
-
-fn ending(result: Outcome) -> RunEnding {
-    match result {
-        Outcome::Failed | Outcome::Panicked | Outcome::RolledBack | Outcome::Quarantined => {
-            RunEnding::Failure
-        }
-        Outcome::Ok
-        | Outcome::Changed
-        | Outcome::Unverified
-        | Outcome::Refused
-        | Outcome::Deferred
-        | Outcome::Observed
-        | Outcome::Paused
-        | Outcome::Held
-        | Outcome::Skipped => RunEnding::Success,
-    }
 }
 
 fn entry(

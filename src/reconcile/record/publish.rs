@@ -4,44 +4,21 @@ use crate::config::Config;
 use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::report::{Outcome, Report, ServiceReport};
-use crate::state::history::HistoryEntry;
-use crate::state::{History, StateDir, pass_problems};
+use crate::reconcile::report::{Outcome, Report};
 
 /// Publishes an event of the pass that `clients` serve.
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
     events::publish(config, clients.clock.now(), Some(&clients.run), event);
 }
 
-/// Publishes a run that `history` ends with. `change` is its entry there, if that is new.
-pub fn run(
-    clients: &Clients<'_>,
-    config: &Config,
-    report: &ServiceReport,
-    commit: &str,
-    history: &History,
-    change: Option<&HistoryEntry>,
-) {
-    let mut problem = report.lasting();
-    if let (Some(undone), Some(change)) =
-        (problem.as_mut().and_then(|found| found.undone.as_mut()), change)
-    {
-        // A tag can move to another bad image without a new commit.
-        undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
-    }
-    let result = report.result.unwrap_or(Outcome::Failed);
-    let pending = history.last.as_ref().map_or(&[][..], |last| &last.waits);
-    let unchecked = report.remarks.as_ref().map(|_| &history.unasked[..]);
-    let run =
-        RunEvent { service: &report.name, result, commit, problem, pending, unchecked, change };
-    event(clients, config, Event::Run(&run));
-}
-
 /// Publishes the runs that failed so early that they may not have published themselves.
 pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
     for service in &report.services {
-        if service.error.is_some() && service.baseline.commit.is_empty() {
-            run(clients, config, service, "", &History::default(), None);
+        if let Some(problem) = &service.error
+            && service.baseline.commit.is_empty()
+        {
+            let result = service.result.unwrap_or(Outcome::Failed);
+            event(clients, config, Event::Run(&RunEvent::stopped(&service.name, result, problem)));
         }
     }
 }
@@ -51,7 +28,6 @@ pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
 pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
     if !clients.cancel.is_set() {
         event(clients, config, Event::Pass(&report.problems));
-        store_for_status(clients, config, &report.problems);
     }
 }
 
@@ -59,16 +35,5 @@ pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
 pub fn failed_pass(clients: &Clients<'_>, config: &Config, problem: &Problem) {
     if problem.trouble != Trouble::Interrupted {
         event(clients, config, Event::PassFailed(problem));
-        store_for_status(clients, config, std::slice::from_ref(problem));
-    }
-}
-
-fn store_for_status(clients: &Clients<'_>, config: &Config, problems: &[Problem]) {
-    let state = StateDir::at(&config.state_dir);
-    if state.root().exists()
-        && state.check().is_ok()
-        && let Err(problem) = pass_problems::save(&state, problems.iter(), clients.clock.now())
-    {
-        log::debug!("{problem}");
     }
 }
