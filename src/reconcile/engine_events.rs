@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::os::fd::AsFd;
 
-use crate::decide::debounce::Debounce;
+use crate::decide::debounce::{Debounce, Lifecycle};
 use crate::decide::plan::ServiceKey;
 use crate::docker::compose_process::ComposeProcess;
 use crate::docker::engine::{EngineSubscription, LiveEvent, State};
@@ -39,11 +39,9 @@ pub fn listen_to_engine(
         if woken == Woken::End {
             return Ok(());
         }
-        for event in subscription.take()? {
-            debounce.note(event.replica.clone(), event.change, event, clock.monotonic());
-        }
+        note_arrived(clients, &mut subscription, &mut debounce)?;
         if debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
-            let faulty = confirm(clients, &mut debounce)?;
+            let faulty = confirm(clients, &mut subscription, &mut debounce)?;
             if !faulty.is_empty() {
                 (listener.wake)(&faulty);
             }
@@ -51,14 +49,29 @@ pub fn listen_to_engine(
     }
 }
 
+fn note_arrived(
+    clients: &Clients<'_>,
+    subscription: &mut EngineSubscription<'_>,
+    debounce: &mut Debounce<LiveEvent>,
+) -> Result<(), Problem> {
+    for event in subscription.take()? {
+        debounce.note(event.replica.clone(), event.change, event, clients.clock.monotonic());
+    }
+    Ok(())
+}
+
 /// Returns the due faults that neither docker nor a compose command is dealing with.
 fn confirm(
     clients: &Clients<'_>,
+    subscription: &mut EngineSubscription<'_>,
     debounce: &mut Debounce<LiveEvent>,
 ) -> Result<BTreeSet<ServiceKey>, Problem> {
     // An engine that stops its containers because it is shutting down accepts no new connection.
     let engine = clients.connect_engine()?;
-    let (commands, now) = (ComposeProcess::all(), clients.clock.monotonic());
+    let commands = ComposeProcess::all();
+    // A compose that ended meanwhile has started its containers, and those events are still unread.
+    note_arrived(clients, subscription, debounce)?;
+    let now = clients.clock.monotonic();
     let mut faulty = BTreeSet::new();
     for fault in debounce.take_due(now) {
         let (key, event) = (&fault.replica.key, &fault.details);
@@ -67,11 +80,14 @@ fn confirm(
             continue;
         }
         let state = engine.inspect(&event.id).ok().flatten().map(|container| container.state);
-        if matches!(state, Some(State::Restarting | State::Removing)) {
-            debounce.put_off(fault, now);
-        } else {
-            faulty.insert(key.clone());
-            debounce.count_wakeup(fault, now);
+        match state {
+            Some(State::Restarting | State::Removing) => debounce.put_off(fault, now),
+            // The engine answers only once a start is through, and sends its event after that.
+            Some(State::Running) if event.change == Lifecycle::Died => {}
+            _ => {
+                faulty.insert(key.clone());
+                debounce.count_wakeup(fault, now);
+            }
         }
     }
     Ok(faulty)

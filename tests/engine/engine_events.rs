@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::{Front, Running, Sandbox, Turn, wait_for};
@@ -28,6 +29,7 @@ impl Listening {
         let config = json!({
             "repo": { "dir": "SANDBOX" }, "state_dir": "state", "defaults": defaults,
             "docker": { "host": format!("unix://{}", socket.display()) }, "heal_on_events": true,
+            "disk_floor": "0",
             "services": [{ "name": "app", "compose_files": ["compose.yaml"], "schedule": "@yearly" }],
         });
         sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
@@ -91,6 +93,32 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
     }
     let (runs, log) = listening.finish();
     assert_eq!(runs, 4, "renew's own work wakes no run:\n{log}");
+}
+
+#[test]
+fn a_restart_policy_is_left_to_work_and_a_restarted_engine_is_listened_to_again() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    sandbox.on_a_small_engine(64);
+    sandbox.publish("web:1");
+    let stack = "services:\n  web: {image: 'IMAGES/web:1', network_mode: none, restart: always}\n";
+    sandbox.commit(&[("compose.yaml", stack)], "A stack");
+    let listening = Listening::start(&sandbox, json!({}), 0);
+    sandbox.trigger(&sandbox.ids()["web"][0], "kill 1");
+    wait_for("docker's own restart", 120, || {
+        let web = sandbox.the("web");
+        (web["RestartCount"] == 1 && web["State"]["Status"] == "running").then_some(())
+    });
+    wakes_a_run(&sandbox, || sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]));
+    let last = live(&sandbox)["services"][0]["last"]["run"].take();
+    assert!(last.as_str().is_some_and(|run| run.ends_with("-1")), "the restart woke one: {last}");
+
+    let before = listening.subscriptions();
+    sandbox.own_engine().end(Signal::TERM);
+    sandbox.own_engine().start();
+    wait_for("a new subscription", 300, || (listening.subscriptions() > before).then_some(()));
+    wakes_a_run(&sandbox, || sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]));
+    sandbox.runs(&["web"]);
+    listening.finish();
 }
 
 #[test]
