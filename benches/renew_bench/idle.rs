@@ -43,6 +43,9 @@ pub fn measure(table: &mut Table) {
         let budget = (name == "shipped").then_some(Figure::Bytes(RESIDENT_BUDGET));
         let what = format!("idle daemon, {SERVICES} services: resident, {name}");
         table.figure(what, resident, budget);
+        // The rest is the program's own file, which the kernel can drop at any time.
+        let own = field(Path::new(&format!("/proc/{}", pid.as_raw_nonzero())), "RssAnon:") << 10;
+        table.figure("  of that, not backed by a file", Figure::Bytes(own), None);
     }
 }
 

@@ -121,13 +121,18 @@ pub fn check(path: &Path, owners: Owners) -> Result<(), Distrust> {
     Walk::along(path, owners)?.check_end()
 }
 
-/// As [`check`] for root alone, and the same of what lies up to `levels` below the path.
+/// As [`check`] for root alone, of `part` in a folder that has passed it, and of what lies up to
+/// `levels` below that.
 ///
 /// # Errors
 /// As [`check`].
-pub fn check_below(path: &Path, levels: u32) -> Result<(), Distrust> {
-    check(path, Owners::Root)?;
-    let mut open = vec![(path.to_path_buf(), levels)];
+pub fn check_below(trusted: &Path, part: &Path, levels: u32) -> Result<(), Distrust> {
+    let path = trusted.join(part);
+    let mut steps = path.ancestors().take(part.iter().count());
+    if !steps.all(|step| step.symlink_metadata().is_ok_and(|meta| is_closed(&meta))) {
+        check(&path, Owners::Root)?;
+    }
+    let mut open = vec![(path, levels)];
     while let Some((folder, levels)) = open.pop() {
         if levels == 0 {
             continue;

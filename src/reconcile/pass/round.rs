@@ -25,7 +25,7 @@ use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;
 use crate::state::{StateDir, commits};
-use crate::sys::mutex::locked;
+use crate::sys::mutex::{Turnstile, locked};
 
 /// A service uses a look up to this fraction of its period.
 const PERIOD_PARTS: u32 = 5;
@@ -34,6 +34,9 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 /// The longest wait for the look of another pass. After it a pass waits for the repository lock,
 /// which has its own timeout and can be cancelled.
 const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The longest wait for another settled run, which takes a millisecond unless it asks a registry.
+const TURN_MAX: Duration = Duration::from_millis(10);
 
 /// The round of the configuration in use.
 #[derive(Default)]
@@ -57,6 +60,9 @@ pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
     engine: Arc<LatestEngineLook>,
+    /// Runs on shared looks only compute. Side by side they would contend for the allocator's one
+    /// lock, which costs a quarter more processor time.
+    turnstile: Turnstile,
 }
 
 #[derive(Default)]
@@ -102,6 +108,7 @@ impl Round {
             self.recent_look(clients).filter(|look| look.stored_head == commits::head(&state))?;
         sharing.freshness.set(Freshness::Shared);
 
+        let _turn = self.turnstile.enter(TURN_MAX);
         let git = look.git.with_exec(&sharing.no_programs);
         let compose = look.compose.with_exec(&sharing.no_programs);
         let ownership = look.ownership.narrowed_to(name);

@@ -240,7 +240,9 @@ mod tls {
         trust: &TlsTrust,
         own: Option<[&[u8]; 2]>,
     ) -> Result<ConfigBuilder<AgentScope>, HttpError> {
-        let tls = TlsConfig::builder().client_cert(own.map(client_cert).transpose()?);
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(crate::sys::crypto::provider().into())
+            .client_cert(own.map(client_cert).transpose()?);
         let tls = match trust {
             TlsTrust::Public => tls.root_certs(RootCerts::WebPki),
             TlsTrust::Only(files) => {

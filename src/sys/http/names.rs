@@ -1,5 +1,5 @@
 //! Caches name look-ups for some seconds. ureq resolves before every request, even on an open
-//! connection, and starts a thread each time.
+//! connection, and starts a thread each time, even for an address with a port.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -33,6 +33,11 @@ impl Resolver for CachingResolver {
         config: &Config,
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, Error> {
+        if let Some(address) = uri.authority().and_then(|text| text.as_str().parse().ok()) {
+            let mut found = self.empty();
+            found.push(address);
+            return Ok(found);
+        }
         let known = || self.found.lock().unwrap_or_else(PoisonError::into_inner);
         let place = (uri.scheme().cloned(), uri.authority().cloned());
         let now = self.clock.monotonic();
