@@ -188,6 +188,12 @@ impl Reason {
         )
     }
 
+    /// Returns true if the compose service stays as it is, whatever git wants of it.
+    #[must_use]
+    pub fn stays(self) -> bool {
+        self.puts_off() || self.group() == Group::Observed
+    }
+
     /// Returns true if the run found a change and left it undone.
     #[must_use]
     pub fn is_pending(self) -> bool {

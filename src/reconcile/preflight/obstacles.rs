@@ -154,7 +154,7 @@ fn as_a_whole(
     let mut new = planned.iter().filter(|action| action.project == renamed.to);
     let goes = old.all(|action| action.step == Step::Remove && able(action));
     let comes = new.all(|action| match action.step {
-        Step::Nothing => !action.reason.puts_off() && action.reason != Reason::Observed,
+        Step::Nothing => !action.reason.stays(),
         _ => able(action),
     });
     if !goes || !comes {

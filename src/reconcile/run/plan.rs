@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::scope::RunScope;
 use super::target::Target;
-use crate::decide::plan::{Action, ServiceKey, Step, keep_whole, plan, settle, stay_as_one};
+use crate::decide::plan::{Action, ServiceKey, Step, keep_whole, settle, stay_as_one};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::images::UnavailableImages;
@@ -58,11 +58,7 @@ impl Plan {
     /// Decides the actions for the latest observation.
     pub fn decide(&self, scope: RunScope<'_>) -> Result<Vec<Action>, Problem> {
         let Plan { target, observation, .. } = self;
-        let memory = target.stacks.memory(&observation.record);
-        let mut actions = plan(&target.desired, &memory, &observation.observed);
-        if let Some(fallback) = &target.fallback {
-            actions = fallback.put_off(actions, &target.desired, &memory, observation);
-        }
+        let mut actions = target.actions(observation);
         if scope.is_rollback {
             // A rollback does not wait for the images of other compose services.
             for action in &mut actions {
@@ -74,6 +70,7 @@ impl Plan {
             self.gate(scope).check(&mut actions, observation)?;
             stay_as_one(&mut actions, &target.desired);
             if target.fallback.is_none() {
+                let memory = target.stacks.memory(&observation.record);
                 actions = keep_whole(actions, &target.desired, &memory, &observation.observed);
             }
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::scope::RunScope;
 use super::target::Target;
-use crate::decide::plan::{Step, plan};
+use crate::decide::plan::Step;
 use crate::problem::Problem;
 use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::observe::Observation;
@@ -55,11 +55,7 @@ fn has_work(
     target: &Target,
     observation: &Observation,
 ) -> Result<bool, Problem> {
-    let memory = target.stacks.memory(&observation.record);
-    let mut actions = plan(&target.desired, &memory, &observation.observed);
-    if let Some(fallback) = &target.fallback {
-        actions = fallback.put_off(actions, &target.desired, &memory, observation);
-    }
+    let actions = target.actions(observation);
     let may_move = policy::moving(&target.desired, target.waits()) != Moving::Nothing;
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || !observation.unproven.is_empty()

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::fallback::Fallback;
 use super::scope::RunScope;
 use super::waits;
-use crate::decide::plan::{Changes, Desired, ImageFact, ServiceKey, Wait, Waits, ties};
+use crate::decide::plan::{
+    Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
+};
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
@@ -38,6 +40,16 @@ pub struct Target {
 }
 
 impl Target {
+    /// Plans the actions that lead from `observation` to this target.
+    pub fn actions(&self, observation: &Observation) -> Vec<Action> {
+        let memory = self.stacks.memory(&observation.record);
+        let actions = plan(&self.desired, &memory, &observation.observed);
+        match &self.fallback {
+            Some(fallback) => fallback.put_off(actions, &self.desired, &memory, observation),
+            None => actions,
+        }
+    }
+
     /// Resolves the stacks of a service. Upgrades a `record` of an earlier version, and adds the
     /// containers that are taken over to it.
     ///

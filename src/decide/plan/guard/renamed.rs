@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::danger::{Danger, DangerKind};
-use crate::decide::plan::action::{Action, Reason, Step};
+use crate::decide::plan::action::{Action, Step};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, Mounts, moved};
 use crate::decide::plan::types::{Desired, Memory, Observed, Renamed};
@@ -101,8 +101,7 @@ fn describe_mount(mount: &Mount, successor: Option<&Mounts>) -> String {
 pub fn stay_as_one(actions: &mut [Action], desired: &Desired) {
     for renamed in &desired.renamed {
         let staying = actions.iter().find(|action| {
-            let waits = action.reason.puts_off() || action.reason == Reason::Observed;
-            renamed.leaves(&action.key()) && action.step == Step::Nothing && waits
+            renamed.leaves(&action.key()) && action.step == Step::Nothing && action.reason.stays()
         });
         let Some(stays) = staying.cloned() else { continue };
         for action in actions.iter_mut().filter(|a| a.project == renamed.to && a.makes()) {
