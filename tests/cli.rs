@@ -353,10 +353,7 @@ fn a_pause_is_told_and_kept_until_it_is_over() {
 
     let said = world.renew("pause shop");
     assert_eq!(said.out, "shop: paused until it is resumed\n", "{said:?}");
-    assert_eq!(
-        world.renew("resume shop").out,
-        "shop: resumed; the next `renew sync` looks after it\n"
-    );
+    assert_eq!(world.renew("resume shop").out, "shop: resumed; its next run looks after it\n");
     assert_eq!(world.renew("resume shop").out, "shop: was not paused\n");
     assert_eq!(world.renew("resume --all").out, "nothing was paused\n");
     assert_eq!(world.renew("pause --all").out.lines().count(), 1, "only what is for this host");

@@ -5,6 +5,7 @@ use super::command::{Args, Command, JSON, Operands, Usage};
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile;
+use crate::state::StateDir;
 
 /// The `follow` command.
 pub(super) const COMMAND: Command = Command {
@@ -36,6 +37,10 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             return Ok("was not held".to_owned());
         };
         audit::record(config, "follow", name, "");
-        Ok(format!("no longer held on release {}; follows git again", hold.release))
+        let mut text = format!("no longer held on release {}; follows git again", hold.release);
+        if !StateDir::at(&config.state_dir).record(name)?.quarantine.is_empty() {
+            text += ", but stays on that release where git has a change that failed before";
+        }
+        Ok(text)
     })
 }

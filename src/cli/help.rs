@@ -14,17 +14,32 @@ DOCKER_HOST and DOCKER_CONFIG say where docker is, if renew.json does not.";
 /// Advice for a new user.
 pub const FIRST_STEPS: &str = "Begin with `renew init`, look at `renew plan`, then `renew sync`.
 `renew run` starts the daemon. If something is wrong, ask `renew status`.";
+/// The words of the output that git, docker and systemd do not have.
+const WORDS: &[(&str, &str)] = &[
+    ("service", "an entry of renew.json; its stacks consist of compose services"),
+    ("release", "a numbered version of a service that ran well"),
+    ("settled", "runs as git declares, so there is nothing to do"),
+    ("quarantined", "failed and was rolled back; not tried again by itself"),
+    ("held", "stays on an earlier release after `renew rollback`"),
+    ("back-off", "the growing pause before something that failed is tried again"),
+    ("window", "the hours in which renew.json allows changes"),
+    ("health gate", "allows a change only while enough other hosts are healthy"),
+    ("lease slot", "the turn of one host of a cluster to change a service"),
+];
 /// The line of a command's help that stands for the list of its options.
 pub const OPTIONS_MARK: &str = "{options}";
 
 /// Lists the commands and the global options.
 pub fn overview(commands: &[Command]) -> String {
     format!(
-        "renew {}: {PURPOSE}\n\nUsage: {SYNOPSIS}\n\nCommands:{}\n\n{}\n\n\
+        "renew {}: {PURPOSE}\n\nUsage: {SYNOPSIS}\n\nCommands:{}\n\n{}\n\nWords:{}\n\n\
          Environment: {ENVIRONMENT}\n\n{FIRST_STEPS}\n",
         env!("CARGO_PKG_VERSION"),
         list(&summaries(commands)),
         options(GLOBAL_OPTIONS),
+        list(
+            &WORDS.iter().map(|(word, meaning)| ((*word).to_owned(), *meaning)).collect::<Vec<_>>()
+        ),
     )
 }
 

@@ -66,27 +66,37 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
     let (subject, path) = (name.unwrap_or("every service"), config.path.display());
     let mut end = match &runner {
         Some(runner) => format!(
-            "Since {runner} still runs renew, {subject} stays paused. Take it out of {path}, or \
-             turn that off and run this again."
+            "{subject} stays paused, so that {runner} does not take it over again. To finish, stop \
+             {runner} and run `renew leave` again, or remove the service from {path}."
         ),
         None => format!("A later sync takes {subject} over again, as long as it is in {path}."),
     };
     if name.is_none() && runner.is_none() && config.state_dir.exists() {
         end += &format!(
-            " {} stays, for the event log and any other files.",
+            " {} stays, with the event log and any file that a command above names.",
             config.state_dir.display()
         );
     }
     Ok(stacks.iter().map(describe).collect::<String>() + &Screen::of_stdout().item("", &end))
 }
 
-fn describe(Handback { service, command, recreates, instead, .. }: &Handback) -> String {
+fn describe(stack: &Handback) -> String {
+    let mut text = how_to_carry_on(stack);
+    for command in &stack.retags {
+        let warning = "On this host, a tag names an image that failed and was rolled back. The next \
+                       `up` by hand would start that image, unless you put the good one back:";
+        text += &paragraph(warning, command);
+    }
+    text
+}
+
+fn how_to_carry_on(Handback { service, command, recreates, instead, .. }: &Handback) -> String {
     let given_back = format!("{service}: given back. This command recreates nothing:");
     let Some(instead) = instead else { return paragraph(&given_back, command) };
     let warning = match recreates {
         Some(names) => format!(
-            "The working tree differs from what runs, as it does after a rollback or with a \
-             pending change. Following it would recreate {}:",
+            "The working tree or the images behind its tags differ from what runs, as after a \
+             rollback or with a pending change. Following them would recreate {}:",
             names.join(", ")
         ),
         None => "Compose could not tell what following the working tree would recreate:".to_owned(),

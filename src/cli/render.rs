@@ -196,7 +196,12 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
     }
     for service in &report.services {
         let result = service.result.map_or("not run", Outcome::name);
-        writeln!(out, "{}: {result}", service.name)?;
+        let mut line = format!("{}: {result}", service.name);
+        if service.result == Some(Outcome::Quarantined) && !service.tried.is_empty() {
+            let names: Vec<&str> = service.tried.iter().map(|it| &*it.compose_service).collect();
+            line += &format!(" in part; done without a failure: {}", names.join(", "));
+        }
+        write_line(out, &line)?;
         if service.result == Some(Outcome::Paused) || service.actions.iter().any(is_news) {
             for note in &service.notes {
                 write_line(out, &format!("  -> {note}"))?;

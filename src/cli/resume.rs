@@ -82,7 +82,7 @@ fn describe(services: &[Resumed]) -> Vec<String> {
     let mut lines = Vec::new();
     for Resumed { name, was_paused } in services {
         lines.push(match was_paused {
-            true => format!("{name}: resumed; the next `renew sync` looks after it"),
+            true => format!("{name}: resumed; its next run looks after it"),
             false => format!("{name}: was not paused"),
         });
     }

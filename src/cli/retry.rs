@@ -43,7 +43,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         let lifted = reconcile::retry(config, name)?;
         audit::record(config, "retry", name, "");
         Ok(match lifted {
-            true => "follows git again, even to a change that failed before".to_owned(),
+            true => "goes to what git declares, even if that failed before".to_owned(),
             false => "nothing kept it from following git".to_owned(),
         })
     })

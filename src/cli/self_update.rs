@@ -95,7 +95,7 @@ pub fn retry(file: Option<&ConfigFile>, args: &Args) -> u8 {
         updater.dir.change(Slots::forgive)?;
         audit::record_for(updater.config, "retry", None, "of renew itself");
         let version = Updater::in_force(&updater.dir.load()?);
-        Ok(Answer::new("allowed", version, "is in force, and no version is marked bad any more"))
+        Ok(Answer::new("allowed", version, "is in use, and no version is marked bad any more"))
     });
     print(answer, args)
 }
@@ -170,7 +170,7 @@ fn update(updater: &Updater<'_>, to: Option<Version>) -> Result<Answer, Problem>
     let version = wanted.unwrap_or_else(|| Updater::in_force(&slots));
     Updater::check_allowed(&slots, &version)?;
     if version == Updater::in_force(&slots) {
-        let predicate = if to.is_some() { "is in force already" } else { "is up to date" };
+        let predicate = if to.is_some() { "is in use already" } else { "is up to date" };
         return Ok(Answer::new("current", version, predicate));
     }
     if version < package {
@@ -181,7 +181,7 @@ fn update(updater: &Updater<'_>, to: Option<Version>) -> Result<Answer, Problem>
     audit::record_for(updater.config, "self-update", None, &format!("to {version}"));
     if version == package {
         updater.dir.change(|slots| while slots.step_back(updater.clock.now()) {})?;
-        return Ok(Answer::new("returned", version, "is in force again"));
+        return Ok(Answer::new("returned", version, "is in use again"));
     }
     if to.is_some() {
         updater.check_tag(&version)?;
@@ -206,7 +206,7 @@ fn back(file: &ConfigFile) -> Result<Answer, Problem> {
     if let Ok(usable) = load::load(Some(file)) {
         audit::record_for(&usable.config, "self-update", None, &format!("back to {version}"));
     }
-    Ok(Answer::new("returned", version, "is in force again"))
+    Ok(Answer::new("returned", version, "is in use again"))
 }
 
 fn with_updater(

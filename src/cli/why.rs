@@ -62,7 +62,9 @@ struct Document<'s> {
 }
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    let names = [args.service()?.to_owned()];
+    // `renew status` names a compose service as SERVICE/COMPOSE-SERVICE.
+    let name = args.service()?;
+    let names = [name.split_once('/').map_or(name, |(service, _)| service).to_owned()];
     let signals = Signals::listen();
     let read = load::load(file).and_then(|usable| Ok((status::read(&usable, &names)?, usable)));
     let code = match read {

@@ -9,6 +9,7 @@ use log::Level;
 
 use crate::decide::repeat::is_due;
 use crate::events::{self, EventLevel, EventLine, EventName, Novelty};
+use crate::status::time::localize;
 use crate::sys::mutex::locked;
 
 /// Logs the events of this process from now on.
@@ -17,7 +18,7 @@ pub fn log_events() {
     events::subscribe(move |_, event, novelty| {
         let level = if event.level == EventLevel::Info { Level::Info } else { Level::Warn };
         if let Some(text) = locked(&lines).text(event, novelty) {
-            log::log!(level, "{text}");
+            log::log!(level, "{}", localize(&text));
         }
     });
 }
@@ -33,6 +34,9 @@ impl LogLines {
             return None;
         }
         let mut text = event.service.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+        if event.is(EventName::RolledBack) {
+            text.push_str("a change was rolled back: ");
+        }
         text.push_str(&event.msg);
         if !event.resolution.is_empty() {
             text = format!("{text}; {}", event.resolution);
@@ -67,7 +71,10 @@ mod tests {
         let mut event: EventLine =
             serde_json::from_str(include_str!("../../tests/golden/event-v1.json")).unwrap();
         let mut lines = LogLines::default();
-        assert_eq!(lines.text(&event, Novelty::New).unwrap(), "shop: web exited; push a fix");
+        assert_eq!(
+            lines.text(&event, Novelty::New).unwrap(),
+            "shop: a change was rolled back: web exited; push a fix"
+        );
         let mut logged = Vec::new();
         for minute in 1..=300 {
             event.ts += TimeDelta::minutes(1);

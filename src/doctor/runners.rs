@@ -47,8 +47,9 @@ pub fn runner_of(host: Host<'_>) -> Option<String> {
 /// Returns true if the daemon of this configuration runs in a unit with `Restart=always`.
 pub fn is_restarted(host: Host<'_>) -> bool {
     jobs::list(host.clients).iter().any(|job| {
-matches!(&job.starter, Starter::Unit { restart, is_active: true, .. } if restart == "always") && runs_renew(job, host.config)
-})
+        let Starter::Unit { restart, is_active: true, .. } = &job.starter else { return false };
+        restart == "always" && runs_renew(job, host.config)
+    })
 }
 
 /// Finds the timers and cron jobs that deploy the working tree without renew.
@@ -138,6 +139,10 @@ fn no_unit(config: &Config) -> Problem {
             real(&config.repo.dir).display()
         ),
     };
-    let message = format!("no unit, timer or cron job runs renew with {}", path.display());
+    let mut message = format!("no unit, timer or cron job runs renew with {}", path.display());
+    if matches!(control::live(&config.control_socket), Ok(Some(_))) {
+        message =
+            format!("a daemon runs now, but would stay down after an exit or a boot: {message}");
+    }
     Problem::setup(Cause::UnitMissing, message, resolution)
 }

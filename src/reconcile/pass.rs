@@ -137,10 +137,10 @@ pub fn with_preview_context<T>(
         Ok(fetched) => (fetched, None),
         Err(problem) => (None, Some(with_repair_hint(problem))),
     };
-    let position = target::position(config, &git)?;
-    let last = position.upstream.clone().unwrap_or_else(|| position.head.clone());
-    let (reader, wanted) =
-        fetched.as_ref().map_or((&git, &last), |fetched| (&fetched.git, &fetched.target));
+    let reader = fetched.as_ref().map_or(&git, |fetched| &fetched.git);
+    let position = target::position(config, reader)?;
+    let last = position.upstream.as_ref().unwrap_or(&position.head);
+    let wanted = fetched.as_ref().map_or(last, |fetched| &fetched.target);
     let choice = target::choose(config, &state, reader, &position, wanted.clone(), None)?;
     let compose = clients.compose()?;
     let cx = Context::new(Worktree::new(clients, config, &state, reader, None, &choice), &compose);

@@ -200,7 +200,7 @@ mod tests {
                     ("web=2 db=1", "web=1"),
                     ("web=2 db=1", "web=1"),
                     ("web=3 db=2", "db=1 web=2"),
-                    // Put back: what is in force is not also what was before.
+                    // Put back: the running image is not also what was before.
                     ("web=2 db=2", "db=1 web=3"),
                     // One that leaves the stack is kept until something else changes.
                     ("web=2", "db=2 web=3"),

@@ -69,6 +69,18 @@ pub struct Hold {
     pub since: DateTime<Utc>,
 }
 
+impl Quarantine {
+    /// Returns true if the failed target differs from `good` in the image behind its tag alone.
+    #[must_use]
+    pub fn is_moved_tag(&self, good: &ServiceRecord) -> bool {
+        let bad = &self.target;
+        let with_good_image = ServiceRecord { image_id: good.image_id.clone(), ..bad.clone() };
+        bad.image == good.image
+            && !["", &good.image_id].contains(&bad.image_id.as_str())
+            && with_good_image.runs_as(good)
+    }
+}
+
 /// Adds a failed target to those of a compose service, replacing an entry for the same target.
 pub fn insert(all: &mut Vec<Quarantine>, failed: Quarantine) {
     let failed =

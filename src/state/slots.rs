@@ -32,7 +32,7 @@ const REFUSED_MAX: usize = 16;
 pub struct Slots {
     /// The version of this format.
     pub format: FileFormat<1>,
-    /// The version that passed its trial last. Without one the package is in force.
+    /// The version that passed its trial last. Without one the package is in use.
     pub current: Option<Installed>,
     /// The one before it, until its slot is needed.
     pub previous: Option<Installed>,

@@ -65,7 +65,9 @@ pub fn html(config: &Config, status: &HostStatus) -> String {
 }
 
 fn headline(config: &Config, status: &HostStatus, urgent: usize) -> String {
-    let good = status.services.iter().filter(|stored| tone(&stored.state()) == "good").count();
+    let results = status.services.iter().map(|stored| stored.state().parse());
+    let good =
+        results.filter(|result| matches!(result, Ok(Outcome::Ok | Outcome::Changed))).count();
     let all = config.here().count();
     let services = if all == 1 { "service" } else { "services" };
     let needs = match urgent {

@@ -13,7 +13,7 @@ use crate::state::slots::{BadVersion, Installed, SlotName, Slots, TRIAL_MAX, Upd
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct UpdateStatus {
-    /// The kept version; `None` if the package is in force.
+    /// The kept version; `None` if the package is in use.
     pub current: Option<Installed>,
     /// The trial in progress.
     pub trial: Option<TrialStatus>,

@@ -53,7 +53,7 @@ impl<'a> Updater<'a> {
         slots.kept().map(|kept| kept.version.clone()).fold(Package::find().version, Version::max)
     }
 
-    /// Asks the source for its highest version, and returns it if it is above the one in force.
+    /// Asks the source for its highest version, and returns it if it is above the one in use.
     ///
     /// # Errors
     /// Fails if there is no source, or it cannot be asked.

@@ -90,3 +90,41 @@ fn compose_gets_the_project_files_and_variables_of_a_sync() {
     sandbox.renew(["compose", "app", "--stack", "other", "--", "ps"]).expect(1);
     sandbox.renew(["compose", "app"]).expect(64);
 }
+
+#[test]
+fn two_failures_of_one_night_are_both_told_and_leave_warns_of_the_bad_tag() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    for image in ["web:1", "worker:1"] {
+        sandbox.publish(image);
+    }
+    // The worker fails on the next image behind its tag, and web with another command.
+    let stack = "services:
+  web: {image: 'IMAGES/web:1', network_mode: none, restart: always, stop_grace_period: 1s, command: [sleep, '100000']}
+  worker:
+    image: IMAGES/worker:1
+    network_mode: none
+    restart: always
+    stop_grace_period: 1s
+    command: [sh, -c, 'busybox grep -q \"push 2\" /VERSION || { echo no queue; exit 7; }; exec sleep 100000']
+";
+    sandbox.commit(&[("compose.yaml", stack)], "Good");
+    let verify = json!({ "soak": "3s" });
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "verify": verify }]));
+    sandbox.renew(["sync"]).expect(0);
+    let bad = stack.replace("[sleep, '100000']", "[sh, -c, 'echo no config; exit 3']");
+    sandbox.commit(&[("compose.yaml", &bad)], "Bad");
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.publish("worker:1");
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.renew(["why", "app/web"]).expect(0).shows(&["no config", "no queue"]);
+    sandbox.renew(["sync"]).expect(2);
+    let told = ["version of web is not", "version of worker is not", "its tag moved to image"];
+    sandbox.renew(["status"]).expect(0).shows(&told);
+
+    let left = sandbox.renew(["leave"]).expect(0);
+    let retag =
+        left.stdout.lines().find(|line| line.starts_with("  docker") && line.contains(" tag "));
+    shell(&sandbox, retag.unwrap_or_else(|| panic!("{left}")));
+    sandbox.tries(&["up", "-d", "--no-deps", "--pull", "never", "worker"]).expect(0);
+    assert!(sandbox.version("worker").contains("push 2"));
+}

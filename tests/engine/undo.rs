@@ -269,11 +269,11 @@ fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
 fn a_soak_catches_what_dies_after_seconds() {
     let Some(sandbox) = shop_running() else { return };
     sandbox.config(json!([{
-        "name": "app", "compose_files": ["compose.yaml"], "verify": {"soak": "6s"},
+        "name": "app", "compose_files": ["compose.yaml"], "verify": {"soak": "12s"},
     }]));
     let was = sandbox.essence("web");
-    let dies = SHOP.replace(". /conf/rc; while :; do sleep 1; done", "sleep 4; exit 7");
-    sandbox.commit(&[("compose.yaml", &dies)], "It dies after four seconds");
+    let dies = SHOP.replace(". /conf/rc; while :; do sleep 1; done", "sleep 3; exit 7");
+    sandbox.commit(&[("compose.yaml", &dies)], "It dies after three seconds");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     assert_eq!(sandbox.essence("web"), was);
 }

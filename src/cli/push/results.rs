@@ -11,6 +11,7 @@ use crate::cli::screen::Screen;
 use crate::cli::sync::{EXIT_ENGINE, EXIT_REFUSED};
 use crate::cli::table::Table;
 use crate::cli::untrusted_text::one_line;
+use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Reason, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
@@ -132,11 +133,17 @@ fn detail(row: &Row<'_>) -> String {
             format!("{reason}: {message:.DETAIL_CHARS_MAX$}{more}")
         }
         None if row.answer.is_null() => "not tried: an earlier host is not good".to_owned(),
-        None if row.answer["result"] == "held" && items(&row.answer["services"]).len() == 1 => {
+        None if has_result(row.answer, Outcome::Held)
+            && items(&row.answer["services"]).len() == 1 =>
+        {
             format!("release {} ({})", release["id"], short(text(&release["commit"])))
         }
         None => short(text(&row.answer["commit"]["target"])).to_owned(),
     }
+}
+
+fn has_result(answer: &Value, result: Outcome) -> bool {
+    text(&answer["result"]).parse() == Ok(result)
 }
 
 /// The actions of a host, its errors with their resolutions, and the output of failed containers.
@@ -156,13 +163,13 @@ fn notes(row: &Row<'_>) -> Vec<String> {
         lines.extend(explain(&subject, &service["error"]));
         let evidence = Vec::<ContainerEvidence>::deserialize(&service["evidence"]);
         lines.extend(last_output::lines(&evidence.unwrap_or_default(), "  "));
-        if service["error"]["reason"] == Cause::LeaseTaken.key() {
+        if Cause::from_key(text(&service["error"]["reason"])) == Cause::LeaseTaken {
             lines.push("  -> if this push is the fix, push it to the holder first".to_owned());
         }
-        if service["result"] == "refused" && row.answer["run"].is_string() {
+        if has_result(service, Outcome::Refused) && row.answer["run"].is_string() {
             lines.push(format!("{subject}: the host keeps the commit, and tries it at each tick"));
         }
-        if service["result"] == "held" {
+        if has_result(service, Outcome::Held) {
             let name = text(&service["name"]);
             lines.push(format!("{subject}: held until `renew push follow {host} {name}`"));
         }

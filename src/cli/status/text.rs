@@ -258,7 +258,8 @@ fn list(heading: &str, tone: Tone, parts: &[Attention], screen: Screen) -> Strin
             text.push_str(&screen.paint(&screen.say(&[format!("    {meanwhile}")]), Tone::Good));
         }
         if !part.resolution.is_empty() {
-            text.push_str(&screen.say(&[format!("    -> {}", part.resolution)]));
+            let when = if part.meanwhile.is_some() { "when there is time: " } else { "" };
+            text.push_str(&screen.say(&[format!("    -> {when}{}", part.resolution)]));
         }
     }
     text

@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::decide::outcome::Outcome;
+use crate::decide::plan::Reason;
 use crate::problem::Problem;
 use crate::reconcile::Incident;
 use crate::state::StateDir;
@@ -21,6 +22,8 @@ pub struct Story<'s> {
     pub change: Option<&'s HistoryEntry>,
     /// An earlier change that failed, if the service has not got past it.
     pub failed_change: Option<&'s HistoryEntry>,
+    /// The changes before that one which left other compose services in quarantine, newest first.
+    pub other_failed_changes: Vec<&'s HistoryEntry>,
     /// The incidents after the last change.
     pub incidents: Vec<LaterIncident>,
     /// The reason why docker could not be asked for incidents.
@@ -69,8 +72,11 @@ impl<'s> Story<'s> {
         let failed = history.entries.iter().rfind(|entry| !entry.quarantined.is_empty());
         let failed =
             failed.or_else(|| history.entries.iter().rfind(|entry| !entry.evidence.is_empty()));
+        let mut others = still_quarantined(service);
+        others.retain(|entry| ![change, failed.filter(|_| is_quarantined)].contains(&Some(entry)));
         Story {
             service,
+            other_failed_changes: others,
             change,
             failed_change: failed.filter(|_| is_quarantined && failed != change),
             incidents,
@@ -78,6 +84,23 @@ impl<'s> Story<'s> {
             releases: KeptRelease::list(state, name, record, history),
         }
     }
+}
+
+/// The last failed change of each compose service that is in quarantine, newest first.
+fn still_quarantined(service: &ServiceStatus) -> Vec<&HistoryEntry> {
+    let waits = service.history.last.iter().flat_map(|last| &last.waits);
+    let mut open: Vec<_> = waits.filter(|wait| wait.reason == Known(Reason::Quarantined)).collect();
+    let mut found = Vec::new();
+    for entry in service.history.entries.iter().rev() {
+        let before = open.len();
+        for failed in &entry.quarantined {
+            open.retain(|it| {
+                it.project != failed.project || it.compose_service != failed.compose_service
+            });
+        }
+        found.extend((open.len() < before).then_some(entry));
+    }
+    found
 }
 
 /// Describes renew's part in an incident, if any: an interrupted change or a failed one.

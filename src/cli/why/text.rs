@@ -30,9 +30,9 @@ pub fn explain(story: &Story<'_>, now: DateTime<Utc>, screen: Screen) -> String 
         lines.push("No run has changed anything yet.".to_owned());
     }
     let mut text = screen.say(&lines);
-    for (heading, entry) in [("Last change", story.change), ("Failed change", story.failed_change)]
-    {
-        let Some(entry) = entry else { continue };
+    let failed = story.failed_change.iter().chain(&story.other_failed_changes);
+    let last = story.change.iter().map(|entry| ("Last change", entry));
+    for (heading, entry) in last.chain(failed.map(|entry| ("Failed change", entry))) {
         let HistoryEntry { at, trigger, result, .. } = entry;
         let mut lines = vec![format!("{heading}: {}, by {trigger}: {result}", minute(*at))];
         push_change(entry, &mut lines);

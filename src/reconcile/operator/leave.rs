@@ -8,9 +8,11 @@ use serde_json::Value;
 
 use super::by_hand::{ByHand, scopes};
 use crate::config::{Config, Service};
+use crate::decide::plan::ServiceKey;
 use crate::docker::compose::{Compose, Scope};
 use crate::docker::engine::DEFAULT_HOST;
-use crate::harmless::shell_word;
+use crate::docker::reference::Reference;
+use crate::harmless::{shell_word, short_id};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::retain;
@@ -39,6 +41,8 @@ pub struct Handback {
     pub recreates: Option<Vec<String>>,
     /// An `up` that recreates nothing, unless `command` is one.
     pub instead: Option<String>,
+    /// Commands that point tags of the service back at good images; on its last stack only.
+    pub retags: Vec<String>,
     /// The file in the state directory that `instead` reads.
     model: Option<PathBuf>,
 }
@@ -143,9 +147,39 @@ fn hand_back(
             };
         }
         let (command, service) = (with_env(config, service, &up), service.name.to_string());
-        stacks.push(Handback { service, command, recreates, instead, model });
+        stacks.push(Handback { service, command, recreates, instead, retags: Vec::new(), model });
+    }
+    if let Some(last) = stacks.last_mut() {
+        let record = StateDir::at(&config.state_dir).record(service.name.as_str());
+        last.retags = retags(clients, &record.unwrap_or_default());
     }
     stacks
+}
+
+/// A command for each tag that names a quarantined image on this host, while an older one runs.
+fn retags(clients: &Clients<'_>, record: &Record) -> Vec<String> {
+    let mut commands = BTreeSet::new();
+    for (project, services) in &record.quarantine {
+        for (name, failed) in services {
+            let Some(good) = record.service(&ServiceKey::new(project, name)) else { continue };
+            let reference = Reference::parse(&good.image).ok();
+            let tagged = reference.and_then(|tag| clients.engine().ok()?.image(&tag).ok()?);
+            let Some(tagged) = tagged.filter(|image| image.id.0 != good.image_id) else { continue };
+            if failed.iter().any(|one| one.target.image_id == tagged.id.0) {
+                let (id, tag) = (short_id(&good.image_id), record.hide_secrets(&good.image));
+                commands.insert(format!("{} tag {id} {}", docker(clients), shell_word(tag)));
+            }
+        }
+    }
+    commands.into_iter().collect()
+}
+
+/// The docker command for the engine that renew uses.
+fn docker(clients: &Clients<'_>) -> String {
+    match clients.docker_host() == DEFAULT_HOST {
+        true => "docker".to_owned(),
+        false => format!("docker -H {}", shell_word(clients.docker_host())),
+    }
 }
 
 /// The options for the model that renew last applied, such as that of a rollback, if the containers
@@ -169,11 +203,7 @@ fn up_command(clients: &Clients<'_>, scope: &Scope) -> String {
     if !exported.is_empty() {
         words.push(format!("env -u {}", exported.join(" -u ")));
     }
-    words.push("docker".to_owned());
-    if clients.docker_host() != DEFAULT_HOST {
-        words.push(format!("-H {}", shell_word(clients.docker_host())));
-    }
-    words.push("compose".to_owned());
+    words.push(format!("{} compose", docker(clients)));
     for arg in scope.args() {
         words.push(if arg == ENV_VARIABLE { ENV_VARIABLE.to_owned() } else { shell_word(arg) });
     }

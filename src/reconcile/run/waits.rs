@@ -8,10 +8,14 @@ use chrono::{DateTime, Utc};
 use super::scope::RunScope;
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait, Waits};
 use crate::decide::quarantine;
+use crate::harmless::short_id;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
-use crate::state::{Quarantine, Record};
+use crate::state::{Quarantine, Record, ServiceRecord};
+
+/// The most quarantined compose services that one problem describes.
+const FAILURES_NAMED: usize = 3;
 
 /// Lists the compose services that wait. Without `images`, all that might be quarantined do.
 pub(super) fn from_record(
@@ -70,14 +74,17 @@ pub(super) fn of_failed(
 /// waiting.
 pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
     let retry = format!("`renew retry {service}` tries it again now");
-    if let Some((key, wait)) =
-        waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Quarantine(_)))
-    {
-        let message = format!(
-            "the new version of {} is not tried again: it {}",
-            key.service,
-            wait.description()
-        );
+    let mut failed = Vec::new();
+    for (ServiceKey { service: name, .. }, wait) in &waits.by_service {
+        if let Wait::Quarantine(what) = wait {
+            failed.push(format!("the new version of {name} is not tried again: it {what}"));
+        }
+    }
+    if !failed.is_empty() {
+        let more = failed.len().saturating_sub(FAILURES_NAMED);
+        failed.truncate(FAILURES_NAMED);
+        failed.extend((more > 0).then(|| format!("nor are those of {more} more compose services")));
+        let message = failed.join("\n");
         let resolution = format!("push a fix; {retry}; `renew why {service}` shows what happened");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
@@ -111,7 +118,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
                     until: entry
                         .until
                         .map(|until| if is_due { DateTime::UNIX_EPOCH } else { until }),
-                    description: describe(entry),
+                    description: describe(entry, record.service(&key)),
                 });
             }
         }
@@ -119,10 +126,14 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
     all
 }
 
-/// Describes an entry of the quarantine to the operator.
-fn describe(entry: &Quarantine) -> String {
+/// Describes an entry of the quarantine to the operator. `good` is the version that runs instead.
+fn describe(entry: &Quarantine, good: Option<&ServiceRecord>) -> String {
     let since = entry.since.format("%Y-%m-%d %H:%M UTC");
-    let commit = short(&entry.commit);
+    // A commit that merely happened to be the newest is not blamed.
+    let commit = match good.filter(|good| entry.is_moved_tag(good)) {
+        Some(_) => format!("its tag moved to image {}", short_id(&entry.target.image_id)),
+        None => short(&entry.commit).to_owned(),
+    };
     match (&entry.with, entry.until) {
         (Some(ServiceKey { service: other, .. }), _) => {
             format!("went back with {other} at {since} ({commit}) and is retried with it")
