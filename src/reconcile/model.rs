@@ -8,6 +8,7 @@ pub mod mounts;
 pub mod ports;
 pub mod private_paths;
 pub mod privileges;
+pub mod providers;
 pub mod variables;
 
 mod narrow;

@@ -30,6 +30,7 @@ use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::privileges::asked_paths;
+use crate::reconcile::model::providers::refuse_providers;
 use crate::reconcile::model::{Model, parse, variables};
 use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
@@ -194,6 +195,7 @@ impl<'a> Resolver<'a> {
         let more = variables::learn(self.compose, &real_pwd, &mut model, &self.temp, DEADLINE)?;
         let warnings = format!("{warnings}\n{more}");
         let view = Model::new(&model);
+        refuse_providers(view)?;
         let active = view.services().map(|(name, _)| name.as_str());
         refuse_private(view, active, &StateDir::at(&self.state_dir))?;
         export.check_inputs(self.git, opened.tracked.iter())?;
