@@ -159,7 +159,8 @@ impl<'m> Model<'m> {
     }
 
     /// Finds the service of this stack that a container name belongs to.
-    fn container_owner(&self, container: &str) -> Option<&'m String> {
+    #[must_use]
+    pub fn container_owner(&self, container: &str) -> Option<&'m String> {
         let (name, _) = self.services().find(|(name, service)| {
             is_name_of(container, &ServiceKey::new(self.project(), name), container_name(service))
         })?;

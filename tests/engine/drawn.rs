@@ -140,9 +140,10 @@ fn play(seed: u64) {
         "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true,
     }]));
     // Some of what chance draws compose does not take from anybody.
-    let mut made: Vec<String> = Vec::new();
+    let mut made: Vec<Value> = Vec::new();
     for change in (0..20).map(|n| format!("change {n}")) {
-        let stack = draw(&mut chance).to_string();
+        let drawn = draw(&mut chance);
+        let stack = drawn.to_string();
         eprintln!("SEED={seed}, {change}: {stack}");
         let word = format!("WORD={change}\n");
         let files = [
@@ -154,7 +155,7 @@ fn play(seed: u64) {
         ];
         sandbox.commit(&files, &change);
         if sandbox.is_made_alike() {
-            made.push(stack);
+            made.push(drawn);
             sandbox.starts_over();
         }
         if made.len() == 2 {
@@ -163,8 +164,31 @@ fn play(seed: u64) {
     }
     assert_eq!(made.len(), 2, "SEED={seed}: compose takes hardly any of it");
     // The one becomes the other.
-    sandbox.commit(&[("compose.yaml", &made[0])], "From");
+    let [before, after] = comparable(made[0].clone(), made[1].clone()).map(|it| it.to_string());
+    sandbox.commit(&[("compose.yaml", &before)], "From");
     sandbox.renew(["sync"]).expect(0);
-    sandbox.commit(&[("compose.yaml", &made[1]), (".env", "WORD=another\n")], "To");
+    sandbox.commit(&[("compose.yaml", &after), (".env", "WORD=another\n")], "To");
     sandbox.is_changed_alike();
+}
+
+/// Avoids the changes whose result depends on what ran before, unlike that of a stack made anew.
+/// docs/testing.md lists those that also differ from the same change by hand.
+fn comparable(mut before: Value, mut after: Value) -> [Value; 2] {
+    for old in before["services"].as_object_mut().expect("services").values_mut() {
+        let old = old.as_object_mut().expect("a service");
+        // After scaling down, compose may keep the second container.
+        old.retain(|key, value| key != "scale" && value.get("replicas").is_none());
+        // A mount that goes is refused, and the rest would be made beside a refused dependency.
+        old.remove("volumes");
+    }
+    for (name, new) in after["services"].as_object_mut().expect("services") {
+        let new = new.as_object_mut().expect("a service");
+        // A container whose profile is switched off keeps running, as by hand.
+        new.remove("profiles");
+        // `depends_on` alone is no drift.
+        if new.get("depends_on") != before["services"][name].get("depends_on") {
+            new.insert("stop_grace_period".to_owned(), "2s".into());
+        }
+    }
+    [before, after]
 }

@@ -31,7 +31,8 @@ impl Compose<'_> {
     }
 
     /// Returns true if a dry run shows that [`Compose::create`] would touch no other container.
-    /// `own` names the containers of the services, `others` those of their dependencies.
+    /// `is_own` recognises the container names of the services, also of those that do not exist
+    /// yet. `others` names the containers of their dependencies.
     ///
     /// # Errors
     /// As [`Compose::up`].
@@ -39,7 +40,7 @@ impl Compose<'_> {
         &self,
         up: &Up<'_>,
         dependencies: &DependencyScales,
-        own: &[&str],
+        is_own: impl Fn(&str) -> bool,
         others: &[&str],
     ) -> Result<bool, Problem> {
         let job = self.scoped(up.scope, up.deadline);
@@ -49,7 +50,7 @@ impl Compose<'_> {
         // did not create. It must then have named all others. 2.40 does not mention stopped
         // containers.
         let must_name = if done.ok() { &[] } else { others };
-        Ok(touches_only(&done.complaint(), own, must_name))
+        Ok(touches_only(&done.complaint(), is_own, must_name))
     }
 
     /// Names the containers that a plain `up` would recreate; `None` if a dry run cannot tell.

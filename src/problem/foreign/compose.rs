@@ -60,9 +60,9 @@ pub fn error_summary(output: &str) -> String {
 }
 
 /// Returns true if a dry run (`DRY-RUN MODE - Container shop-db-1 Running`) mentions all `others`
-/// and changes only the `own` containers. An unknown verb counts as a change.
+/// and changes only its own containers. A new network or volume is no change; an unknown verb is.
 #[must_use]
-pub fn touches_only(dry_run: &str, own: &[&str], others: &[&str]) -> bool {
+pub fn touches_only(dry_run: &str, is_own: impl Fn(&str) -> bool, others: &[&str]) -> bool {
     for line in dry_run.lines() {
         let event: Vec<&str> = line
             .split_whitespace()
@@ -70,7 +70,8 @@ pub fn touches_only(dry_run: &str, own: &[&str], others: &[&str]) -> bool {
             .collect();
         match event.as_slice() {
             [] | ["Container", _, "Running" | "Created" | "Exited"] => {}
-            ["Container", name, ..] if own.contains(name) => {}
+            ["Network" | "Volume", _, "Creating" | "Created"] => {}
+            ["Container", name, ..] if is_own(name) => {}
             _ => return false,
         }
     }

@@ -101,13 +101,16 @@ fn compose_foretells_whom_it_touches() {
         (" DRY-RUN MODE -  Container p-new-1  Creating", false),
         (" DRY-RUN MODE -  Container p-db-1  Starting", false),
         (" DRY-RUN MODE -  Network p_default  Removed", false),
-        (" DRY-RUN MODE -  Volume p_data  Created", false),
+        (" DRY-RUN MODE -  Volume p_data  Removing", false),
+        (" DRY-RUN MODE -  Volume p_data  Created", true),
+        (" DRY-RUN MODE -  Network p_side  Creating", true),
     ] {
-        assert_eq!(touches_only(line, &["p-web-1"], &[]), alone, "{line}");
+        assert_eq!(touches_only(line, |name| name == "p-web-1", &[]), alone, "{line}");
     }
     let both = "Container a Recreate\nContainer b Running\ncould not find the file";
-    assert!(touches_only(both, &["a"], &["b"]) && !touches_only(both, &["b"], &["a"]));
-    assert!(!touches_only(both, &["a"], &["b", "c"]), "compose did not get that far");
+    let only = |own: &str, others: &[&str]| touches_only(both, |name| name == own, others);
+    assert!(only("a", &["b"]) && !only("b", &["a"]));
+    assert!(!only("a", &["b", "c"]), "compose did not get that far");
 }
 
 #[test]

@@ -231,7 +231,11 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
         }
     }
     let keeps = up.existing == Existing::Keep || own.is_empty();
-    if !keeps && !compose.leaves_others_alone(up, &scales, &own, &others)? {
+    let is_own = |name: &str| {
+        let owner = work.stack.model().container_owner(name);
+        own.contains(&name) || owner.is_some_and(|owner| up.services.contains(&owner.as_str()))
+    };
+    if !keeps && !compose.leaves_others_alone(up, &scales, is_own, &others)? {
         return compose.up(up);
     }
     let existing = if keeps { Existing::Keep } else { up.existing };
