@@ -1,12 +1,14 @@
 //! Temporary folders. Each name holds the id of the creating process, so that a later run can
-//! remove the folders of a killed one. Never removes those of a living process.
+//! remove the folders of a killed one. Never removes those of a living process: each folder is
+//! also locked, because the id means nothing to a renew in another PID namespace.
 
+use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rustix::fs::Mode;
+use rustix::fs::{Mode, OFlags};
 
 use super::files::Files;
 use super::fs::PID_MARK;
@@ -21,6 +23,8 @@ pub struct TempDir {
     files: Files,
     /// The parent folder, if it exists only for temporary folders.
     own_parent: Option<PathBuf>,
+    /// The folder itself, open and locked. `None` on a file system that cannot lock folders.
+    _lock: Option<File>,
 }
 
 impl TempDir {
@@ -42,7 +46,10 @@ impl TempDir {
             let count = COUNT.fetch_add(1, Ordering::Relaxed);
             let path = parent.join(format!("{TEMP_DIR}{}-{count}", std::process::id()));
             match files.work(|| Ok(rustix::fs::mkdir(&path, Mode::RWXU)?)) {
-                Ok(()) => return Ok(TempDir { path, files, own_parent: None }),
+                Ok(()) => {
+                    let lock = open_dir(files, &path).filter(|dir| dir.try_lock().is_ok());
+                    return Ok(TempDir { path, files, own_parent: None, _lock: lock });
+                }
                 Err(cause) if cause.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(cause) => return Err(cause),
             }
@@ -90,7 +97,7 @@ impl Drop for TempDir {
 /// Fails if the folder cannot be read. What cannot be removed is left for the next time.
 pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
     for path in files.list(dir)? {
-        if is_orphaned(&path) {
+        if is_orphaned(&path) && !is_locked(files, &path) {
             let _ = files.remove_all(&path).or_else(|_| files.remove(&path));
         }
     }
@@ -108,7 +115,10 @@ pub fn sweep_shared() {
         {
             let owner =
                 (meta.uid() != super::env::effective_uid()).then(|| Identity::of_owner(&meta));
-            let _ = Files::of(owner).remove_all(&path);
+            let files = Files::of(owner);
+            if !is_locked(files, &path) {
+                let _ = files.remove_all(&path);
+            }
         }
     }
 }
@@ -116,6 +126,16 @@ pub fn sweep_shared() {
 fn is_orphaned(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     creator_pid(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
+}
+
+fn is_locked(files: Files, path: &Path) -> bool {
+    let dir = open_dir(files, path);
+    dir.is_some_and(|dir| matches!(dir.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
+
+fn open_dir(files: Files, path: &Path) -> Option<File> {
+    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    files.work(|| Ok(rustix::fs::open(path, flags, Mode::empty())?)).ok().map(File::from)
 }
 
 /// The prefix of every temporary folder's name.
@@ -173,5 +193,15 @@ mod tests {
             fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path()).collect();
         left.sort();
         assert_eq!(left, [ours.path().to_path_buf(), dir.path().join("shop.json")]);
+    }
+
+    #[test]
+    fn the_folder_of_a_process_in_another_namespace_is_not_swept() {
+        let dir = tempfile::tempdir().unwrap();
+        let living = TempDir::create_in(dir.path()).unwrap();
+        let under_a_foreign_id = dir.path().join("renew~9999999-0");
+        fs::rename(living.path(), &under_a_foreign_id).unwrap();
+        sweep_dead(Files::OWN, dir.path()).unwrap();
+        assert!(under_a_foreign_id.exists());
     }
 }
