@@ -218,6 +218,9 @@ impl<'a> Compose<'a> {
         for (name, value) in &scope.variables {
             job = job.env(name, value);
         }
+        if let Some(home) = &scope.home {
+            job = job.env("HOME", home);
+        }
         job.env("PWD", scope.pwd.as_ref().unwrap_or(&scope.directory))
     }
 

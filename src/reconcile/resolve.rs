@@ -1,6 +1,7 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
+mod detour;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
@@ -165,10 +166,10 @@ impl<'a> Resolver<'a> {
         let key = self.key(spec, env);
         let export = self.export()?;
         let copy = env.copy_below(&self.temp)?;
-        let mut scope = self.scope(export, spec, copy.as_ref())?;
-        let (pwd, surveyed) = (scope.pwd.clone(), self.prepare_inputs(export, spec, &mut scope)?);
+        let scope = self.scope(export, spec, copy.as_ref())?;
+        let (detour, surveyed) = self.prepare_inputs(export, spec, &scope)?;
         let watch = export.watch();
-        let (compose_version, output) = self.version_and_config(&scope);
+        let (compose_version, output) = self.version_and_config(&detour.scope);
         // This error comes first: if the program is not compose, its other output explains nothing.
         let compose_version = compose_version?;
         let opened = match watch.and_then(|watch| watch.opened()) {
@@ -191,8 +192,7 @@ impl<'a> Resolver<'a> {
             explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
         let mut model = parse::read(&text, |text| export.surroundings().to_host_in_model(text))?;
-        let real_pwd = Scope { pwd, ..scope.clone() };
-        let more = variables::learn(self.compose, &real_pwd, &mut model, &self.temp, DEADLINE)?;
+        let more = variables::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
         let warnings = format!("{warnings}\n{more}");
         let view = Model::new(&model);
         refuse_providers(view)?;
@@ -201,7 +201,7 @@ impl<'a> Resolver<'a> {
         export.check_inputs(self.git, opened.tracked.iter())?;
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
-        let services = self.services(&scope, &model)?;
+        let services = self.services(&detour.scope, &model)?;
         Ok(Resolved {
             key,
             spec: spec.key_text(),
@@ -210,7 +210,7 @@ impl<'a> Resolver<'a> {
             compose_version,
             compose: self.compose.executable(),
             tracked: export.object_ids(&opened.tracked),
-            untracked: self.stamps(export, spec, &opened, (&named, &surveyed), &model),
+            untracked: self.stamps(export, spec, &opened, &named, surveyed.on_host, &model),
             submodules: export.submodules_of(opened.tracked.iter().chain(&mounted.all)),
             large,
             sources: export.mount_ids(&mounted.all),

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::process::Command;
 
 use serde_json::json;
 
@@ -65,17 +66,43 @@ fn a_file_of_the_host_is_noticed_however_its_path_is_written() {
 fn a_tracked_file_with_an_absolute_path_is_read_from_the_commit() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
-    let keys = ["env_file: '${PWD}/0.cfg', labels: {dir: '${PWD}'}", "env_file: TREE/1.cfg"];
+    let keys = [
+        "env_file: '${PWD}/0.cfg', labels: {dir: '${PWD}', top: '${TOP}', home: '${HOME}'}",
+        "env_file: TREE/1.cfg",
+        "env_file: '${TOP}2.cfg'",
+        "env_file: '${DERIVED}'",
+        "env_file: '~/SANDBOX/4.cfg'",
+        "extends: {file: '${HOME}/SANDBOX/base.yml', service: base}",
+    ];
     let text = stack(&sandbox, &keys, "");
-    sandbox.commit(&[("compose.yaml", &text), ("0.cfg", "A=1\n"), ("1.cfg", "A=1\n")], "Absolute");
-    sandbox.plan_then_sync(0);
-    for n in 0..2 {
+    let base = "services: {base: {env_file: '${LATER}/5.cfg'}}\n";
+    sandbox.commit(&[("compose.yaml", &text), ("base.yml", base)], "Absolute");
+    for n in 0..keys.len() {
+        sandbox.commit(&[(&format!("{n}.cfg"), "A=1\n")], "A value");
+    }
+    let dotenv = fill(&sandbox, "TOP=TREE/\nDERIVED=${TOP}3.cfg\nLATER=TREE\n");
+    fs::write(sandbox.host.join(".env"), dotenv).expect("a file");
+    let home = sandbox.root().to_str().expect("a plain name");
+    let renew = |verb| sandbox.renew_with([verb, "--json"], &[("HOME", home)]).expect(0).json();
+    renew("sync");
+    for n in 0..keys.len() {
         sandbox.commit(&[(&format!("{n}.cfg"), "A=2\n")], "Another value");
-        sandbox.plan_then_sync(0).did(&recreates(2, n, "config"));
+        sandbox.git(&sandbox.host, &["fetch", "--quiet"]);
+        let plan = renew("plan");
+        assert_eq!(plan["services"][0]["actions"][n]["action"], "recreate", "{}: {plan}", keys[n]);
+        let before = sandbox.ids();
+        renew("sync");
+        sandbox.only_changed(&before, &[&format!("s{n}")]);
         assert!(sandbox.has_env(&format!("s{n}"), "A=2"));
     }
-    assert_eq!(label(&sandbox.the("s0"), "dir"), sandbox.host.to_str());
-    sandbox.one_leaves_the_other_alone();
+    for (name, value) in [("dir", "TREE"), ("top", "TREE/"), ("home", "ROOT")] {
+        assert_eq!(label(&sandbox.the("s0"), name), Some(&*fill(&sandbox, value)));
+    }
+    let before = sandbox.ids();
+    let mut by_hand = Command::new(sandbox.real_compose());
+    by_hand.args(["up", "-d"]).current_dir(&sandbox.host).env("PWD", &sandbox.host);
+    assert!(by_hand.env("HOME", home).output().expect("compose").status.success());
+    sandbox.only_changed(&before, &[]);
 }
 
 #[test]

@@ -20,6 +20,8 @@ pub struct Scope {
     pub profiles: Vec<String>,
     /// `PWD` as interpolation sees it, when it is not `directory`.
     pub pwd: Option<PathBuf>,
+    /// `HOME` and `~` as interpolation sees them, when that is not renew's own home.
+    pub home: Option<PathBuf>,
     /// More variables. They may be secret.
     pub variables: BTreeMap<String, String>,
     /// The address of a view of the engine in which each service of an `up` has one replica.

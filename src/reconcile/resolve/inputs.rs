@@ -47,7 +47,8 @@ impl Resolver<'_> {
         export: &Export,
         spec: &StackSpec,
         opened: &Opened,
-        (named, surveyed): (&BTreeSet<PathBuf>, &Surveyed),
+        named: &BTreeSet<PathBuf>,
+        on_host: BTreeSet<PathBuf>,
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
         let mounted = referenced_files::mounted(model);
@@ -62,7 +63,7 @@ impl Resolver<'_> {
                 paths.insert(path);
             }
         }
-        paths.extend(surveyed.on_host.iter().cloned());
+        paths.extend(on_host);
         paths.into_iter().map(|path| (path.clone(), Stamp::of(&path))).collect()
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::Resolver;
+use super::detour::Detour;
 use super::env_file::{BYTES_MAX, Env};
 use super::export::{Export, needed};
 use super::inputs::Surveyed;
@@ -35,11 +36,11 @@ impl Resolver<'_> {
     ) -> Result<Resolved, Problem> {
         let export = self.export()?;
         let copy = env.copy_below(self.temp())?;
-        let mut scope = self.scope(export, spec, copy.as_ref())?;
         // The survey has to read the same files as compose did.
-        self.prepare_inputs(export, spec, &mut scope)?;
+        let (detour, _) =
+            self.prepare_inputs(export, spec, &self.scope(export, spec, copy.as_ref())?)?;
         let model = Model::new(&resolved.model);
-        scope.project = Some(model.project().to_owned());
+        let scope = Scope { project: Some(model.project().to_owned()), ..detour.scope.clone() };
         let mut reached = self.with_survey(export, scope, |survey| survey.reached())?;
         for (name, _) in model.services() {
             for end in asked_paths(model, name).filter_map(|path| resolved.linked.get(&path)) {
@@ -50,25 +51,25 @@ impl Resolver<'_> {
     }
 
     /// Puts the commit's version of every file that the stack names where compose will read it.
-    /// Returns all named files but the stack's own.
+    /// Returns the scope in which compose finds them, and all named files but the stack's own.
     pub(super) fn prepare_inputs(
         &self,
         export: &Export,
         spec: &StackSpec,
-        scope: &mut Scope,
-    ) -> Result<Surveyed, Problem> {
-        let mut seen = BTreeSet::new();
+        scope: &Scope,
+    ) -> Result<(Detour, Surveyed), Problem> {
+        let (mut detour, mut seen) = (Detour::none(scope), BTreeSet::new());
         for _ in 0..SURVEYS_MAX {
-            let files = self.checked_files(export, spec, scope)?;
-            let is_new = files != seen;
-            let is_redirected = is_new && needed::redirect(export, &files)?;
+            let files = self.checked_files(export, spec, &detour.scope)?;
+            let bypassed = needed::bypassed(export, &files);
+            let is_redirected = files != seen && !bypassed.is_empty();
             if is_redirected {
-                // `${PWD}` may be the way by which the working tree is reached.
-                scope.pwd = Some(spec.folder_in(export.root()));
+                needed::redirect(export, &files, &bypassed)?;
+                detour.add(&bypassed, export.surroundings(), self.temp())?;
             }
             if !needed::supply(export, self.git, &files)? && !is_redirected {
                 let others = files.iter().filter(|file| !scope.files.contains(file));
-                return Ok(Surveyed::new(others, export));
+                return Ok((detour, Surveyed::new(others, export)));
             }
             seen = files;
         }

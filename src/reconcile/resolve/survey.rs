@@ -78,13 +78,26 @@ struct Part {
     template: Option<(String, String)>,
 }
 
+/// The variables of a stack, as far as they can be told without compose.
+pub fn variables_of(scope: &Scope) -> Variables {
+    Part::of_stack(scope).variables(scope)
+}
+
 impl Part {
+    fn of_stack(scope: &Scope) -> Part {
+        Part {
+            files: scope.files.clone(),
+            folder: scope.directory.clone(),
+            has_own_variables: false,
+            env_files: [&[scope.directory.join(".env")], &scope.env_files[..]].concat(),
+            template: None,
+        }
+    }
+
     fn variables(&self, scope: &Scope) -> Variables {
         let pwd = scope.pwd.as_ref().unwrap_or(&scope.directory).display().to_string();
-        let mut variables = Variables::from([
-            ("PWD".to_owned(), pwd),
-            ("HOME".to_owned(), home().display().to_string()),
-        ]);
+        let home = scope.home.clone().unwrap_or_else(home).display().to_string();
+        let mut variables = Variables::from([("PWD".to_owned(), pwd), ("HOME".to_owned(), home)]);
         for file in &self.env_files {
             for assignment in assignments(&text_or_empty(file, BYTES_MAX)) {
                 let value = interpolated(&assignment.value, &variables).unwrap_or_default();
@@ -111,13 +124,7 @@ impl Survey<'_> {
     /// Follows the files. Those of trusted authors are followed only as far as compose parses them.
     fn run(&self, authors: Authors) -> Result<Found, Problem> {
         let (mut found, mut texts, mut seen) = (Found::default(), Texts::new(), BTreeSet::new());
-        let first = Part {
-            files: self.scope.files.clone(),
-            folder: self.scope.directory.clone(),
-            has_own_variables: false,
-            env_files: [&[self.scope.directory.join(".env")], &self.scope.env_files[..]].concat(),
-            template: None,
-        };
+        let first = Part::of_stack(&self.scope);
         self.reach(&first, ".env", "", &mut found);
         let mut open = vec![first];
         while !open.is_empty() {
@@ -230,9 +237,10 @@ impl Survey<'_> {
             folders.map(|folder| normal(&folder.join(name))).collect();
         // An absolute path reaches the kernel unchanged, and that follows a link before `..`.
         places.extend(name.starts_with('/').then(|| PathBuf::from(name)));
-        places.extend(
-            name.strip_prefix('~').map(|rest| normal(&home().join(rest.trim_start_matches('/')))),
-        );
+        if let Some(rest) = name.strip_prefix('~') {
+            let home = self.scope.home.clone().unwrap_or_else(home);
+            places.insert(normal(&home.join(rest.trim_start_matches('/'))));
+        }
         let mut existing = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
             found.files.insert(place.clone());

@@ -152,6 +152,7 @@ pub fn definition_from_labels(
         return None;
     }
     let scope = Scope {
+        home: None,
         one_replica_host: None,
         project: Some(container.project.clone()),
         directory: PathBuf::from(container.working_dir.as_deref()?),

@@ -26,24 +26,30 @@ pub fn supply(export: &Export, git: &Git<'_>, files: &BTreeSet<PathBuf>) -> Resu
     Ok(has_filtered || !lacking.is_empty())
 }
 
-/// Points the absolute paths of tracked files, where one of `files` spells them out, at the
-/// export: the working tree still has the old content. Returns true if there are such files.
+/// Selects the tracked files that compose would read in the working tree, which still has their
+/// old content.
+pub fn bypassed(export: &Export, files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
+    let mut bypassed = files.clone();
+    bypassed.retain(|file| file_of_commit(export, file, &export.top).is_some());
+    bypassed
+}
+
+/// Points the `bypassed` paths at the export, where one of `files` spells them out.
 ///
 /// # Errors
 /// Fails if the export cannot be written.
-pub fn redirect(export: &Export, files: &BTreeSet<PathBuf>) -> Result<bool, Problem> {
-    let mut bypassed = files.clone();
-    bypassed.retain(|file| file_of_commit(export, file, &export.top).is_some());
-    if bypassed.is_empty() {
-        return Ok(false);
-    }
+pub fn redirect(
+    export: &Export,
+    files: &BTreeSet<PathBuf>,
+    bypassed: &BTreeSet<PathBuf>,
+) -> Result<(), Problem> {
     // Only files of the commit are rewritten; the others are links to the host's own.
     for entry in files.iter().filter_map(|file| file_of_commit(export, file, &export.root)) {
         let place = export.root.join(entry.path);
         let content = read_bounded(&place, FILE_BYTES_MAX).unwrap_or_default();
         let Ok(before) = String::from_utf8(content) else { continue };
         let mut text = before.clone();
-        for path in &bypassed {
+        for path in bypassed {
             let mirrored = export.surroundings.place(path);
             text = replace_path(&text, &path.to_string_lossy(), &mirrored.to_string_lossy());
         }
@@ -52,7 +58,7 @@ pub fn redirect(export: &Export, files: &BTreeSet<PathBuf>) -> Result<bool, Prob
             written.map_err(|cause| WriteError::from(cause).into_problem(&export.root))?;
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// The entry at which `path` ends after links, if it lies below `root` and is no folder.

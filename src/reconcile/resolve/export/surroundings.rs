@@ -47,6 +47,13 @@ impl Surroundings {
         self.space.join(path.strip_prefix("/").unwrap_or(path))
     }
 
+    /// Like [`Surroundings::place`], but keeps the spelling, so that [`Surroundings::to_host`]
+    /// restores it exactly.
+    #[must_use]
+    pub fn place_text(&self, absolute: &str) -> String {
+        format!("{}{absolute}", self.space.display())
+    }
+
     /// The reverse of [`Surroundings::place`]. A path of the host stays as it is.
     #[must_use]
     pub fn to_host_path(&self, path: &Path) -> PathBuf {
