@@ -1,5 +1,5 @@
 //! The list of local work that renew saved before it moved the working tree. The references in the
-//! repository hold the work; if this file is lost, `status` merely stops naming them.
+//! repository hold the work; if this file is lost, the next run lists them again.
 
 use std::path::PathBuf;
 

@@ -112,6 +112,14 @@ fn local_edits_are_saved_before_git_takes_the_file_back() {
     let status = sandbox.renew(["status", "--json"]).expect(0).json();
     assert_eq!(status["put_aside"][0]["reference"], refs.trim());
     assert_eq!(status["put_aside"][0]["edited"][0], "compose.yaml");
+    // A kill or a lost state leaves a reference that is not in the list.
+    std::fs::remove_file(sandbox.state().join("put-aside.json")).expect("the list");
+    sandbox.renew(["sync"]).expect(0);
+    let again = sandbox.renew(["status", "--json"]).expect(0).json();
+    for key in ["reference", "edited", "tree"] {
+        assert_eq!(again["put_aside"][0][key], status["put_aside"][0][key]);
+    }
+    sandbox.settled();
     let shown = sandbox.renew(["status"]).expect(0).stdout.replace("\n     ", "");
     let command = shown.split("-> `git -C ").nth(1).and_then(|rest| rest.split('`').next());
     let words: Vec<&str> = command.expect("a command").split_whitespace().collect();

@@ -168,7 +168,7 @@ impl<'a> Worktree<'a> {
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
-        self.expire_saved_work(lock);
+        self.tidy_saved_work(lock);
         Ok(config_moves)
     }
 

@@ -88,10 +88,15 @@ impl Worktree<'_> {
         self.store_unexpired(lock, all);
     }
 
-    /// Deletes the saved work that `retention` no longer keeps. Writes nothing if there is none.
-    pub(super) fn expire_saved_work(&self, lock: &Lock) {
+    /// Lists the saved work that a kill or a lost state left unlisted, and deletes what `retention`
+    /// no longer keeps. Writes nothing if there is neither.
+    pub(super) fn tidy_saved_work(&self, lock: &Lock) {
         let (all, now) = (local_work::load(self.state), self.clients.clock.now());
-        if !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
+        let listed: Vec<&str> = all.iter().map(|entry| entry.reference.as_str()).collect();
+        let unlisted = git::saved::unlisted(self.git, &listed);
+        if !unlisted.is_empty() {
+            self.report_saved_work(lock, unlisted, None);
+        } else if !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
             self.store_unexpired(lock, all);
         }
     }
