@@ -1,7 +1,7 @@
 //! Validation of the files that a configuration names. It only reads, and runs neither git nor
 //! docker.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::lookup::tree_top;
@@ -39,14 +39,15 @@ pub struct Checked {
 pub fn check(loaded: &Loaded, file: &Path) -> Checked {
     let mut found = Findings { file, errors: Vec::new(), warnings: Vec::new() };
     let config = &loaded.config;
+    let outlines = read_outlines(config);
     let mut projects: Vec<Vec<String>> = Vec::new();
     for service in &config.services {
-        projects
-            .push(service.stacks.iter().map(|files| project_of(config, service, files)).collect());
+        let stacks = service.stacks.iter();
+        projects.push(stacks.map(|files| project_of(config, service, files, &outlines)).collect());
     }
     if config.repo.dir.is_dir() {
         check_files(loaded, &mut found);
-        check_mounts(loaded, &mut found);
+        check_mounts(loaded, &outlines, &mut found);
         check_shared_projects(loaded, &projects, &mut found);
     } else {
         // Not an error: a reviewer checks the file on another machine than the one it is for.
@@ -60,6 +61,27 @@ pub fn check(loaded: &Loaded, file: &Path) -> Checked {
         found.warnings.push(Diagnostic { path: field.to_owned(), ..warning });
     }
     Checked { errors: found.errors, warnings: found.warnings, projects }
+}
+
+/// The parts of a compose file that can be told without compose.
+struct Outline {
+    /// Its `name:`, not interpolated.
+    name: Option<String>,
+    /// The sources of its mounts.
+    mounts: BTreeSet<String>,
+}
+
+/// The outline of each readable compose file, by its path in the configuration.
+type Outlines<'c> = HashMap<&'c PathBuf, Outline>;
+
+fn read_outlines(config: &Config) -> Outlines<'_> {
+    let mut outlines = Outlines::new();
+    for file in config.services.iter().flat_map(|service| service.stacks.iter().flatten()) {
+        let Some(text) = text_of(&config.repo.dir.join(file)) else { continue };
+        let name = value_in(&text, "name:").map(str::to_owned);
+        outlines.insert(file, Outline { name, mounts: risks::mounts_in(&text) });
+    }
+    outlines
 }
 
 struct Findings<'a> {
@@ -136,7 +158,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
 }
 
 /// Warns about mounts in the listed compose files that reach the git or state directory.
-fn check_mounts(loaded: &Loaded, found: &mut Findings) {
+fn check_mounts(loaded: &Loaded, outlines: &Outlines, found: &mut Findings) {
     let config = &loaded.config;
     let sensitive = Sensitive::new(config, [tree_top(&config.repo.dir).join(".git")]);
     for place in &loaded.places {
@@ -147,9 +169,9 @@ fn check_mounts(loaded: &Loaded, found: &mut Findings) {
         else {
             continue;
         };
-        for source in risks::mounts_in(&text_of(&config.repo.dir.join(file)).unwrap_or_default()) {
+        for source in outlines.get(file).into_iter().flat_map(|outline| &outline.mounts) {
             let reached =
-                sensitive.reached_by(&fs::real(&config.repo.dir.join(project).join(&source)));
+                sensitive.reached_by(&fs::real(&config.repo.dir.join(project).join(source)));
             if reached.is_empty() {
                 continue;
             }
@@ -214,7 +236,12 @@ fn first_places(loaded: &Loaded) -> HashMap<(usize, usize), &Place> {
 /// The project compose would choose: what is configured, else `COMPOSE_PROJECT_NAME` in the `.env`
 /// of the project directory, else the `name:` of the last file that has one, else the name of the
 /// directory. Compose itself has the last word; this is for showing and warning.
-fn project_of(config: &Config, service: &Service, files: &[PathBuf]) -> String {
+fn project_of(
+    config: &Config,
+    service: &Service,
+    files: &[PathBuf],
+    outlines: &Outlines,
+) -> String {
     if let Some(project) = &service.compose_project_name {
         return project.clone();
     }
@@ -223,7 +250,7 @@ fn project_of(config: &Config, service: &Service, files: &[PathBuf]) -> String {
     let dir = first.parent().unwrap_or(root);
     let env = dir.join(".env");
     let declared = value_of(&env, "COMPOSE_PROJECT_NAME=")
-        .or_else(|| files.iter().rev().find_map(|file| value_of(&root.join(file), "name:")));
+        .or_else(|| files.iter().rev().find_map(|file| outlines.get(file)?.name.clone()));
     match declared {
         Some(name) => expanded(&name, &text_of(&env).unwrap_or_default()),
         None => name::normalised_project(&dir.file_name().unwrap_or_default().to_string_lossy()),
