@@ -59,16 +59,18 @@ struct Inspector {
     elapsed: Duration,
     timeout: Duration,
     restarts: BTreeMap<ContainerId, u64>,
+    /// True once a container with a health check was inspected.
+    has_health_checks: bool,
 }
 
 impl Watch {
     /// Begins a watch, without an inspection yet.
     pub fn new(clients: &Clients<'_>, subjects: Vec<Subject>) -> Watch {
-        let (elapsed, timeout, restarts) = Default::default();
+        let (elapsed, timeout, restarts, has_health_checks) = Default::default();
         Watch {
             subjects: subjects.into_iter().map(|subject| (subject, Verdict::Starting)).collect(),
             began: clients.clock.monotonic(),
-            inspector: Inspector { elapsed, timeout, restarts },
+            inspector: Inspector { elapsed, timeout, restarts, has_health_checks },
         }
     }
 
@@ -92,15 +94,18 @@ impl Watch {
     }
 
     /// Watches verified containers for `time`, or until one restarts, exits or turns unhealthy.
+    /// If none has a health check, the second for which they were verified is part of `time`.
     ///
     /// # Errors
     /// Fails if the engine does not answer, or renew is asked to stop.
     pub fn soak(&mut self, clients: &Clients<'_>, time: Duration) -> Resumable<()> {
-        let left = time.saturating_sub(clients.clock.monotonic() - self.began);
+        let watched = clients.clock.monotonic() - self.began;
         self.inspector.elapsed = STEADY;
         for (subject, verdict) in &mut self.subjects {
             *verdict = self.inspector.check_service(clients, subject)?;
         }
+        let verified = if self.inspector.has_health_checks { Duration::ZERO } else { STEADY };
+        let left = time.saturating_sub(verified + watched);
         if left.is_zero() || self.verdicts().any(|(_, verdict)| matches!(verdict, Verdict::Bad(_)))
         {
             return Ok(());
@@ -142,6 +147,7 @@ impl Inspector {
                 let message = format!("a container of {} is gone again", subject.name);
                 return Ok(bad(Cause::Vanished, message, "somebody else works on this stack"));
             };
+            self.has_health_checks |= inspected.health.is_some();
             let so_far = if subject.ran_before.contains(id) { inspected.restart_count } else { 0 };
             let before = *self.restarts.entry(id.clone()).or_insert(so_far);
             match self.check_container(subject, &inspected, before) {
