@@ -113,8 +113,8 @@ impl Night {
     /// How long the run has to look on to see it.
     fn soak_s(self) -> u32 {
         match self.fate {
-            Fate::Exits(after_s) => after_s + 3,
-            Fate::Leaves | Fate::Sick => 3,
+            Fate::Exits(after_s) => after_s + 4,
+            Fate::Leaves | Fate::Sick => 4,
         }
     }
 

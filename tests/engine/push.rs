@@ -10,7 +10,7 @@ const WEB: &str = "services:\n  web:\n    image: IMAGES/web:1\n    network_mode:
 fn a_working_tree_is_deployed_and_a_bad_one_is_rolled_back() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
-    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("1s"));
+    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("2s"));
     sandbox.ann("push --all").fails_with("renew fleet init");
     let _daemon = sandbox.start_enrolled();
 

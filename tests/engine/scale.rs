@@ -107,7 +107,7 @@ fn one_more_container_is_not_to_blame_for_what_the_first_did_before() {
     };
     sandbox.commit(&[("compose.yaml", &stack(1))], "One");
     sandbox.config(serde_json::json!([{
-        "name": "app", "compose_files": ["compose.yaml"], "verify": { "soak": "1s" },
+        "name": "app", "compose_files": ["compose.yaml"], "verify": { "soak": "2s" },
     }]));
     sandbox.plan_then_sync(0);
     let first = sandbox.ids()["web"][0].clone();

@@ -91,7 +91,7 @@ impl World {
             "docker": { "host": traps.engine() },
             "disk_floor": "0",
             // What goes bad here does so at once, and thousands of runs wait for it.
-            "defaults": { "verify": { "timeout": "20s", "soak": "300ms" } },
+            "defaults": { "verify": { "timeout": "20s", "soak": "1300ms" } },
             "services": [
                 { "name": "app", "compose_files": ["compose.yaml"], "env_file": "secret.env",
                   "pre_script": "script", "clean_script": "script" },
