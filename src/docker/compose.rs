@@ -109,6 +109,10 @@ impl<'a> Compose<'a> {
                 let line = version.lines().next().unwrap_or_default();
                 format!("{program} is docker compose {line}: version 2 or later is needed")
             }
+            // Without a version, an upgrade of compose would look like a change of every stack.
+            None if version == "dev" => {
+                format!("{program} was built without a version, and calls itself \"dev\"")
+            }
             None => format!("{program} is not docker compose: it does not report its version"),
         };
         Err(Problem::engine(Cause::ComposeTooOld, message, INSTALL))

@@ -113,6 +113,7 @@ fn compose_is_missing_or_is_something_else() {
     );
     for (script, reason, parts) in [
         ("#!/bin/sh\necho 1.29.2\n", "compose_too_old", ["1.29.2", "version 2"]),
+        ("#!/bin/sh\necho dev\n", "compose_too_old", [&place, "built without a version"]),
         ("#!/bin/sh\necho hello\n", "compose_too_old", [&place, "is not docker compose"]),
         ("#!/nonexistent/sh\n", "compose_missing", [&place, "cannot be run"]),
     ] {
