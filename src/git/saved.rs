@@ -25,7 +25,8 @@ pub fn unlisted(git: &Git<'_>, listed: &[&str]) -> Vec<SavedWork> {
     let mut found = Vec::new();
     for file in fs::read_dir(git.common_dir().join(SAVED)).into_iter().flatten().flatten() {
         let reference = format!("{SAVED}/{}", file.file_name().to_string_lossy());
-        if !listed.contains(&reference.as_str()) {
+        let is_lock = file.path().extension().is_some_and(|it| it == "lock");
+        if !is_lock && !listed.contains(&reference.as_str()) {
             found.extend(read(git, git, &reference));
         }
     }

@@ -37,6 +37,10 @@ pub struct SavedWorkEntry {
     /// Commits that the branch does not have.
     #[serde(default)]
     pub commits: Vec<String>,
+    /// True if the reference was found without an entry. Then `at` is the time of that, and
+    /// `commits` may be incomplete.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relisted: bool,
 }
 
 impl SavedWorkEntry {

@@ -69,13 +69,12 @@ impl Worktree<'_> {
             return;
         }
         let mut all = local_work::load(self.state);
-        for SavedWork { reference, tree, repository, work } in saved {
-            let mounted_by = mounting(used, &work.edited);
-            let what = describe(&work, &mounted_by).unwrap_or_default();
-            let (at, LocalWork { edited, commits }) = (self.clients.clock.now(), work);
-            let is_repeat = commits.is_empty() && all.iter().any(|old| old.edited == edited);
-            let entry =
-                SavedWorkEntry { reference, at, tree, repository, edited, mounted_by, commits };
+        for one in saved {
+            let mounted_by = mounting(used, &one.work.edited);
+            let what = describe(&one.work, &mounted_by).unwrap_or_default();
+            let entry = SavedWorkEntry { mounted_by, ..entry_of(one, self.clients.clock.now()) };
+            let is_repeat =
+                entry.commits.is_empty() && all.iter().any(|old| old.edited == entry.edited);
             let (top, how) = (self.git.top().display(), entry.show_command());
             // A program that writes to a tracked file does so repeatedly: warn only once.
             let level = if is_repeat { log::Level::Info } else { log::Level::Warn };
@@ -91,12 +90,14 @@ impl Worktree<'_> {
     /// Lists the saved work that a kill or a lost state left unlisted, and deletes what `retention`
     /// no longer keeps. Writes nothing if there is neither.
     pub(super) fn tidy_saved_work(&self, lock: &Lock) {
-        let (all, now) = (local_work::load(self.state), self.clients.clock.now());
+        let (mut all, now) = (local_work::load(self.state), self.clients.clock.now());
         let listed: Vec<&str> = all.iter().map(|entry| entry.reference.as_str()).collect();
         let unlisted = git::saved::unlisted(self.git, &listed);
-        if !unlisted.is_empty() {
-            self.report_saved_work(lock, unlisted, None);
-        } else if !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
+        let has_unlisted = !unlisted.is_empty();
+        for one in unlisted {
+            all.push(SavedWorkEntry { relisted: true, ..entry_of(one, now) });
+        }
+        if has_unlisted || !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
             self.store_unexpired(lock, all);
         }
     }
@@ -111,6 +112,12 @@ impl Worktree<'_> {
             log::warn!("{problem}");
         }
     }
+}
+
+fn entry_of(saved: SavedWork, at: DateTime<Utc>) -> SavedWorkEntry {
+    let SavedWork { reference, tree, repository, work: LocalWork { edited, commits } } = saved;
+    let (mounted_by, relisted) = Default::default();
+    SavedWorkEntry { reference, at, tree, repository, edited, mounted_by, commits, relisted }
 }
 
 /// The compose services that mount one of these paths.
@@ -147,7 +154,7 @@ fn describe(work: &LocalWork, mounted_by: &[String]) -> Option<String> {
 /// Splits entries, oldest first, into kept and expired ones.
 ///
 /// The limit on their number applies to each set of edited files, so that the many writes of a
-/// program do not push out the edit of a person.
+/// program do not push out the edit of a person. It does not apply to commits or relisted entries.
 fn split_expired(
     all: Vec<SavedWorkEntry>,
     retention: &Retention,
@@ -158,9 +165,8 @@ fn split_expired(
     let mut rest = all.into_iter();
     while let Some(entry) = rest.next() {
         let newer = rest.as_slice().iter();
-        let repeats =
-            newer.filter(|newer| newer.edited == entry.edited && newer.commits.is_empty());
-        let is_surplus = entry.commits.is_empty() && repeats.count() >= retention.count;
+        let repeats = newer.filter(|newer| newer.edited == entry.edited && is_counted(newer));
+        let is_surplus = is_counted(&entry) && repeats.count() >= retention.count;
         if is_surplus || now.signed_duration_since(entry.at) > age {
             expired.push(entry);
         } else {
@@ -168,6 +174,10 @@ fn split_expired(
         }
     }
     (kept, expired)
+}
+
+fn is_counted(entry: &SavedWorkEntry) -> bool {
+    entry.commits.is_empty() && !entry.relisted
 }
 
 #[cfg(test)]
@@ -192,6 +202,7 @@ mod tests {
             edited: vec![file.to_owned()],
             mounted_by: Vec::new(),
             commits: commits.iter().map(|&text| text.to_owned()).collect(),
+            relisted: days == 0,
         };
         let all = vec![
             entry(91, "person", &[]),
@@ -200,13 +211,14 @@ mod tests {
             entry(4, "app", &[]),
             entry(3, "app", &[]),
             entry(2, "app", &[]),
+            entry(0, "app", &[]),
         ];
         let retention = Retention { age: Duration::from_secs(90 * 86_400), count: 2, bytes: 0 };
         let (kept, expired) = split_expired(all, &retention, now);
         let names = |all: Vec<SavedWorkEntry>| -> Vec<String> {
             all.into_iter().map(|entry| entry.reference.replace("refs/renew/saved/", "")).collect()
         };
-        assert_eq!(names(kept), ["89-person", "50-app", "3-app", "2-app"]);
+        assert_eq!(names(kept), ["89-person", "50-app", "3-app", "2-app", "0-app"]);
         assert_eq!(names(expired), ["91-person", "4-app"]);
     }
 }
