@@ -39,6 +39,7 @@ use crate::state::{Resolved, StateDir};
 use crate::sys::mutex::locked;
 use crate::sys::overlap::overlap;
 use crate::sys::sha256::sha256;
+use detour::Detour;
 use env_file::Env;
 use export::selection::Selection;
 use export::{Export, Opened};
@@ -191,8 +192,7 @@ impl<'a> Resolver<'a> {
         let (text, warnings) = output.map_err(|problem| {
             explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
-        let mut model = parse::read(&text, |text| export.surroundings().to_host_in_model(text))?;
-        let more = variables::learn(self.compose, &scope, &mut model, &self.temp, DEADLINE)?;
+        let (model, more) = self.read_model(export, &detour, &text)?;
         let warnings = format!("{warnings}\n{more}");
         let view = Model::new(&model);
         refuse_providers(view)?;
@@ -218,11 +218,31 @@ impl<'a> Resolver<'a> {
             named: Some(export.input_ids(spec, &named)),
             reached: None,
             linked: self.linked_paths(export, view),
+            is_redirected: detour.is_taken(),
+            hides_label_files: hides_label_files(&export.compose_text(&opened), view),
             secrets: secrets::in_model(&model, &texts),
             warnings: unset_variables(&warnings, &texts),
             env_sha256: env.sha256().map(str::to_owned),
             model,
         })
+    }
+
+    /// Parses compose's output and adds the values of variables, both with the paths of the host.
+    /// Also returns further warnings.
+    fn read_model(
+        &self,
+        export: &Export,
+        detour: &Detour,
+        text: &[u8],
+    ) -> Result<(Value, String), Problem> {
+        let to_host = |text: &str| export.surroundings().to_host_in_model(text);
+        let mut model = parse::read(text, to_host)?;
+        let warnings =
+            variables::learn(self.compose, &detour.scope, &mut model, &self.temp, DEADLINE)?;
+        if detour.is_taken() {
+            model = parse::read(model.to_string().as_bytes(), to_host)?;
+        }
+        Ok((model, warnings))
     }
 
     /// Finds and checks the paths of the commit that containers get. Also returns those with files
@@ -330,6 +350,13 @@ impl<'a> Resolver<'a> {
             ..Scope::default()
         })
     }
+}
+
+/// Returns true if the `text` of the compose files has that key outside comments, and the model not.
+fn hides_label_files(text: &str, model: Model<'_>) -> bool {
+    let mut lines = text.lines().filter_map(|line| line.split('#').next());
+    lines.any(|line| line.contains("label_file"))
+        && model.services().all(|(_, service)| service["label_file"].is_null())
 }
 
 /// Rewrites an error of compose to name the real files, and hides the values of the env `texts`.

@@ -93,6 +93,18 @@ impl Stack {
     pub fn project(&self) -> &str {
         self.model().project()
     }
+
+    /// A key of a compose service because of which `config --hash` differs from the hash of `up`.
+    #[must_use]
+    pub fn unhashable_key(&self, name: &str) -> Option<&'static str> {
+        let service = self.model().service(name)?;
+        // Compose 2.40 leaves this key out of the model, but not out of the hash.
+        if self.resolved.hides_label_files && service["labels"].is_object() {
+            return Some("label_file");
+        }
+        // For these, `up` adds mounts or variables before it hashes.
+        ["use_api_socket", "models"].into_iter().find(|key| !service[key].is_null())
+    }
 }
 
 /// Finds the declaration of a compose service, and the stack that contains it.

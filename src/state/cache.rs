@@ -62,6 +62,13 @@ pub struct Resolved {
     /// Host paths in the model that pass through a link of the commit, with their real paths.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub linked: BTreeMap<String, String>,
+    /// True if paths were redirected into the export, so that compose may read other files when it
+    /// is given the working tree.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_redirected: bool,
+    /// True if the compose files name a `label_file` and the model does not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_label_files: bool,
     /// The warnings that compose printed.
     pub warnings: Vec<String>,
     /// Values in the model that must not appear in output.

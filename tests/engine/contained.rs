@@ -182,6 +182,21 @@ fn a_file_that_is_included_through_the_working_tree_hides_nothing() {
 }
 
 #[test]
+fn a_path_that_leaves_the_tree_only_outside_the_export_gets_nothing() {
+    let Some(sandbox) = contained() else { return };
+    let up = "/..".repeat(sandbox.host.components().count() + 1);
+    let stack = format!(
+        "services:\n  web:\n    image: IMAGES/web:1\n    env_file:\n      - ${{TOP}}/app.env\n      \
+         - {{path: '.{up}${{TOP}}/../secret.env', required: false}}\n"
+    );
+    let dotenv = format!("TOP={}\n", sandbox.host.display());
+    let files = [("compose.yaml", &*stack), (".env", &dotenv), ("app.env", "A=1\n")];
+    sandbox.commit(&files, "Two ways to read one path");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("web", "A=1") && !sandbox.has_env("web", "WORD=swordfish"));
+}
+
+#[test]
 fn no_way_of_writing_hides_what_is_asked_for() {
     let Some(sandbox) = contained() else { return };
     fs::create_dir_all(sandbox.root().join("author/hidden")).expect("a folder");

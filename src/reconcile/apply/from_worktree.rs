@@ -72,7 +72,11 @@ fn model_for(clients: &Clients<'_>, stack: &Stack, names: &[&str]) -> Result<Val
 fn write_model(work: &StackWork<'_>, model: &Value) -> Result<Scope, Problem> {
     let stack = work.stack;
     let path = work.apply.state.model(work.apply.service.name.as_str(), work.index);
-    let (model, variables) = variables::for_compose(model);
+    let (mut model, variables) = variables::for_compose(model);
+    // The model has the labels already. Compose 5 prints the files too, and would read them again.
+    for (_, service) in model["services"].as_object_mut().into_iter().flatten() {
+        service.as_object_mut().map(|keys| keys.remove("label_file"));
+    }
     let text = model.to_string();
     let same = read_own(&path).is_ok_and(|before| before == text.as_bytes());
     if !same {
@@ -107,6 +111,10 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
         return None;
     }
+    // Containment was checked on the redirected paths, and the real ones may lead elsewhere.
+    if stack.resolved.is_redirected && apply.service.contained.is_some() {
+        return None;
+    }
     // Naming any env file turns compose's own `.env` off.
     let own = Some(directory.join(".env")).filter(|own| own.is_file());
     let configured = apply.stacks.env.path().map(PathBuf::from);
@@ -129,6 +137,7 @@ fn is_as_resolved(apply: &Apply<'_>, stack: &Stack) -> bool {
     apply.tree == Tree::Follows
         && apply.stacks.fallen_back.is_none()
         && stack.recorded.is_empty()
+        && !stack.resolved.is_redirected
         && untracked_unchanged(stack, &apply.top)
 }
 

@@ -1,6 +1,7 @@
 //! Asks compose for config hashes, to find out which definition a container was created from.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -10,6 +11,7 @@ use crate::docker::compose::{Scope, TempFile};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
+use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 
@@ -30,11 +32,12 @@ pub fn made_from(
     let Some((stack, _)) = declared(&stacks.list, &container.key()) else {
         return Definition::Known;
     };
+    let name = &container.compose_service;
     // With `volumes_from` the hash covers the parent's id, and compose cannot be asked for that.
-    if joins.iter().any(|join| join.shared == Shared::Volumes) {
+    let has_volumes_from = joins.iter().any(|join| join.shared == Shared::Volumes);
+    if has_volumes_from || stack.unhashable_key(name).is_some() {
         return Definition::Known;
     }
-    let name = &container.compose_service;
     let (mut model, _) = variables::for_compose(&stack.resolved.model);
     join(&mut model, name, joins);
     match hashes_of(cx, stack, model) {
@@ -71,6 +74,12 @@ pub fn hashes_of(
         };
         cx.clients.compose()?.hashes(&scope, HASH_DEADLINE)
     };
+    for (_, service) in model["services"].as_object_mut().into_iter().flatten() {
+        // Compose 5 opens these files, which the working tree may not have yet.
+        if paths(&service["label_file"]).iter().any(|file| !Path::new(file).exists()) {
+            service.as_object_mut().map(|own| own.remove("label_file"));
+        }
+    }
     let whole = hashes(&model)?;
     let services = model["services"].as_object_mut().into_iter().flatten();
     for (_, service) in services {

@@ -8,6 +8,7 @@ use super::export::surroundings::Surroundings;
 use super::survey::variables_of;
 use crate::docker::compose::{Scope, TempFile, home};
 use crate::problem::Problem;
+use crate::sys::path::normal;
 
 /// A scope whose variables lead into the export.
 pub(super) struct Detour {
@@ -21,6 +22,11 @@ impl Detour {
     /// Starts from the scope of a stack, and changes nothing yet.
     pub fn none(scope: &Scope) -> Detour {
         Detour { scope: scope.clone(), env_files: Vec::new() }
+    }
+
+    /// Returns true if anything was redirected.
+    pub fn is_taken(&self) -> bool {
+        !self.env_files.is_empty()
     }
 
     /// Redirects `PWD`, and every variable whose value begins the path of a `bypassed` file.
@@ -40,7 +46,7 @@ impl Detour {
                 lines += &assignment(&name, &mirror.place_text(&value)).unwrap_or_default();
             }
         }
-        self.scope.pwd = Some(self.scope.directory.clone());
+        self.scope.pwd = Some(normal(&self.scope.directory));
         if begins_one_of(&home(), bypassed) {
             self.scope.home = Some(mirror.place_text(&home().to_string_lossy()).into());
         }

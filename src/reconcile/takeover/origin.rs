@@ -57,6 +57,9 @@ impl Unrecorded {
         if self.joins.iter().any(|join| join.shared == Shared::Volumes) {
             return Some("it has the volumes of another container".to_owned());
         }
+        if let Some(key) = stack.unhashable_key(&self.name) {
+            return Some(format!("docker compose {here} gives no hash for a service with {key}"));
+        }
         if made_by != here {
             return Some(format!("it was made by docker compose {made_by}, and {here} is here"));
         }
