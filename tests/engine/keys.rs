@@ -53,7 +53,7 @@ logging: {driver: local}
 labels: !reset null
 labels: !override {a: b}
 labels: [old=yes] --- version: '3.9'
-labels: [includes=yes] --- include: [{path: conf/more.yaml, project_directory: .}]
+labels: [includes=yes] --- include: [{path: part/more.yaml, project_directory: .}]
 mem_swappiness: 10
 models: {ai: {endpoint_var: URL, model_var: AI}} --- models: {ai: {model: none, context_size: 1, runtime_flags: [-v]}}
 networks: {six: {ipv6_address: 'SIX::9'}} --- networks: {six: {enable_ipv6: true, ipam: {config: [{subnet: 'SIX::/64'}]}}}
@@ -144,7 +144,7 @@ fn whatever_compose_takes_comes_out_as_by_hand() {
         (".env", "WORD=hello\n"),
         ("app.env", "X='1'\n"),
         ("conf/a", "a"),
-        ("conf/more.yaml", more),
+        ("part/more.yaml", more),
     ];
     sandbox.commit(&files, "What is mounted");
     let all: Vec<&str> = KEYS.lines().collect();
