@@ -285,7 +285,11 @@ impl Daemon<'_> {
                 self.stop();
             }
             Message::MakeRoom(_) if self.stopping.is_some() => {}
-            Message::MakeRoom(succession) => self.succession = Some(succession),
+            Message::MakeRoom(succession) => {
+                if self.succession.replace(succession).is_none() {
+                    log::info!("another version of renew takes over once nothing is being applied");
+                }
+            }
             Message::Wanted(services) => self.queue_runs(services),
             Message::Control(request) => self.handle_request(request),
             Message::Webhook(services) => self.handle_webhook(services),

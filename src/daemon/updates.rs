@@ -113,6 +113,11 @@ impl Updates {
             } else if slots.restore.is_some() {
                 // The trial ran in syncs beside this daemon, whose next start may be far away.
                 start::finish_return(&updater.dir)?;
+            } else if let Some(trial) = &slots.trial {
+                log::debug!(
+                    "the daemon does not restart for the trial of {}",
+                    trial.binary.version
+                );
             }
             match poller::poll(updater) {
                 Err(problem) if problem.cause == Cause::Busy => return Ok(()),

@@ -25,7 +25,9 @@ fn it_exits_after_the_change_in_progress_and_passes_with_everything_unreachable(
     wait_for("the change", 300, || (site.ids() != before).then_some(()));
     site.release_file(2, &patched(2));
     site.renew(["self-update"]).expect(0);
-    std::thread::sleep(std::time::Duration::from_secs(6));
+    old.wait_for_log("takes over once nothing is being applied");
+    // The main thread answers this after it has decided whether to stop.
+    site.control("POST /reload", "");
     assert_eq!(site.count_events("update_restart"), 0, "a change is being verified");
     site.come_up(&["web"]);
     let ids = site.ids();
@@ -78,10 +80,11 @@ fn clean_stops_and_clock_jumps_cost_nothing_but_crashes_do() {
 #[test]
 fn runs_that_fail_in_a_new_way_end_at_the_deadline_even_without_a_supervisor() {
     let Some(site) = Site::open() else { return };
-    let old = site.daemon(PACKAGE);
+    let old = Running::start(site.renew_command(&["run"], &[("RUST_LOG", "debug")]));
+    old.wait_for_log(&format!("renew {PACKAGE} runs"));
     site.install(2, "export DOCKER_HOST=unix:///nowhere");
     site.renew(["doctor"]).shows(&["nothing restarts the daemon"]);
-    std::thread::sleep(std::time::Duration::from_secs(6));
+    old.wait_for_log("does not restart for the trial");
     assert!(!stop(old).stderr.contains("another version"), "nobody would start it again");
     stop(site.daemon(&v(2)));
     site.spend(3600 - 70);
@@ -129,10 +132,11 @@ fn a_try_that_cannot_be_counted_is_not_made_and_causes_no_restart_loop() {
     let Some(site) = Site::open() else { return };
     site.set("supervised", true);
     site.install(2, "");
-    let script = r#"exec unshare -m sh -ec 'mount -Br state/self state/self; exec "$@"' sh "$@""#;
+    let script = r#"export RUST_LOG=debug
+        exec unshare -m sh -ec 'mount -Br state/self state/self; exec "$@"' sh "$@""#;
     let daemon = site.start_by_shell(script, &["run"]);
     daemon.wait_for_log(&format!("renew {PACKAGE} runs"));
-    std::thread::sleep(std::time::Duration::from_secs(6));
+    daemon.wait_for_log("does not restart for the trial");
     let log = stop(daemon).stderr;
     assert!(log.contains("Read-only") && !log.contains("another version"), "{log}");
 }
