@@ -42,6 +42,7 @@ env_file: [{path: app.env, format: raw}]
 environment: {A: '${WORD:+set}', B: '${WORD:-none}', C: '${NONE-x$$y}', D: 1.50, E: true, F: '0x1F', G: 1_000}
 external_links: ['SANDBOX-k0-1:first']
 gpus: all
+gpus: [{capabilities: [gpu], count: 1}, {device_ids: ['0']}]
 healthcheck: {test: [CMD, 'true'], interval: 5s, start_interval: 1s, start_period: 9s}
 healthcheck: {test: [NONE]}
 healthcheck: {disable: true}

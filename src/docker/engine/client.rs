@@ -17,6 +17,8 @@ use crate::sys::http::{
 pub const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
 /// The newest API this was written against (engine 28).
 const API_NEWEST: (u32, u32) = (1, 51);
+/// The first API that lists the CDI devices. It omits the list if that is empty.
+const API_WITH_DEVICES: (u32, u32) = (1, 50);
 /// The oldest that has all we need (engine 20.10).
 const API_OLDEST: (u32, u32) = (1, 41);
 /// A list of thousands of containers with long labels stays far below.
@@ -92,7 +94,10 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`].
     pub fn info(&self) -> Result<Info, EngineError> {
-        let info: wire::Info = self.read("/info")?;
+        let mut info: wire::Info = self.read("/info")?;
+        if parse_version(&self.version) >= Some(API_WITH_DEVICES) {
+            info.discovered_devices.get_or_insert_default();
+        }
         Ok(info.into())
     }
 

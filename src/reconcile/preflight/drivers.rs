@@ -34,7 +34,9 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
             "install it and enter it in the engine's `daemon.json`, or leave `runtime:` out",
         ));
     }
-    let missing = cdi_devices(declared).into_iter().find(|device| !has_device(info, device));
+    // Some builds of compose before 2.30 print the key `gpus`, but none acts on it.
+    let gpus = if candidate.compose_is_before(30) { &Value::Null } else { &declared["gpus"] };
+    let missing = cdi_devices(declared, gpus).into_iter().find(|device| !has_device(info, device));
     if let Some(device) = missing {
         let why = match info.has_cdi {
             true => "which the engine does not know",
@@ -49,7 +51,7 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
     // The hook can only be looked up for a local engine. Newer engines may use CDI instead.
     let is_here = info.name == sys::env::hostname() && !info.has_cdi;
     let lacks =
-        is_here && wants_gpu(declared) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
+        is_here && wants_gpu(declared, gpus) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
     lacks.then(|| {
         Problem::engine(
             Cause::DeviceMissing,
@@ -67,10 +69,11 @@ fn lacks(info: &Info, runtime: &str) -> bool {
 }
 
 /// Devices of the container device interface, as in `nvidia.com/gpu=all`.
-fn cdi_devices(declared: &Value) -> BTreeSet<String> {
+fn cdi_devices(declared: &Value, gpus: &Value) -> BTreeSet<String> {
     let mut devices: BTreeSet<String> = device_sources(declared).collect();
     devices.retain(|name| !name.starts_with('/') && name.contains('='));
-    for request in reserved(declared).filter(|request| request["driver"] == "cdi") {
+    let requests = reserved(declared).chain(gpus.as_array().into_iter().flatten());
+    for request in requests.filter(|request| request["driver"] == "cdi") {
         let ids = request["device_ids"].as_array().into_iter().flatten();
         devices.extend(ids.filter_map(Value::as_str).map(plain));
     }
@@ -90,19 +93,18 @@ fn has_device(info: &Info, device: &str) -> bool {
 }
 
 /// Returns true if a definition asks for a GPU of the engine's default driver, which is NVIDIA's.
-fn wants_gpu(declared: &Value) -> bool {
-    reserved(declared).any(|request| {
-        let driver = request["driver"].as_str().unwrap_or_default();
-        let mut capabilities = request["capabilities"].as_array().into_iter().flatten();
-        matches!(driver, "" | "nvidia") && capabilities.any(|capability| capability == "gpu")
-    })
+fn wants_gpu(declared: &Value, gpus: &Value) -> bool {
+    let of_gpus = reserved(declared).filter(|request| {
+        request["capabilities"].as_array().is_some_and(|all| all.contains(&"gpu".into()))
+    });
+    // Compose adds that capability to each request under the key `gpus`.
+    let mut requests = of_gpus.chain(gpus.as_array().into_iter().flatten());
+    requests.any(|request| matches!(request["driver"].as_str(), None | Some("" | "nvidia")))
 }
 
-/// Lists the device requests of a definition.
+/// Lists the device requests under the key `deploy`.
 fn reserved(declared: &Value) -> impl Iterator<Item = &Value> {
-    let reserved = &declared["deploy"]["resources"]["reservations"]["devices"];
-    let all = [reserved, &declared["gpus"]].into_iter();
-    all.filter_map(Value::as_array).flatten()
+    declared["deploy"]["resources"]["reservations"]["devices"].as_array().into_iter().flatten()
 }
 
 #[cfg(test)]
@@ -120,7 +122,8 @@ mod tests {
             (reserved(json!({"capabilities": ["gpu", "utility"], "driver": "nvidia"})), true, ""),
             (reserved(json!({"capabilities": ["tpu"]})), false, ""),
             (reserved(json!({"capabilities": ["gpu"], "driver": "amd"})), false, ""),
-            (json!({"gpus": [{"capabilities": ["gpu"], "count": -1}]}), true, ""),
+            (json!({"gpus": [{"count": -1}]}), true, ""),
+            (json!({"gpus": [{"driver": "cdi", "device_ids": ["a.com/b=0"]}]}), false, "a.com/b=0"),
             (reserved(json!({"driver": "cdi", "device_ids": ["a.com/b=0"]})), false, "a.com/b=0"),
             (
                 json!({"devices": [
@@ -131,8 +134,9 @@ mod tests {
                 "nvidia.com/gpu=all v.com/c=1",
             ),
         ] {
-            assert_eq!(wants_gpu(&declared), gpu, "{declared}");
-            let found: Vec<String> = cdi_devices(&declared).into_iter().collect();
+            assert_eq!(wants_gpu(&declared, &declared["gpus"]), gpu, "{declared}");
+            let found: Vec<String> =
+                cdi_devices(&declared, &declared["gpus"]).into_iter().collect();
             assert_eq!(found.join(" "), devices, "{declared}");
         }
     }

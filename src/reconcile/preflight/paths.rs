@@ -75,16 +75,11 @@ fn will_exist(candidate: &Candidate<'_>, top: &Path, path: &str) -> bool {
 fn docker_creates(preflight: &Preflight<'_>, candidate: &Candidate<'_>, options: &Value) -> bool {
     match options["create_host_path"].as_bool() {
         Some(creates) => creates,
-        None if options.is_null() => !needs_the_source(&candidate.stack.resolved.compose_version),
+        // Up to compose 2.26, a bind without options needs an existing source.
+        None if options.is_null() => !candidate.compose_is_before(27),
         None => {
             let compose = preflight.clients.compose();
             !compose.and_then(|compose| compose.leaves_out_no_host_path()).unwrap_or(false)
         }
     }
-}
-
-/// Returns true if a bind without options needs an existing source, as it did up to compose 2.26.
-pub(super) fn needs_the_source(version: &str) -> bool {
-    let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
-    matches!((parts.next().flatten(), parts.next().flatten()), (Some(2), Some(0..=26)))
 }

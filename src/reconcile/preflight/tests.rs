@@ -1,15 +1,20 @@
 //! Tests of the checks that need no engine.
 
 use super::images::runs;
-use super::paths::needs_the_source;
+use super::lookup::is_before;
 use crate::docker::engine::Platform;
 
 #[test]
-fn where_a_bind_without_options_needs_its_source() {
-    for (version, older) in
-        [("2.26.1", true), ("2.26.1-4", true), ("2.27.0", false), ("2.40.3", false), ("", false)]
-    {
-        assert_eq!(needs_the_source(version), older, "{version}");
+fn versions_of_compose_are_compared_by_number() {
+    for (version, older) in [
+        ("2.26.1", true),
+        ("2.26.1-4", true),
+        ("2.27.0", false),
+        ("2.9.0", true),
+        ("5.1.0", false),
+        ("", false),
+    ] {
+        assert_eq!(is_before(version, 27), older, "{version}");
     }
 }
 
