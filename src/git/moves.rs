@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
-use super::objects::{Blob, Commit, SUBMODULE};
+use super::objects::{Blob, Commit, LINK, SUBMODULE};
 use super::position::TreePosition;
 use super::worktree_hash::DiskHash;
 
@@ -49,6 +49,13 @@ impl Move {
     #[must_use]
     pub fn changes_file(&self) -> bool {
         !self.in_place
+    }
+
+    /// Returns true if the target or the index has a link here, or a submodule, which may contain
+    /// links.
+    #[must_use]
+    pub fn may_change_links(&self) -> bool {
+        self.to.iter().chain(&self.indexed).any(|blob| blob.mode == LINK || blob.mode == SUBMODULE)
     }
 
     /// Returns this move as it is after a checkout has set the index entry of the staying path.

@@ -63,4 +63,5 @@ pub use source::open::open_for_plan;
 pub use source::pushed::{PUSH_TRIGGER, follows_branch};
 pub use source::target::{incoming_config, short};
 pub use source::validate::refuse_state;
-pub use stack::containment::{asked_for, covers};
+pub use stack::containment::covers;
+pub use stack::containment::requests::asked_for;

@@ -49,7 +49,7 @@ use spec::{DEADLINE, StackSpec};
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -217,6 +217,7 @@ impl<'a> Resolver<'a> {
             behind: Some(mounted.behind),
             named: Some(export.input_ids(spec, &named)),
             reached: None,
+            host_inputs: BTreeMap::new(),
             linked: self.linked_paths(export, view),
             is_redirected: detour.is_taken(),
             hides_label_files: hides_label_files(&export.compose_text(&opened), view),

@@ -59,6 +59,9 @@ pub struct Resolved {
     /// stands for all. Collected only for a service with `contained`.
     #[serde(default)]
     pub reached: Option<BTreeMap<String, BTreeSet<String>>>,
+    /// The paths at which compose may have read a file of the host, existing or not, in the same form.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub host_inputs: BTreeMap<String, BTreeSet<String>>,
     /// Host paths in the model that pass through a link of the commit, with their real paths.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub linked: BTreeMap<String, String>,

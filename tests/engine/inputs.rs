@@ -73,23 +73,41 @@ fn a_tracked_file_with_an_absolute_path_is_read_from_the_commit() {
         "env_file: '${DERIVED}'",
         "env_file: '~/SANDBOX/4.cfg'",
         "extends: {file: '${HOME}/SANDBOX/base.yml', service: base}",
+        "env_file: ROOT/beside/6.cfg, labels: {alias: ROOT/beside/6.cfg}",
+        "env_file: ../relative/7.cfg",
+        "env_file: ['${OPT}/deep/app/8.cfg', '${OPT}/deep/host.cfg']",
+        "env_file: ROOT/opt/deep/file.cfg",
+        "env_file: '~/opt/above/SANDBOX/10.cfg'",
     ];
+    fs::create_dir_all(sandbox.root().join("opt/deep")).expect("a folder");
+    sandbox.write("opt/deep/host.cfg", "B=1\n");
+    for (link, target) in [
+        ("beside", "TREE"),
+        ("relative", "beside"),
+        ("opt/deep/app", "../../beside"),
+        ("opt/deep/file.cfg", "TREE/9.cfg"),
+        ("opt/above", "ROOT"),
+    ] {
+        symlink(fill(&sandbox, target), sandbox.root().join(link)).expect("a link");
+    }
     let text = stack(&sandbox, &keys, "");
     let base = "services: {base: {env_file: '${LATER}/5.cfg'}}\n";
     sandbox.commit(&[("compose.yaml", &text), ("base.yml", base)], "Absolute");
     for n in 0..keys.len() {
         sandbox.commit(&[(&format!("{n}.cfg"), "A=1\n")], "A value");
     }
-    let dotenv = fill(&sandbox, "TOP=TREE/\nDERIVED=${TOP}3.cfg\nLATER=TREE\n");
+    let dotenv = fill(&sandbox, "TOP=TREE/\nDERIVED=${TOP}3.cfg\nLATER=TREE\nOPT=ROOT/opt\n");
     fs::write(sandbox.host.join(".env"), dotenv).expect("a file");
     let home = sandbox.root().to_str().expect("a plain name");
     let renew = |verb| sandbox.renew_with([verb, "--json"], &[("HOME", home)]).expect(0).json();
     renew("sync");
-    for n in 0..keys.len() {
+    for (n, key) in keys.iter().enumerate() {
         sandbox.commit(&[(&format!("{n}.cfg"), "A=2\n")], "Another value");
         sandbox.git(&sandbox.host, &["fetch", "--quiet"]);
         let plan = renew("plan");
-        assert_eq!(plan["services"][0]["actions"][n]["action"], "recreate", "{}: {plan}", keys[n]);
+        let actions = plan["services"][0]["actions"].as_array().expect("a list");
+        let own = actions.iter().find(|action| action["compose_service"] == format!("s{n}"));
+        assert_eq!(own.expect("an action")["action"], "recreate", "{key}: {plan}");
         let before = sandbox.ids();
         renew("sync");
         sandbox.only_changed(&before, &[&format!("s{n}")]);
@@ -98,11 +116,38 @@ fn a_tracked_file_with_an_absolute_path_is_read_from_the_commit() {
     for (name, value) in [("dir", "TREE"), ("top", "TREE/"), ("home", "ROOT")] {
         assert_eq!(label(&sandbox.the("s0"), name), Some(&*fill(&sandbox, value)));
     }
+    assert_eq!(label(&sandbox.the("s6"), "alias"), Some(&*fill(&sandbox, "ROOT/beside/6.cfg")));
+    assert!(sandbox.has_env("s8", "B=1"));
+    assert_eq!(
+        fs::read_link(sandbox.root().join("opt/deep/app")).ok(),
+        Some("../../beside".into())
+    );
     let before = sandbox.ids();
     let mut by_hand = Command::new(sandbox.real_compose());
     by_hand.args(["up", "-d"]).current_dir(&sandbox.host).env("PWD", &sandbox.host);
     assert!(by_hand.env("HOME", home).output().expect("compose").status.success());
     sandbox.only_changed(&before, &[]);
+}
+
+#[test]
+fn an_untracked_file_outlives_the_folder_that_a_commit_removes() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let keys = ["env_file: a/host.env", "env_file: [{path: b/deep/host.env, required: false}]"];
+    let text = stack(&sandbox, &keys, "");
+    let files = [("compose.yaml", &*text), ("a/example", ""), ("b/deep/example", "")];
+    sandbox.commit(&files, "Examples");
+    sandbox.host_pull();
+    for file in ["a/host.env", "b/deep/host.env"] {
+        fs::write(sandbox.host.join(file), "A=1\n").expect("a file");
+    }
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.git(&sandbox.root().join("author"), &["rm", "-rq", "a", "b"]);
+    sandbox.commit(&[("compose.yaml", &format!("{text}# Resolved anew\n"))], "No examples");
+    sandbox.plan_then_sync(0).did("s0 none settled\ns1 none settled");
+    fs::write(sandbox.host.join("b/deep/host.env"), "A=22\n").expect("a file");
+    sandbox.plan_then_sync(0).did(&recreates(keys.len(), 1, "config"));
+    sandbox.one_leaves_the_other_alone();
 }
 
 #[test]

@@ -23,6 +23,7 @@ mod causes;
 mod commits;
 mod company;
 mod config;
+mod contained_links;
 mod contexts;
 mod daemon;
 mod data;

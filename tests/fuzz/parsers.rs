@@ -74,7 +74,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "init/running.rs",
             "reconcile/handover/partners.rs",
             "reconcile/images/pull.rs",
-            "reconcile/stack/containment.rs",
+            "reconcile/stack/containment/requests.rs",
             "reconcile/resolve/export.rs",
             "reconcile/resolve/survey.rs",
             "reconcile/resolve/survey/texts.rs",

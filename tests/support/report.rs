@@ -227,6 +227,9 @@ fn compare(plan: &Document, sync: &Document) -> Result<(), String> {
         if planned.result.is_some() {
             return Err(format!("{}: a plan has no result", planned.name));
         }
+        if let (Some(error), None, 0) = (&planned.error, &synced.error, sync.exit_code) {
+            return Err(format!("{}: only the plan failed: {}", planned.name, error.message));
+        }
         if left.len() != right.len() {
             return Err(format!("{}: plan and sync differ in length", planned.name));
         }

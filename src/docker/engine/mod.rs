@@ -23,9 +23,9 @@ pub use logs::{LogTail, log_tail};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
-    AddressPool, Container, ContainerId, ContainerMount, Environment, HealthStatus, Healthcheck,
-    Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected, Platform,
-    RestartPolicy, State,
+    AddressPool, BoundVolume, Container, ContainerId, ContainerMount, Environment, HealthStatus,
+    Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected,
+    Platform, RestartPolicy, State,
 };
 pub use view::EngineView;
 

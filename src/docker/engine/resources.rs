@@ -2,6 +2,7 @@
 //! or disconnects a network, or changes a volume.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -9,8 +10,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::client::{Engine, refusal};
+use super::containers::PROJECT;
 use super::error::EngineError;
-use super::types::{Image, ImageId, NetworkInspected};
+use super::types::{BoundVolume, Image, ImageId, NetworkInspected};
 use super::wire;
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
@@ -212,6 +214,22 @@ impl Engine {
     ) -> Result<Option<BTreeMap<String, String>>, EngineError> {
         let found = self.read_optional::<wire::Volume>(&format!("/volumes/{}", escape(name)))?;
         Ok(found.map(|volume| volume.labels))
+    }
+
+    /// The volumes of compose projects that have a `device`, read as a path of the host.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn bound_volumes(&self) -> Result<Vec<BoundVolume>, EngineError> {
+        let mut bound = Vec::new();
+        for mut volume in self.read::<wire::Volumes>("/volumes")?.volumes {
+            // The engine resolves a relative path against the root.
+            let device = volume.options.get("device").map(|device| Path::new("/").join(device));
+            if let (Some(project), Some(device)) = (volume.labels.remove(PROJECT), device) {
+                bound.push(BoundVolume { name: volume.name, project, device });
+            }
+        }
+        Ok(bound)
     }
 
     /// Removes a network, by id. One with a running container in it stays.

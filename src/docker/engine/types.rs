@@ -255,6 +255,17 @@ pub struct ContainerMount {
     pub writable: bool,
 }
 
+/// A volume that is a path of the host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BoundVolume {
+    /// Its name in the engine.
+    pub name: String,
+    /// The compose project that created it.
+    pub project: String,
+    /// The path. The engine follows its links whenever it mounts the volume.
+    pub device: PathBuf,
+}
+
 /// A container as `docker inspect` shows it.
 #[derive(Debug, Clone)]
 pub struct Inspected {

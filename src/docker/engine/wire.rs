@@ -246,7 +246,8 @@ wire!(Pool {
 
 wire!(Attached { name: String });
 
-wire!(Volume { labels: BTreeMap<String, String> });
+wire!(Volume { name: String, labels: BTreeMap<String, String>, options: BTreeMap<String, String> });
+wire!(Volumes { volumes: Vec<Volume> });
 
 /// One line of a pull's stream.
 #[derive(Debug, Default, Deserialize)]

@@ -111,8 +111,9 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
         return None;
     }
-    // Containment was checked on the redirected paths, and the real ones may lead elsewhere.
-    if stack.resolved.is_redirected && apply.service.contained.is_some() {
+    // Containment was checked in the export. In the working tree the same path may lead to another
+    // file, and an optional file may exist: in the state directory, or behind a container's link.
+    if apply.service.contained.is_some() {
         return None;
     }
     // Naming any env file turns compose's own `.env` off.

@@ -19,6 +19,7 @@ use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
 use crate::reconcile::source::target::{self, TargetChoice};
 use crate::reconcile::source::worktree::Worktree;
+use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::state::{Silences, StateDir, known_services, silent_registries};
 use crate::sys::fs::Stamp;
@@ -183,7 +184,7 @@ impl Pass {
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
         let fallback;
         let (worktree, config_moved) = match repository
-            .with_repair(&lock, |_| worktree.follow_branch(&lock))
+            .with_repair(&lock, |_| worktree.follow_branch(&lock, refuse_redirected_mounts))
         {
             Ok(config_moved) => {
                 target::save_accepted(config, &state, &lock, &choice);

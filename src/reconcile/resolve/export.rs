@@ -189,6 +189,18 @@ impl Export {
         ids
     }
 
+    /// The path on the host of a file that compose may read, unless the commit alone decides about
+    /// it. The export leaves out `state_dir`, but compose by hand would read a file there.
+    #[must_use]
+    pub fn host_input(&self, file: &Path, state_dir: &Path) -> Option<PathBuf> {
+        let Ok(inside) = file.strip_prefix(&self.root) else {
+            return Some(self.surroundings.to_host_path(file));
+        };
+        let path = self.links.on_host(inside);
+        let is_linked_in = self.untracked.iter().any(|real| path.starts_with(real));
+        (is_linked_in || path.starts_with(state_dir)).then_some(path)
+    }
+
     /// The links of the commit.
     #[must_use]
     pub fn links(&self) -> &Links {
@@ -196,9 +208,9 @@ impl Export {
     }
 
     fn link_untracked(&mut self, tracked: &Tracked, state_dir: &Path) -> io::Result<()> {
-        let listing = Arc::clone(&self.listing);
-        let folders = listing.entries().filter(is_folder).map(|entry| PathBuf::from(entry.path));
-        for folder in std::iter::once(PathBuf::new()).chain(folders) {
+        let mut folders = vec![PathBuf::new()];
+        folders.extend(self.listing.entries().filter(is_folder).map(|entry| entry.path.into()));
+        while let Some(folder) = folders.pop() {
             let Ok(present) = fs::read_dir(self.top.join(&folder)) else { continue };
             for entry in present.flatten() {
                 let path = folder.join(entry.file_name());
@@ -206,14 +218,19 @@ impl Export {
                 let place = self.root.join(&path);
                 // Submodules have a `.git` too.
                 let is_internal = entry.file_name() == ".git" || real == state_dir;
-                let in_target = path.to_str().and_then(|path| listing.entry(path));
-                let is_known =
-                    tracked.has(&path) || in_target.is_some_and(|entry| is_exportable(&entry));
-                if is_internal || is_known || place.symlink_metadata().is_ok() {
+                let in_target = path.to_str().and_then(|path| self.listing.entry(path));
+                let is_exported = in_target.is_some_and(|entry| is_exportable(&entry));
+                if is_internal || is_exported || place.symlink_metadata().is_ok() {
                     continue;
                 }
-                Files::OWN.link(&real, &place)?;
-                self.untracked.push(real);
+                if !tracked.has(&path) {
+                    Files::OWN.create_dirs(&self.root.join(&folder))?;
+                    Files::OWN.link(&real, &place)?;
+                    self.untracked.push(real);
+                } else if in_target.is_none() && entry.file_type()?.is_dir() {
+                    // Git leaves the untracked files of a folder that the commit removes.
+                    folders.push(path);
+                }
             }
         }
         Ok(())

@@ -10,7 +10,7 @@ use super::export::{Export, needed};
 use super::inputs::Surveyed;
 use super::secrets::of_env_file;
 use super::spec::StackSpec;
-use super::survey::{Authors, Survey};
+use super::survey::{Authors, NamedFiles, Reached, Survey};
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
@@ -41,13 +41,21 @@ impl Resolver<'_> {
             self.prepare_inputs(export, spec, &self.scope(export, spec, copy.as_ref())?)?;
         let model = Model::new(&resolved.model);
         let scope = Scope { project: Some(model.project().to_owned()), ..detour.scope.clone() };
-        let mut reached = self.with_survey(export, scope, |survey| survey.reached())?;
+        let NamedFiles { outside: mut reached, files } =
+            self.with_survey(export, scope, |survey| survey.reached())?;
+        let mut host_inputs = Reached::new();
+        for (file, users) in files {
+            let Some(path) = export.host_input(&file, &self.state_dir) else { continue };
+            for user in users {
+                host_inputs.entry(user).or_default().insert(path.to_string_lossy().into_owned());
+            }
+        }
         for (name, _) in model.services() {
             for end in asked_paths(model, name).filter_map(|path| resolved.linked.get(&path)) {
                 reached.entry(name.clone()).or_default().insert(end.clone());
             }
         }
-        Ok(Resolved { reached: Some(reached), ..resolved })
+        Ok(Resolved { reached: Some(reached), host_inputs, ..resolved })
     }
 
     /// Puts the commit's version of every file that the stack names where compose will read it.
@@ -59,15 +67,18 @@ impl Resolver<'_> {
         scope: &Scope,
     ) -> Result<(Detour, Surveyed), Problem> {
         let (mut detour, mut seen) = (Detour::none(scope), BTreeSet::new());
+        // All stacks share the export, and for a contained one a link of the host is a host path.
+        let follows_links = self.revision.services.iter().all(|one| one.contained.is_none());
         for _ in 0..SURVEYS_MAX {
             let files = self.checked_files(export, spec, &detour.scope)?;
+            let is_relinked = follows_links && needed::follow_host_links(export, &files)?;
             let bypassed = needed::bypassed(export, &files);
             let is_redirected = files != seen && !bypassed.is_empty();
             if is_redirected {
                 needed::redirect(export, &files, &bypassed)?;
                 detour.add(&bypassed, export.surroundings(), self.temp())?;
             }
-            if !needed::supply(export, self.git, &files)? && !is_redirected {
+            if !needed::supply(export, self.git, &files)? && !is_redirected && !is_relinked {
                 let others = files.iter().filter(|file| !scope.files.contains(file));
                 return Ok((detour, Surveyed::new(others, export)));
             }

@@ -57,11 +57,11 @@ pub struct Survey<'a> {
 
 /// The paths that a survey has found so far.
 #[derive(Default)]
-struct Found {
-    /// The paths outside the commit.
-    outside: Reached,
-    /// Everything that compose may open.
-    files: BTreeSet<PathBuf>,
+pub struct NamedFiles {
+    /// The paths outside the commit, with links resolved.
+    pub outside: Reached,
+    /// Everything that compose may open, existing or not, with the compose services that need it.
+    pub files: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
 /// Files that compose merges: those of the stack, of an include, or of an `extends` template.
@@ -113,17 +113,18 @@ impl Part {
 type Texts = BTreeMap<(PathBuf, bool), Vec<Value>>;
 
 impl Survey<'_> {
-    /// Follows the files of the stack and returns the paths that they reach outside the commit.
+    /// Follows the files of the stack and returns the paths that they reach.
     ///
     /// # Errors
     /// A file cannot be read, or compose cannot parse it.
-    pub fn reached(&self) -> Result<Reached, Problem> {
-        Ok(self.run(Authors::Contained)?.outside)
+    pub fn reached(&self) -> Result<NamedFiles, Problem> {
+        self.run(Authors::Contained)
     }
 
     /// Follows the files. Those of trusted authors are followed only as far as compose parses them.
-    fn run(&self, authors: Authors) -> Result<Found, Problem> {
-        let (mut found, mut texts, mut seen) = (Found::default(), Texts::new(), BTreeSet::new());
+    fn run(&self, authors: Authors) -> Result<NamedFiles, Problem> {
+        let (mut found, mut texts, mut seen) =
+            (NamedFiles::default(), Texts::new(), BTreeSet::new());
         let first = Part::of_stack(&self.scope);
         self.reach(&first, ".env", "", &mut found);
         let mut open = vec![first];
@@ -150,7 +151,7 @@ impl Survey<'_> {
     }
 
     /// Records the files that `part` names, and returns its includes and templates.
-    fn follow(&self, part: &Part, texts: &Texts, found: &mut Found) -> Vec<Part> {
+    fn follow(&self, part: &Part, texts: &Texts, found: &mut NamedFiles) -> Vec<Part> {
         let mut next = Vec::new();
         let known = part.files.iter().map(|file| (file.clone(), part.has_own_variables));
         for document in known.filter_map(|key| texts.get(&key)).flatten() {
@@ -175,7 +176,13 @@ impl Survey<'_> {
     }
 
     /// The parts that may hold the template of a service: the same files, or another file.
-    fn template(&self, part: &Part, extends: &Value, user: &str, found: &mut Found) -> Vec<Part> {
+    fn template(
+        &self,
+        part: &Part,
+        extends: &Value,
+        user: &str,
+        found: &mut NamedFiles,
+    ) -> Vec<Part> {
         let Some(used) = extends.as_str().or(extends["service"].as_str()) else {
             return Vec::new();
         };
@@ -194,7 +201,7 @@ impl Survey<'_> {
     }
 
     /// The part for one include. Its files count as needed by all services.
-    fn included(&self, part: &Part, include: &Value, found: &mut Found) -> Part {
+    fn included(&self, part: &Part, include: &Value, found: &mut NamedFiles) -> Part {
         let names = paths(include).into_iter();
         let files: Vec<PathBuf> =
             names.flat_map(|file| self.reach(part, &file, "", found)).collect();
@@ -224,7 +231,7 @@ impl Survey<'_> {
 
     /// Records the paths that `name` may refer to, and returns those that are files. There can be
     /// several, because versions of compose differ in the base of a relative path.
-    fn reach(&self, part: &Part, name: &str, user: &str, found: &mut Found) -> Vec<PathBuf> {
+    fn reach(&self, part: &Part, name: &str, user: &str, found: &mut NamedFiles) -> Vec<PathBuf> {
         // Compose does not reveal the value of such a name. It counts as reaching `/`, and the
         // survey goes on with a best guess.
         let is_guess = part.has_own_variables && name.contains('$');
@@ -243,7 +250,7 @@ impl Survey<'_> {
         }
         let mut existing = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
-            found.files.insert(place.clone());
+            found.files.entry(place.clone()).or_default().insert(user.to_owned());
             match fs::canonicalize(&place) {
                 Ok(end) => {
                     outside.extend((!end.starts_with(&self.root)).then_some(end));

@@ -11,6 +11,7 @@ use crate::decide::plan::ServiceKey;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
 use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
 
@@ -55,7 +56,12 @@ pub(super) fn move_for(
     let mut forward = Ok(());
     if checks.may_move && applied.objection.is_none() {
         let used = target.stacks.used_paths(scope.top());
-        forward = scope.cx.worktree.move_files(scope.service, &used, &checks.moving);
+        forward = scope.cx.worktree.move_files(
+            scope.service,
+            &used,
+            &checks.moving,
+            refuse_redirected_mounts,
+        );
     }
     let back = move_back(scope, target, record, &checks.moving);
     match forward.and(back).err() {
@@ -102,7 +108,7 @@ fn move_back(
     }
     for (commit, paths) in by_commit {
         if !commit.is_empty() && !paths.is_empty() {
-            scope.cx.worktree.move_back(scope.service, &paths, commit)?;
+            scope.cx.worktree.move_back(scope.service, &paths, commit, refuse_redirected_mounts)?;
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
 use super::unmoved::Unmoved;
 use crate::config::{Config, Service};
-use crate::git::{self, Git, Move, Moves, SavedWork, TreePosition};
+use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::state::StateDir;
@@ -39,6 +39,9 @@ pub struct UsedPaths {
     /// Mounted paths by compose service.
     pub mounted: BTreeMap<String, BTreeSet<String>>,
 }
+
+/// A check that may refuse to move paths to a commit. It runs right before they move.
+pub type MoveCheck = fn(&Worktree<'_>, &Commit, &[&Move]) -> Result<(), Problem>;
 
 /// The working tree on its way to the target commit of a pass.
 pub struct Worktree<'a> {
@@ -152,8 +155,8 @@ impl<'a> Worktree<'a> {
     /// If all services are only observed, nothing moves unless that file changes.
     ///
     /// # Errors
-    /// Fails if an untracked file is in the way or git fails.
-    pub fn follow_branch(&self, lock: &Lock) -> Result<bool, Problem> {
+    /// Fails if `check` refuses, an untracked file is in the way, or git fails.
+    pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
         let changes = self.differences()?;
         let (moving, staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));
@@ -165,6 +168,7 @@ impl<'a> Worktree<'a> {
         }
         let behind = self.position.borrow().head != self.choice.target;
         if behind || !moving.is_empty() {
+            check(self, &self.choice.target, &moving)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
@@ -199,12 +203,13 @@ impl<'a> Worktree<'a> {
     /// Moves the paths of one service to the target, as far as `moving` allows.
     ///
     /// # Errors
-    /// Fails if an untracked file is in the way or git fails; nothing was moved then.
+    /// As [`Worktree::follow_branch`]; nothing was moved then.
     pub fn move_files(
         &self,
         service: &Service,
         used: &UsedPaths,
         moving: &Moving,
+        check: MoveCheck,
     ) -> Result<(), Problem> {
         if *moving == Moving::Nothing {
             return Ok(());
@@ -225,6 +230,7 @@ impl<'a> Worktree<'a> {
             return Err(Problem::interrupted());
         }
         if !moving.is_empty() {
+            check(self, &self.choice.target, &moving)?;
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
@@ -245,12 +251,13 @@ impl<'a> Worktree<'a> {
     /// Restores `paths` from an earlier commit, except paths that another service uses.
     ///
     /// # Errors
-    /// Fails if an untracked file is in the way, git fails, or the commit is not there any more.
+    /// As [`Worktree::follow_branch`], or the commit is not there any more.
     pub fn move_back(
         &self,
         service: &Service,
         paths: &BTreeSet<String>,
         commit: &str,
+        check: MoveCheck,
     ) -> Result<(), Problem> {
         let Some(repository) = &self.repository else { return Ok(()) };
         let (name, id) = (service.name.as_str(), short(commit));
@@ -276,6 +283,7 @@ impl<'a> Worktree<'a> {
             return Ok(());
         }
         let lock = repository.lock()?;
+        check(self, &target, &moving)?;
         let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
         let moves = Moves { from, target: &target, moving, staying: Vec::new(), save_as };
         *self.differences.borrow_mut() = None;

@@ -1,30 +1,29 @@
 //! The limits of a contained service: its own tree, networks and volumes, plus `contained.allow`.
 //! Inspects host paths and the labels of engine resources. Changes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Component, Path, PathBuf};
+pub mod moves;
+pub mod requests;
 
-use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::{Component, Path, PathBuf};
 
 use super::Stack;
 use super::providers::containers_of;
+use crate::config::Service;
 use crate::config::value::choice::{Thing, Whole};
 use crate::config::value::name::normalised_project;
 use crate::config::value::privilege::Ask;
-use crate::config::{Config, Service, tree_top};
 use crate::decide::plan::{Desired, ServiceKey};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
-use crate::reconcile::model::data::{Data, writes};
+use crate::reconcile::model::data::{Data, reaches};
 use crate::reconcile::model::privileges::asks;
-use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
-use crate::reconcile::resolve::survey::{Authors, Reached, Survey};
+use crate::reconcile::resolve::survey::Reached;
 use crate::state::Record;
-use crate::sys;
 use crate::sys::fs::real;
-use crate::sys::path::normal;
+use crate::sys::path::{follow_links, normal};
 
 /// Docker's default socket, with symbolic links resolved.
 const SOCKET: &str = "/run/docker.sock";
@@ -80,7 +79,7 @@ impl Contained {
         let made = made_by(model).into_iter().chain(containers_of(model));
         self.own.extend(made);
         self.own.retain(|resource| !self.foreign.contains(resource));
-        let written = model.services().flat_map(|(_, declared)| writes(model, declared));
+        let written = model.services().flat_map(|(_, declared)| reaches(model, declared));
         self.written.extend(written.filter_map(|data| match data {
             Data::Path(path) => Some(path),
             Data::Volume(_) => None,
@@ -143,8 +142,17 @@ impl Contained {
     #[must_use]
     pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
         // A recorded definition came from other files than the target's.
-        let reached = stack.resolved.reached.as_ref().filter(|_| !stack.recorded.contains(name));
-        let asked = self.asked(stack.model(), reached, name);
+        let resolved = Some(&stack.resolved).filter(|_| !stack.recorded.contains(name));
+        let mut asked =
+            self.asked(stack.model(), resolved.and_then(|it| it.reached.as_ref()), name);
+        // The place where such an input leads now says nothing about the file that compose read.
+        for path in paths_for(resolved.map(|it| &it.host_inputs), name) {
+            let place = real(Path::new(path));
+            if self.may_become_a_link(Path::new(path)) || self.is_closed(&place) && place.is_file()
+            {
+                self.check_path(path, &mut asked);
+            }
+        }
         asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
     }
 
@@ -152,11 +160,18 @@ impl Contained {
     #[must_use]
     pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
         let mut asked = BTreeSet::new();
+        for path in paths_for(reached, "") {
+            self.check_path(path, &mut asked);
+        }
+        // A file that all compose services need can set variables, and further requests would
+        // print their values.
+        if asked.iter().any(|ask| !self.allows(ask)) {
+            return asked;
+        }
         if self.has_scripts {
             asked.insert(Ask::All(Whole::Scripts));
         }
-        let reached = reached.into_iter().flat_map(|all| [all.get(""), all.get(name)]);
-        let reached = reached.flatten().flatten().map(|path| Ask::One(Thing::Path, path.clone()));
+        let reached = paths_for(reached, name).map(|path| Ask::One(Thing::Path, path.clone()));
         for ask in asks(model, name).into_iter().chain(reached) {
             match &ask {
                 Ask::One(Thing::Path, path) => {
@@ -177,15 +192,31 @@ impl Contained {
     #[must_use]
     pub fn allows(&self, asked: &Ask) -> bool {
         if let Ask::One(Thing::Path, path) = asked
-            && self.may_become_a_link(&real(Path::new(path)))
+            && self.may_become_a_link(Path::new(path))
         {
             return self.allow.contains(asked);
         }
         self.allow.iter().any(|allowed| covers(allowed, asked))
     }
 
+    /// Returns true if a container can replace any entry on the way along `path`, or if the way
+    /// cannot be told.
     fn may_become_a_link(&self, path: &Path) -> bool {
-        self.written.iter().any(|written| path != written && path.starts_with(written))
+        let mut found = false;
+        let end = follow_links(path, |entry| {
+            found |= self.is_below_written(entry);
+            entry.read_link().ok()
+        });
+        found || end.is_none()
+    }
+
+    fn is_below_written(&self, entry: &Path) -> bool {
+        self.written.iter().any(|written| entry != written && entry.starts_with(written))
+    }
+
+    /// Returns true if a real path lies in a closed folder, or contains one.
+    fn is_closed(&self, place: &Path) -> bool {
+        self.closed.iter().any(|dir| dir.starts_with(place) || place.starts_with(dir))
     }
 
     /// Adds the requests that a host path implies. Any path that exposes the engine's socket gives
@@ -197,17 +228,17 @@ impl Contained {
         if self.sockets.iter().any(|socket| socket.starts_with(&place)) {
             asked.insert(Ask::All(Whole::DockerSocket));
         }
-        let is_own = place.starts_with(&self.top)
-            && !has_parent_dir(&place)
-            && !self.closed.iter().any(|dir| dir.starts_with(&place) || place.starts_with(dir))
-            && !self.may_become_a_link(&place);
-        if is_own || self.sockets.contains(&place) {
+        let is_own =
+            place.starts_with(&self.top) && !has_parent_dir(&place) && !self.is_closed(&place);
+        let may_change = self.may_become_a_link(&declared);
+        if is_own && !may_change || self.sockets.contains(&place) {
             return;
         }
-        let shown = if has_parent_dir(&place) {
-            // The path passes through a folder that does not exist yet, so it may lead anywhere.
+        let is_untold = follow_links(&declared, |entry| entry.read_link().ok()).is_none();
+        // A path through a folder that does not exist yet may lead anywhere, too.
+        let shown = if is_untold || has_parent_dir(&place) {
             PathBuf::from("/")
-        } else if has_parent_dir(&declared) || declared.starts_with(&self.top) {
+        } else if !may_change && (has_parent_dir(&declared) || declared.starts_with(&self.top)) {
             place
         } else {
             declared.components().collect()
@@ -216,45 +247,10 @@ impl Contained {
     }
 }
 
-/// Lists [`Contained::asked`] for each compose service in the working tree. Does not query the
-/// engine, so the owners of existing volumes are unknown. Empty if the service is not contained.
-///
-/// # Errors
-/// Fails if compose is missing or cannot resolve a stack.
-pub fn asked_for(
-    clients: &Clients<'_>,
-    config: &Config,
-    service: &Service,
-) -> Result<BTreeMap<String, BTreeSet<Ask>>, Problem> {
-    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
-    let git = top.join(".git");
-    let closed = [config.state_dir.as_path(), &git];
-    let Some(mut contained) = Contained::for_service(service, &top, closed, clients) else {
-        return Ok(BTreeMap::new());
-    };
-    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
-    let mut stacks = Vec::new();
-    for files in &service.stacks {
-        let given = service.env_file.clone().filter(|file| file.is_file());
-        let scope = scope_in_tree(service, files, &here, given);
-        let mut survey = Survey { compose: &compose, scope, root: top.clone(), temp: &temp };
-        survey.checked_files(Authors::Contained)?;
-        let (text, _) = compose.config(&survey.scope, DEADLINE)?;
-        let model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        survey.scope.project = Some(Model::new(&model).project().to_owned());
-        let reached = survey.reached()?;
-        contained.learn(Model::new(&model));
-        stacks.push((model, reached));
-    }
-    let mut asked: BTreeMap<String, BTreeSet<Ask>> = BTreeMap::new();
-    for (model, reached) in &stacks {
-        let model = Model::new(model);
-        for (name, _) in model.services() {
-            let all = contained.asked(model, Some(reached), name);
-            asked.entry(name.clone()).or_default().extend(all);
-        }
-    }
-    Ok(asked)
+/// The paths that a compose service needs, and those that all need.
+fn paths_for<'r>(all: Option<&'r Reached>, name: &str) -> impl Iterator<Item = &'r String> {
+    let lists = ["", name].map(|name| all.and_then(|all| all.get(name)));
+    lists.into_iter().flatten().flatten()
 }
 
 fn has_parent_dir(path: &Path) -> bool {

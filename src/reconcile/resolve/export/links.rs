@@ -11,9 +11,7 @@ use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::files::Files;
 use crate::sys::fs::PATH_BYTES_MAX;
-
-/// The number of links that the kernel follows for one path (path_resolution(7)).
-const LINKS_MAX: usize = 40;
+use crate::sys::path::LINKS_MAX;
 
 /// The end of a path after its links are followed.
 #[derive(Debug, PartialEq, Eq)]

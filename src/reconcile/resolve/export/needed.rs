@@ -9,7 +9,8 @@ use super::{Export, WriteError};
 use crate::git::{EntryKind, Git, TreeEntry};
 use crate::problem::Problem;
 use crate::sys::files::Files;
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::{read_bounded, real};
+use crate::sys::path::normal;
 
 /// Writes and filters those of the `files` in the export that were not known to be inputs.
 /// Returns true if that changed the export, so that they may name further files.
@@ -24,6 +25,46 @@ pub fn supply(export: &Export, git: &Git<'_>, files: &BTreeSet<PathBuf>) -> Resu
     let has_filtered = export.filters.apply_to(git, &entries)?;
     entries.iter().try_for_each(|entry| export.check_readable(entry.path))?;
     Ok(has_filtered || !lacking.is_empty())
+}
+
+/// Relinks the mirror wherever a link of the host leads one of the `files` to a file of the commit.
+/// Returns true if that changed the mirror.
+///
+/// # Errors
+/// Fails if the mirror cannot be written.
+pub fn follow_host_links(export: &Export, files: &BTreeSet<PathBuf>) -> Result<bool, Problem> {
+    let mut has_changed = false;
+    for file in files {
+        let path = export.surroundings.to_host_path(file);
+        if let Some((alias, real)) = alias_of_worktree(export, &path) {
+            let relinked = export.surroundings.relink(alias, &real);
+            has_changed |=
+                relinked.map_err(|cause| WriteError::from(cause).into_problem(&export.root))?;
+        }
+    }
+    Ok(has_changed)
+}
+
+/// The shortest start of `path` that lies in the working tree under another name, and its real
+/// path. `None` unless `path` leads to a file of the commit that way.
+fn alias_of_worktree<'p>(export: &Export, path: &'p Path) -> Option<(&'p Path, PathBuf)> {
+    if path.starts_with(&export.top) || normal(path) != path {
+        return None;
+    }
+    let ancestors: Vec<&Path> = path.ancestors().collect();
+    for alias in ancestors.into_iter().rev() {
+        let end = match (alias.canonicalize(), alias.read_link()) {
+            (Ok(end), _) => end,
+            // The commit may bring the target of a dangling link.
+            (Err(_), Ok(target)) => real(&alias.parent()?.join(target)),
+            (Err(_), Err(_)) => return None,
+        };
+        if end.starts_with(&export.top) {
+            let file = end.join(path.strip_prefix(alias).ok()?);
+            return file_of_commit(export, &file, &export.top).map(|_| (alias, end));
+        }
+    }
+    None
 }
 
 /// Selects the tracked files that compose would read in the working tree, which still has their
@@ -63,6 +104,7 @@ pub fn redirect(
 
 /// The entry at which `path` ends after links, if it lies below `root` and is no folder.
 fn file_of_commit<'e>(export: &'e Export, path: &Path, root: &Path) -> Option<TreeEntry<'e>> {
+    let path = export.surroundings.without_alias(path);
     let end = export.links.inside(path.strip_prefix(root).ok()?).ok()?;
     let entry = export.entry(end.to_str()?)?;
     let kinds = [EntryKind::File, EntryKind::Program, EntryKind::LeftOut];

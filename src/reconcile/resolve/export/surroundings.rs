@@ -1,19 +1,24 @@
 //! Mirrors the folders above the working tree with links, so that a relative path out of the export
 //! ends at the same file as it does from the working tree. Reads no file content.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use serde_json::Value;
 
 use crate::sys::files::Files;
+use crate::sys::mutex::locked;
 
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
 pub struct Surroundings {
     space: PathBuf,
+    /// The paths of the host that were relinked, each with its real path.
+    aliases: Mutex<BTreeMap<PathBuf, PathBuf>>,
 }
 
 impl Surroundings {
@@ -23,22 +28,68 @@ impl Surroundings {
     /// # Errors
     /// The errors of mkdir(2) and symlink(2).
     pub fn make(space: &Path, top: &Path) -> io::Result<Surroundings> {
-        let surroundings = Surroundings { space: space.to_path_buf() };
+        let surroundings = Surroundings { space: space.to_path_buf(), aliases: Mutex::default() };
         let place = surroundings.place(top);
         if let Some(above) = place.parent() {
             Files::OWN.create_dirs(above)?;
         }
         let mut below: Option<&OsStr> = top.file_name();
         for folder in top.ancestors().skip(1) {
-            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-                let name = entry.file_name();
-                if below != Some(name.as_os_str()) {
-                    Files::OWN.link(&entry.path(), &surroundings.place(folder).join(name))?;
-                }
-            }
+            surroundings.link_entries(folder, below)?;
             below = folder.file_name();
         }
         Ok(surroundings)
+    }
+
+    fn link_entries(&self, folder: &Path, except: Option<&OsStr>) -> io::Result<()> {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            if except != Some(entry.file_name().as_os_str()) {
+                Files::OWN.link(&entry.path(), &self.place(&entry.path()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the mirror's `alias` lead to the mirror's `real`, as the host's `alias` leads to the
+    /// host's `real`. `alias` must be a normal path outside the working tree. Returns false if
+    /// that was done before.
+    ///
+    /// # Errors
+    /// The errors of unlink(2), mkdir(2) and symlink(2).
+    pub fn relink(&self, alias: &Path, real: &Path) -> io::Result<bool> {
+        let mut aliases = locked(&self.aliases);
+        if aliases.keys().any(|known| alias.starts_with(known)) {
+            return Ok(false);
+        }
+        // Links become folders from the top down, so that nothing is written through a link.
+        let ancestors: Vec<&Path> = alias.ancestors().collect();
+        for path in ancestors.into_iter().rev() {
+            let place = self.place(path);
+            if place.is_symlink() {
+                Files::OWN.remove(&place)?;
+            }
+            if path == alias {
+                Files::OWN.link(&self.place(real), &place)?;
+            } else if !place.exists() {
+                Files::OWN.create_dirs(&place)?;
+                self.link_entries(path, None)?;
+            }
+        }
+        aliases.insert(alias.to_path_buf(), real.to_path_buf());
+        Ok(true)
+    }
+
+    /// Replaces a relinked alias at the start of a path, of the host or of the mirror.
+    #[must_use]
+    pub fn without_alias(&self, path: &Path) -> PathBuf {
+        for (alias, real) in locked(&self.aliases).iter() {
+            for (alias, real) in [(alias, real), (&self.place(alias), &self.place(real))] {
+                if let Ok(rest) = path.strip_prefix(alias) {
+                    return real.components().chain(rest.components()).collect();
+                }
+            }
+        }
+        path.to_path_buf()
     }
 
     /// The path in the mirror that corresponds to an absolute path of the host.

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::texts::decode;
-use super::{Authors, Found, Survey};
+use super::{Authors, NamedFiles, Survey};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::{check_regular, read_bounded};
 
@@ -42,16 +42,16 @@ impl Survey<'_> {
         refuse(&dotenv)?;
         let mut files: BTreeSet<_> = self.scope.files.iter().cloned().chain([dotenv]).collect();
         if self.scope.files.iter().any(|file| may_name_files(file)) {
-            files.extend(self.run(authors)?.files);
+            files.extend(self.run(authors)?.files.into_keys());
         }
         Ok(files)
     }
 }
 
-impl Found {
+impl NamedFiles {
     /// Refuses the first of the files found so far that compose must not open.
     pub(super) fn refuse_special(&self) -> Result<(), Problem> {
-        self.files.iter().try_for_each(|file| refuse(file))
+        self.files.keys().try_for_each(|file| refuse(file))
     }
 }
 

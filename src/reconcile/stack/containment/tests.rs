@@ -8,6 +8,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Contained, covers};
+use crate::config::value::choice::Thing;
 use crate::config::value::privilege::Ask;
 use crate::reconcile::model::Model;
 use crate::sys::fs::real;
@@ -93,20 +94,23 @@ fn what_the_stacks_make_is_their_own() {
 #[test]
 fn what_compose_read_elsewhere_counts_for_those_who_need_it() {
     let dir = tempfile::tempdir().unwrap();
-    let contained = Contained { has_scripts: true, ..tree(dir.path()) };
+    let closed = Contained { has_scripts: true, ..tree(dir.path()) };
+    let allow = vec![Ask::One(Thing::Path, "/etc/all.yml".to_owned())];
+    let open = Contained { allow, ..closed.clone() };
     let model = json!({ "name": "p", "services": { "a": {}, "b": {} } });
     let paths = |path: &str| BTreeSet::from([path.to_owned()]);
-    let own = contained.top.join("web/.env").display().to_string();
+    let own = open.top.join("web/.env").display().to_string();
     let reached = BTreeMap::from([
         (String::new(), &paths("/etc/all.yml") | &paths(&own)),
         ("a".to_owned(), paths("/etc/a.env")),
     ]);
-    let of = |name: &str| -> Vec<String> {
+    let of = |contained: &Contained, name: &str| -> Vec<String> {
         let asked = contained.asked(Model::new(&model), Some(&reached), name);
         asked.iter().map(Ask::to_string).collect()
     };
-    assert_eq!(of("a"), ["scripts", "path:/etc/a.env", "path:/etc/all.yml"]);
-    assert_eq!(of("b"), ["scripts", "path:/etc/all.yml"]);
+    assert_eq!(of(&open, "a"), ["scripts", "path:/etc/a.env", "path:/etc/all.yml"]);
+    assert_eq!(of(&open, "b"), ["scripts", "path:/etc/all.yml"]);
+    assert_eq!(of(&closed, "a"), ["path:/etc/all.yml"], "the others may quote that file");
 }
 
 #[test]
