@@ -33,6 +33,9 @@ fn the_engine_is_that_of_the_docker_command() {
         let config = json!({ "currentContext": name }).to_string();
         fs::write(sandbox.root().join("docker/config.json"), config).expect("a file");
     };
+    // The matrix names its engine in the variable, which would override every context.
+    let is_default = std::env::var_os("DOCKER_HOST").is_none();
+    let unset = if is_default { vec![] } else { vec![("DOCKER_HOST", "")] };
     // What is chosen, what the environment says, and what a plan complains of.
     for (chosen, env, words) in [
         ("gone", vec![], vec!["gone.sock", "context gone"]),
@@ -43,7 +46,7 @@ fn the_engine_is_that_of_the_docker_command() {
         ("far", vec![("DOCKER_HOST", "")], vec!["context far"]),
     ] {
         choose(chosen);
-        let run = sandbox.renew_with(["sync"], &env);
+        let run = sandbox.renew_with(["sync"], &[&unset[..], &env].concat());
         assert_ne!(run.code, 0, "{chosen} {env:?}: {run}");
         let said = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         for words in words {
@@ -51,16 +54,18 @@ fn the_engine_is_that_of_the_docker_command() {
         }
         assert!(sandbox.ids().is_empty(), "{chosen} {env:?}: {run}");
     }
-    for (chosen, env) in [
+    let mut reaching = vec![
         ("here", vec![]),
-        ("far", vec![("DOCKER_CONTEXT", "default")]),
         ("far", vec![("DOCKER_CONTEXT", "here")]),
         ("far", vec![("DOCKER_HOST", &*here)]),
-        ("", vec![]),
-    ] {
+    ];
+    if is_default {
+        reaching.extend([("far", vec![("DOCKER_CONTEXT", "default")]), ("", vec![])]);
+    }
+    for (chosen, env) in reaching {
         choose(chosen);
         sandbox.forget_told();
-        sandbox.renew_with(["sync"], &env).expect(0);
+        sandbox.renew_with(["sync"], &[&unset[..], &env].concat()).expect(0);
         sandbox.runs(&["cache", "db", "web"]);
     }
 }

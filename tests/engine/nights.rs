@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
 
 use serde_json::json;
 
+use crate::networks::subnet;
 use crate::support::{Sandbox, free_address, wait_for};
 
 /// How a version goes bad.
@@ -181,14 +182,10 @@ fn free_everywhere() -> u16 {
 /// A network of its own with a subnet that nobody has, and an address in it.
 fn fixed_address(sandbox: &Sandbox) -> Ipv4Addr {
     let name = sandbox.fill("SANDBOX-fixed");
-    sandbox.docker(["network", "create", &name]);
-    let format = "{{(index .IPAM.Config 0).Subnet}}";
     // Only a network that was given its subnet lets containers choose their address.
-    let subnet = sandbox.docker(["network", "inspect", "--format", format, &name]);
-    sandbox.docker(["network", "rm", &name]);
-    sandbox.docker(["network", "create", "--subnet", &subnet, &name]);
-    let first: Ipv4Addr = subnet.split('/').next().expect("an address").parse().expect("IPv4");
-    Ipv4Addr::from(u32::from(first) + 50)
+    let prefix = subnet(sandbox, 0);
+    sandbox.docker(["network", "create", "--subnet", &format!("{prefix}.0/24"), &name]);
+    format!("{prefix}.50").parse().expect("an address")
 }
 
 /// Plays one night. What went wrong is told with its seed.

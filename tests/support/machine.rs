@@ -134,6 +134,8 @@ impl Machine {
         let children = fs::read_to_string(format!("/proc/{holder}/task/{holder}/children"));
         let mut inside = Command::new("nsenter");
         inside.args(["--all", "--target", children.unwrap_or_default().trim(), "--"]).args(command);
+        // The machine has an engine of its own.
+        inside.env_remove("DOCKER_HOST");
         run(inside)
     }
 
