@@ -10,6 +10,7 @@ fn versions_of_compose_are_compared_by_number() {
         ("2.26.1", true),
         ("2.26.1-4", true),
         ("2.27.0", false),
+        ("2.40.3", false),
         ("2.9.0", true),
         ("5.1.0", false),
         ("", false),
