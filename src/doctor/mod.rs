@@ -18,7 +18,9 @@ mod tools;
 
 pub use finding::{Finding, Host, Severity};
 pub use jobs::deploys;
+pub(crate) use jobs::stops_containers;
 pub use rivals::updaters;
+pub(crate) use runners::stopping_jobs;
 pub use runners::{old_timers, runner_of};
 
 use crate::config::Config;

@@ -60,15 +60,17 @@ fn restore_paths(git: &Git<'_>, moves: &Moves<'_>) -> Result<(Option<SavedWork>,
     Ok((saved, failing.is_empty()))
 }
 
-/// Splits the movable paths into those that can be written and those whose filter is known to fail.
-/// The latter stay unchanged, and block only the services that use them.
+/// Splits the movable paths into those that can be written and those that are denied or whose filter
+/// is known to fail. The latter stay unchanged, and block only the services that use them.
 fn split_by_filter<'m>(
     git: &Git<'_>,
     moves: &Moves<'m>,
 ) -> Result<(Vec<&'m Move>, Vec<&'m Move>), Problem> {
-    let moving = movable(moves);
-    let failing = filtered::failing_if_declared(git, moves.target, &moving)?;
+    let (denied, moving): (Vec<&Move>, Vec<&Move>) =
+        movable(moves).into_iter().partition(|change| change.is_denied);
+    let mut failing = filtered::failing_if_declared(git, moves.target, &moving)?;
     log_failing(&failing);
+    failing.extend(denied);
     Ok((moving.into_iter().filter(|change| !failing.contains(change)).collect(), failing))
 }
 

@@ -12,6 +12,7 @@ use super::submodules::{connected, gitmodules, updates};
 use super::worktree_hash::{self, DiskHash};
 use super::{index, sparse};
 use crate::problem::{Cause, Problem};
+use crate::sys::files::Need;
 
 /// Lists the tracked paths in which the working tree differs from `target`. Costs one git process
 /// if there are none.
@@ -56,8 +57,10 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             name: line.name.clone(),
             in_place,
             is_left_out,
+            is_denied: false,
         });
     }
+    mark_denied(git, &mut moves);
     for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
         // The index matches the target, but the submodule's folder may not.
         let Some(blob) = index.paths.get(&name).filter(|b| b.mode == SUBMODULE) else {
@@ -68,14 +71,34 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         }
         let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
         let path = name.to_string_lossy().into_owned();
-        let (on_disk, in_place, is_left_out) = (None, false, false);
-        let change = Move { path, to, indexed, on_disk, name, in_place, is_left_out };
+        let (on_disk, in_place, is_left_out, is_denied) = (None, false, false, false);
+        let change = Move { path, to, indexed, on_disk, name, in_place, is_left_out, is_denied };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {
             moves.push(change);
         }
     }
     Ok(moves)
+}
+
+/// Marks the files that the owner of the tree may not read or replace, as after the `chown` of a
+/// container. An unreadable file counts as different, since its content is unknown.
+fn mark_denied(git: &Git<'_>, moves: &mut [Move]) {
+    let mut names = Vec::new();
+    for change in moves.iter().filter(|change| change.changes_file()) {
+        if change.to.iter().chain(&change.indexed).all(|blob| blob.mode != SUBMODULE) {
+            names.push(change.name.as_os_str());
+        }
+    }
+    let mut denied: BTreeSet<OsString> = BTreeSet::new();
+    for need in [Need::Read, Need::Replace] {
+        denied.extend(
+            git.files().denied(&git.top, names.clone(), need).into_iter().map(OsString::from),
+        );
+    }
+    for change in moves {
+        change.is_denied = denied.contains(&change.name);
+    }
 }
 
 /// The differing paths that a sparse checkout leaves out, and that have no file either.

@@ -41,6 +41,8 @@ pub struct Move {
     pub(super) in_place: bool,
     /// True if a sparse checkout leaves the path out, so that it has no file and gets none.
     pub(super) is_left_out: bool,
+    /// True if the owner of the tree may not read or replace the file, so that it cannot move.
+    pub(crate) is_denied: bool,
 }
 
 impl Move {

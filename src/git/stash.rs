@@ -15,6 +15,8 @@ use super::submodules::connected::{self, StoreLink};
 use super::submodules::updates::{self, SubmoduleUpdate};
 use super::worktree_hash::{self, DiskHash};
 use crate::problem::{Cause, Problem};
+use crate::sys::files::Need;
+use crate::sys::temp::TempDir;
 
 /// The most objects in one search of the history, because arguments have a limit.
 const SOUGHT_MAX: usize = 1000;
@@ -157,9 +159,29 @@ fn record_edits(git: &Git<'_>, moving: &[&Move]) -> Result<Option<String>, Probl
     for flag in ["--no-assume-unchanged", "--no-skip-worktree"] {
         git.check_with_input(&["update-index", flag, "-z", "--stdin"], Some(names.clone()))?;
     }
+    let (git, _index) = without_unreadable(git)?;
     let made = git.check(&["stash", "create", "local work that renew moved aside"])?;
     let commit = made.text().trim().to_owned();
     Ok((!commit.is_empty()).then_some(commit))
+}
+
+/// A git that does not look at the files that it may not read: one of them would fail the whole
+/// stash. It works on a copy of the index, in the returned folder.
+fn without_unreadable<'g>(git: &Git<'g>) -> Result<(Git<'g>, Option<TempDir>), Problem> {
+    let entries = git.check(&["ls-files", "-z"])?.stdout;
+    let names = entries.split(|byte| *byte == 0).filter(|name| !name.is_empty());
+    let unreadable =
+        git.files().denied(&git.top, names.map(OsStr::from_bytes).collect(), Need::Read);
+    let mut blind = git.clone();
+    if unreadable.is_empty() {
+        return Ok((blind, None));
+    }
+    let (tree, dir) = (git.check(&["write-tree"])?.text(), git.temp_dir()?);
+    blind.env.push(("GIT_INDEX_FILE".to_owned(), dir.path().join("index")));
+    blind.check(&["read-tree", tree.trim()])?;
+    let feed = unreadable.iter().flat_map(|name| [name.as_bytes(), b"\0"].concat()).collect();
+    blind.check_with_input(&["update-index", "--assume-unchanged", "-z", "--stdin"], Some(feed))?;
+    Ok((blind, Some(dir)))
 }
 
 /// The moving paths that carry content, staged or not, that no commit has.

@@ -4,7 +4,6 @@
 use super::handle::Git;
 use super::objects::is_id;
 use super::submodules::gitmodules;
-use crate::sys::exec::Done;
 
 /// Compares content where times differ, ignores edits inside submodules, and reports only whether
 /// the branch equals its upstream, without counting commits (git-status(1)).
@@ -26,7 +25,8 @@ pub fn settled_commit(git: &Git<'_>, remote: &str, branch: &str) -> Option<Strin
     if !gitmodules::followed_paths(git).is_empty() || !gitmodules::populated_paths(git).is_empty() {
         return None;
     }
-    let done = git.run(&STATUS).ok().filter(Done::ok)?;
+    // Git only warns of a file in a folder that it may not enter.
+    let done = git.run(&STATUS).ok().filter(|done| done.ok() && done.stderr.is_empty())?;
     settled(&done.text(), branch, &format!("{remote}/{branch}"))
 }
 

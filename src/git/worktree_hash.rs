@@ -10,6 +10,7 @@ use super::handle::Git;
 use super::objects::{Blob, FILE, LINK};
 use crate::problem::Problem;
 use crate::problem::foreign::git::GitMessage;
+use crate::sys::files::Need;
 use crate::sys::fs::Stamp;
 
 /// Hashing with or without the line-ending conversion and filters of git attributes.
@@ -51,14 +52,16 @@ pub fn matches(git: &Git<'_>, expected: &BTreeMap<&str, &str>) -> Result<bool, P
     Ok(wanted.iter().all(|(name, blob)| found.get(name).is_some_and(|file| file.oid == blob.oid)))
 }
 
-/// Hashes files and links of the working tree, and skips anything else. A file whose bytes equal
+/// Hashes readable files and links of the working tree, and skips the rest. A file whose bytes equal
 /// its expected blob gets that blob's id, even if git would store it with other line endings.
 pub(super) fn hash_paths<'p>(
     git: &Git<'_>,
     wanted: &[(&'p OsStr, &Blob)],
 ) -> Result<BTreeMap<&'p OsStr, DiskHash>, Problem> {
     let (mut files, mut links) = (Vec::new(), Vec::new());
-    for (name, expected) in wanted {
+    let names = wanted.iter().map(|(name, _)| *name).collect();
+    let unreadable = git.files().denied(&git.top, names, Need::Read);
+    for (name, expected) in wanted.iter().filter(|(name, _)| !unreadable.contains(name)) {
         let path = git.top.join(name);
         match path.symlink_metadata() {
             Ok(meta) if meta.is_file() => {

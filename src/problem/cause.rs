@@ -125,6 +125,7 @@ causes! {
         UnsupportedLfs = "unsupported_lfs", UnsupportedFilter = "unsupported_filter",
         OutsideSparse = "outside_sparse_checkout", InputTooLarge = "input_too_large",
         UntrackedInTheWay = "untracked_in_the_way", CommitGone = "commit_gone",
+        FileDenied = "file_denied",
     }
     // Pushes and enrolment.
     (Owner::Renew, Blame::None, Retry::Later) {

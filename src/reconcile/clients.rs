@@ -8,7 +8,7 @@ pub mod remote;
 pub mod sharing;
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -144,6 +144,8 @@ pub struct Clients<'a> {
     digests: RefCell<BTreeMap<Named, Result<Digest, LookupFailure>>>,
     /// The tags that were pulled without a request for their digest, and not observed since.
     just_pulled: RefCell<Vec<Named>>,
+    /// The ids of the containers that renew itself stops, in order to replace them.
+    pub(crate) own_stops: RefCell<BTreeSet<String>>,
     sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
 }
 
@@ -175,6 +177,7 @@ impl<'a> Clients<'a> {
             silences: RefCell::default(),
             digests: RefCell::default(),
             just_pulled: RefCell::default(),
+            own_stops: RefCell::default(),
             sizes: RefCell::default(),
         }
     }

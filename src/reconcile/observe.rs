@@ -124,11 +124,10 @@ pub fn observe(
     let (mut record, unproven) =
         interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
     topology::forget(clients, desired, &containers, &mut record)?;
-    let mut stopped = BTreeMap::new();
+    let mut notes = condition::Notes::default();
     let mut facts = Vec::with_capacity(containers.len());
     for container in &containers {
-        let state =
-            condition::state_of(clients, desired, container, &record.stopped, &mut stopped)?;
+        let state = condition::state_of(clients, desired, container, &record, &mut notes)?;
         let joins = match state {
             ContainerState::Absent => Vec::new(),
             _ => joins.for_container(container)?,
@@ -157,12 +156,19 @@ pub fn observe(
         images.extend(image_facts(clients, service, desired, &containers, &record)?);
         mounts::add_image_volumes(clients, desired, &facts, &mut images)?;
     }
-    record.stopped = stopped;
+    (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = record.attempts.iter();
     let begun = begun
         .flat_map(|(project, services)| services.keys().map(|name| ServiceKey::new(project, name)));
-    let observed = Observed { containers: facts, images, unhealthy, begun: begun.collect() };
+    let mut begun: BTreeSet<ServiceKey> = begun.collect();
+    // Starting a new container that somebody has stopped since is no part of the change.
+    for fact in facts.iter().filter(|fact| matches!(fact.state, ContainerState::Stopped(_))) {
+        if unproven.contains(&fact.key()) {
+            begun.remove(&fact.key());
+        }
+    }
+    let observed = Observed { containers: facts, images, unhealthy, begun };
     Ok(Observation { observed, containers, record, unproven })
 }
 

@@ -45,7 +45,8 @@ pub struct Deployment<'a> {
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
     let stopped = deployment.observation.record.stopped.clone();
-    let mut record = Record { projects, attempts, stopped, ..old.clone() };
+    let left_down = deployment.observation.record.left_down.clone();
+    let mut record = Record { projects, attempts, stopped, left_down, ..old.clone() };
     for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);
@@ -169,6 +170,10 @@ fn record_service(
     }
     let change = definition_change(deployment, key, action, declared)?;
     let mut now = current(deployment, stack, key, declared, past)?;
+    // A one-shot stays completed while somebody else runs it again.
+    now.completed |= action.step == Step::Nothing
+        && declared.lifetime == Lifetime::OneShot
+        && past.is_some_and(|past| past.completed && past.containers == now.containers);
     if action.reason == Reason::Adopted && past.is_none() {
         now.apart = networks::apart(&now.definition, deployment.observation.containers_of(key));
     } else if change == DefinitionChange::Applied {

@@ -6,6 +6,7 @@ mod backoff;
 mod change;
 mod checks;
 mod comparison;
+mod denied;
 mod evidence;
 mod failure;
 mod fallback;

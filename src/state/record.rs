@@ -12,6 +12,7 @@ use super::checksum;
 use super::delays::Delays;
 use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
+use super::left_down::LeftDown;
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
 use super::secrets::RecordSecrets;
@@ -52,6 +53,9 @@ pub struct Record {
     /// Containers that a person stopped, and when each ended. The engine forgets that soon.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stopped: BTreeMap<String, DateTime<Utc>>,
+    /// Containers that the last run left down whatever `heal` says.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_down: Vec<LeftDown>,
     /// `health.local_url`, once it has answered with success. Only then does a failure count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_url_answered: Option<String>,

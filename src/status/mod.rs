@@ -2,6 +2,7 @@
 //! from stored state: no request, no lock, no write.
 
 pub mod leases;
+mod left_down;
 mod live;
 pub mod metrics;
 mod needs_human;
@@ -131,6 +132,8 @@ impl HostStatus {
                     status.warnings.extend(stored.history.exposures.iter().map(|warning| {
                         Attention::new(Some(name), "exposes_repository", warning, risks::MOUNT_LESS)
                     }));
+                    let seen = stored.last_run.map(|run| run.at).or(stored.since());
+                    status.add_left_down(name, &stored.record.left_down, seen.unwrap_or(now));
                     status.services.push(stored);
                 }
                 Err(problem) => status.problems.push(problem),

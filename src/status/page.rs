@@ -157,6 +157,7 @@ fn details(
     let waits = waits
         .map(|wait| with_commands(config, &format!("{}: {}", wait.compose_service, wait.detail)));
     html += &term("Pending", waits);
+    html += &term("Down", stored.record.left_down.iter().map(|entry| escape(&entry.describe())));
     let images = stored.images().into_iter().map(|part| {
         format!("{}: {}", escape(part.compose_service), image(&part.declared, Some(part.running)))
     });

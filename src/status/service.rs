@@ -10,7 +10,7 @@ use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
 use crate::state::last_run::{self, LastRun};
-use crate::state::{History, Hold, Pause, Record, StateDir, StoredKey, pause};
+use crate::state::{History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, pause};
 
 /// The stored status of one service.
 #[derive(Debug)]
@@ -41,6 +41,7 @@ pub struct ServicePart<'s> {
     waits: &'s [PendingService],
     unasked: &'s [UncheckedImage],
     inactive: Vec<InactivePart<'s>>,
+    left_down: &'s [LeftDown],
     release: u64,
     commit: Option<&'s str>,
     images: Vec<ImagePart<'s>>,
@@ -217,6 +218,7 @@ impl ServiceStatus {
             waits: self.history.last.as_ref().map_or(&[], |last| &last.waits),
             unasked: &self.history.unasked,
             inactive: inactive.collect(),
+            left_down: &self.record.left_down,
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),

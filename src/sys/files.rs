@@ -4,10 +4,15 @@
 
 #![expect(clippy::disallowed_methods, reason = "the replacement of these calls")]
 
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::io::Errno;
 
 use super::beneath::Beneath;
 use super::identity::Identity;
@@ -16,6 +21,33 @@ use super::identity::Identity;
 /// of its system call, or because that user's identity cannot be taken on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Files(Option<Identity>);
+
+/// The use of a file.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Need {
+    /// Reading it, if it exists.
+    Read,
+    /// Creating, replacing or removing it, which takes the right to write its folder.
+    Replace,
+}
+
+impl Need {
+    fn is_denied(self, path: &Path) -> bool {
+        let outcome = match self {
+            Need::Read => path.symlink_metadata().and_then(|meta| match meta.is_file() {
+                true => super::fs::open_plain(OpenOptions::new().read(true), path).map(drop),
+                false => Ok(()),
+            }),
+            Need::Replace => {
+                let Some(folder) = path.ancestors().skip(1).find(|above| above.is_dir()) else {
+                    return false;
+                };
+                accessat(CWD, folder, Access::WRITE_OK, AtFlags::EACCESS).map_err(io::Error::from)
+            }
+        };
+        outcome.is_err_and(|cause| cause.raw_os_error() == Some(Errno::ACCESS.raw_os_error()))
+    }
+}
 
 impl Files {
     /// With renew's own rights. Only for folders that passed `trust`, and temporary ones that renew
@@ -41,6 +73,20 @@ impl Files {
     /// Reads a regular file of at most `limit` bytes.
     pub fn read(self, path: &Path, limit: u64) -> io::Result<Vec<u8>> {
         self.work(|| super::fs::read_bounded(path, limit))
+    }
+
+    /// Selects those of `paths` for which the user lacks a permission.
+    pub(crate) fn denied<'p>(
+        self,
+        top: &Path,
+        paths: Vec<&'p OsStr>,
+        need: Need,
+    ) -> BTreeSet<&'p OsStr> {
+        if paths.is_empty() {
+            return BTreeSet::new();
+        }
+        let denied = paths.into_iter().filter(|path| need.is_denied(&top.join(path)));
+        self.work(|| Ok(denied.collect())).unwrap_or_default()
     }
 
     /// Lists the paths in a folder.

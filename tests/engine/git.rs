@@ -156,6 +156,39 @@ fn a_submodule_is_refused_where_a_service_uses_it() {
 }
 
 #[test]
+fn a_submodule_that_was_checked_out_by_hand_is_refused_too() {
+    let Some(sandbox) = three_running() else { return };
+    let before = sandbox.ids();
+    add_submodule(&sandbox, "lib");
+    let author = sandbox.root().join("author");
+    for (link, target) in [("linked.env", "lib/app.env"), ("linked", "lib/conf")] {
+        std::os::unix::fs::symlink(target, author.join(link)).expect("a link");
+    }
+    sandbox.commit(&[], "Links into it");
+    sandbox.renew(["sync"]).expect(0);
+    let lib = sandbox.host.join("lib");
+    fs::create_dir_all(lib.join("conf")).expect("a folder");
+    fs::write(lib.join("app.env"), "A=1\n").expect("a file");
+    fs::write(lib.join("part.yaml"), "services: {part: {image: none}}\n").expect("a file");
+    std::os::unix::fs::symlink("lib/app.env", sandbox.host.join("host.env")).expect("a link");
+    for used in [
+        "    env_file: ./lib/app.env",
+        "    env_file: [{path: lib/absent.env, required: false}]",
+        "    env_file: linked.env",
+        "    env_file: host.env",
+        &format!("    env_file: {}/app.env", lib.display()),
+        "    extends: {file: lib/part.yaml, service: part}",
+        "    volumes: [./linked:/in]",
+        "include: [lib/part.yaml]",
+    ] {
+        sandbox.commit(&[("compose.yaml", &format!("{THREE}{used}\n"))], "Use it");
+        let output = sandbox.renew(["sync", "--json"]);
+        assert!(output.stdout.contains("unsupported_submodule"), "{used}\n{output}");
+    }
+    sandbox.only_changed(&before, &[]);
+}
+
+#[test]
 fn what_a_submodule_has_is_a_part_of_the_stack() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();

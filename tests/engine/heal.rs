@@ -104,3 +104,35 @@ fn healing_needs_no_registry() {
     sandbox.runs(&["cache", "db", "web"]);
     sandbox.only_changed(&before, &["db"]);
 }
+
+#[test]
+fn a_container_that_a_backup_stopped_stays_stopped_and_its_change_waits() {
+    let Some(sandbox) = three_pushed() else { return };
+    let label = "db:1\n    restart: unless-stopped\n    volumes: [./conf:/conf:ro]\n    \
+                 labels: [docker-volume-backup.stop-during-backup=true]\n";
+    let stack = THREE.replace("db:1\n", label) + "    depends_on: [db]\n";
+    sandbox.commit(&[("compose.yaml", &stack), ("conf/db", "1")], "A backup");
+    sandbox.plan_then_sync(0);
+    let before = sandbox.ids();
+    sandbox.docker(["stop", &before["db"][0]]);
+    sandbox.plan_then_sync(0).did("cache none settled\ndb none stopped\nweb none settled");
+    sandbox.settled();
+
+    let changed = stack.replace(":1\n", ":1\n    environment: [NEW=1]\n");
+    sandbox.commit(&[("compose.yaml", &changed), ("conf/db", "2")], "Change all three");
+    sandbox.plan_then_sync(0).did("cache recreate config\ndb none stopped\nweb none deferred");
+    sandbox.only_changed(&before, &["cache"]);
+    // A dependent is healed without it.
+    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.plan_then_sync(0).did("cache none settled\ndb none stopped\nweb start missing");
+    sandbox.runs(&["web"]);
+    sandbox.only_changed(&before, &["cache", "web"]);
+    assert_eq!(sandbox.the("db")["State"]["Status"], "exited");
+
+    sandbox.docker(["start", &before["db"][0]]);
+    let conf = || sandbox.docker(["exec", &sandbox.ids()["db"][0], "cat", "/conf/db"]);
+    assert_eq!(conf(), "1", "the old container must find its own files");
+    sandbox.plan_then_sync(0).did("cache none settled\ndb recreate config\nweb recreate config");
+    assert_eq!(conf(), "2");
+    sandbox.settled();
+}

@@ -48,6 +48,7 @@ fn a_grown_host_is_described_and_taken_over_untouched() {
         ("site/compose.yaml", site),
         ("idle/compose.yaml", ONE),
         ("sync.sh", sync),
+        ("backup.sh", "#!/bin/sh\ndocker stop db; tar cf /tmp/db.tar data; docker start db\n"),
     ];
     sandbox.commit(&files, "More stacks");
     sandbox.host_pull();
@@ -67,6 +68,8 @@ fn a_grown_host_is_described_and_taken_over_untouched() {
         "renew never builds",
         "left out: idle/compose.yaml",
         "sync.sh deploys too",
+        "backup.sh stops containers",
+        "\"heal\": \"crashed\"",
     ] {
         assert!(said.contains(note), "no `{note}` in {said}");
     }

@@ -313,11 +313,11 @@ fn forward(mut client: UnixStream, mut engine: UnixStream) {
 }
 
 #[test]
-fn what_a_person_stopped_is_remembered_when_the_engine_forgot() {
+fn a_stop_is_remembered_when_the_engine_forgot() {
     let Some(sandbox) = three_pushed() else { return };
-    let lasting = THREE.replace("db:1\n", "db:1\n    restart: unless-stopped\n");
-    let lasting = lasting.replace("web:1\n", "web:1\n    restart: unless-stopped\n");
-    sandbox.commit(&[("compose.yaml", &lasting)], "They are to last");
+    let lasting = THREE.replace("db:1\n", "db:1\n    ports: [\"127.0.0.1::80\"]\n");
+    let lasting = lasting.replace("web:1\n", "web:1\n    ports: [\"127.0.0.1::80\"]\n");
+    sandbox.commit(&[("compose.yaml", &lasting)], "Servers without a restart policy");
     sandbox.config(service(&json!({ "heal": "crashed" })));
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();

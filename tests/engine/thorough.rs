@@ -27,6 +27,7 @@ mod contained_links;
 mod contexts;
 mod daemon;
 mod data;
+mod denied;
 mod departed;
 mod dependents;
 mod disk;
@@ -90,6 +91,7 @@ mod stacks;
 #[allow(dead_code, reason = "as above")]
 mod stage;
 mod status;
+mod stopped;
 mod traces;
 mod unmade;
 mod unresolved;

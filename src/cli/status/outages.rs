@@ -27,10 +27,11 @@ pub fn add(status: &mut HostStatus, config: Config) {
     if status.live.is_some() || records.is_empty() {
         return;
     }
+    let names: Vec<String> = records.iter().map(|(name, _)| name.clone()).collect();
     let (sender, receiver) = mpsc::sync_channel(1);
     thread::spawn(move || drop(sender.send(find(&config, &records))));
     let problem = match receiver.recv_timeout(DEADLINE).unwrap_or_else(|_| Err(silence())) {
-        Ok(found) => return found.iter().for_each(|(name, one)| report(status, name, one)),
+        Ok(found) => return names.iter().for_each(|name| report_all(status, name, &found)),
         Err(problem) => problem,
     };
     status.needs_human.iter_mut().for_each(|part| part.meanwhile = None);
@@ -78,10 +79,24 @@ fn find(config: &Config, records: &[(String, Record)]) -> Result<Vec<(String, In
     Ok(found)
 }
 
+/// Reports the incidents of one service. The stop of a tool is no outage.
+fn report_all(status: &mut HostStatus, name: &str, found: &[(String, Incident)]) {
+    let mut suspended = Vec::new();
+    for (_, incident) in found.iter().filter(|(service, _)| service == name) {
+        if let IncidentKind::Suspended(entry) = &incident.what {
+            suspended.push(entry.clone());
+        }
+        report(status, name, incident);
+    }
+    status.update_suspended(name, suspended);
+}
+
 /// An outage needs a human unless a person caused it, or a timer will heal it.
 fn report(status: &mut HostStatus, name: &str, incident: &Incident) {
     let can_wait = match incident.what {
-        IncidentKind::Exited { runs: true, .. } | IncidentKind::Unhealthy => return,
+        IncidentKind::Exited { runs: true, .. }
+        | IncidentKind::Unhealthy
+        | IncidentKind::Suspended(_) => return,
         IncidentKind::Stopped | IncidentKind::Paused => true,
         IncidentKind::Exited { .. } | IncidentKind::Gone => status.timer.is_some(),
     };

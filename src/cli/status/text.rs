@@ -57,6 +57,7 @@ fn page(
         screen.say(status.pushed.as_ref().map(pushed).as_slice()),
         screen.say(&status.self_update.as_ref().map(UpdateStatus::lines).unwrap_or_default()),
         screen.say(&pending(status)),
+        screen.say(&suspended(status)),
         screen.say(&inactive(status)),
         screen.say(&put_aside(&status.put_aside)),
         list("Warnings:\n", Tone::Waiting, &status.warnings, screen),
@@ -140,6 +141,10 @@ fn images(services: &[&ServiceStatus], screen: Screen) -> String {
     let mut table = Table::new(&["RUNNING", "IMAGE", "IMAGE ID", "DATE"]);
     for service in services {
         for image in service.images() {
+            if service.record.left_down.iter().any(|it| it.compose_service == image.compose_service)
+            {
+                continue;
+            }
             let built = image.built.map(|built| format!("built {}", day(built)));
             let date = built.or_else(|| Some(format!("since {}", day(image.since?))));
             let reference = match image.declared.split_once('@') {
@@ -176,7 +181,8 @@ fn pending(status: &HostStatus) -> Vec<String> {
             };
             lines.push(format!("  {name}/{} ({}): {detail}", wait.compose_service, wait.reason));
         }
-        if waits.iter().any(|wait| wait.reason == Known(Reason::Deferred)) {
+        let awaits_tool = record.left_down.iter().any(|entry| entry.stopped_by.is_some());
+        if !awaits_tool && waits.iter().any(|wait| wait.reason == Known(Reason::Deferred)) {
             lines.push(format!("    -> `renew sync {name} --now` does not wait for the window"));
         }
         if waits.iter().any(|wait| wait.reason == Known(Reason::Observed)) {
@@ -201,6 +207,18 @@ fn failed_change(service: &ServiceStatus, compose_service: &str) -> String {
         entry.actions.iter().any(|done| DetailKind::from_text(&done.detail) != DetailKind::WentBack)
     });
     failed.map_or_else(|| "a change that failed".to_owned(), |entry| entry.all_causes().join("; "))
+}
+
+/// Lists the containers that a tool has stopped.
+fn suspended(status: &HostStatus) -> Vec<String> {
+    let mut lines = Vec::new();
+    for ServiceStatus { name, record, .. } in &status.services {
+        for entry in record.left_down.iter().filter(|entry| entry.stopped_by.is_some()) {
+            lines.push(format!("{name}: {} (since {})", entry.describe(), minute(entry.since)));
+        }
+    }
+    lines.dedup();
+    lines
 }
 
 /// Lists the compose services that run although their profile is off.

@@ -34,6 +34,13 @@ pub fn changed_keys_in(detail: &str) -> Option<&str> {
     detail.split_once(CHANGED).map(|(_, keys)| keys)
 }
 
+/// Returns true if a detail tells of a change that waits until somebody starts the containers.
+pub(crate) fn awaits_start(detail: &str) -> bool {
+    detail.starts_with(NOT_RUNNING)
+}
+
+/// The start of a detail for which [`awaits_start`] holds.
+pub const NOT_RUNNING: &str = "it does not run; ";
 /// The start of a detail of kind [`DetailKind::WentBack`].
 pub const BACK: &str = "back to a good release";
 /// The wordings of [`BACK`] in histories that earlier versions of renew stored.

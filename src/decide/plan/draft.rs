@@ -7,6 +7,7 @@ use super::dependents::follow;
 use super::judge::action_for;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
+use super::stop_tool::StopTool;
 use super::types::{ContainerFact, Desired, Memory, Observed, Orphans, Renamed};
 
 /// The actions that would be taken if nothing were refused.
@@ -58,7 +59,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
                 (Step::Nothing, format!("kept, because another stack may declare it: {why}"))
             }
         };
-        actions.push(Action {
+        let mut action = Action {
             project: container.project.clone(),
             compose_service: container.compose_service.clone(),
             step,
@@ -67,7 +68,12 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             detail,
             image: ImagePair { running: Some(container.image_id.clone()), declared: None },
             containers: all.iter().map(|c| c.id.clone()).collect(),
-        });
+        };
+        if step == Step::Remove && observed.suspended_by(&key) == Some(StopTool::Backup) {
+            action.detail = format!("until its backup has ended; {}", action.wanted_in_detail());
+            action.cancel(Reason::Deferred);
+        }
+        actions.push(action);
     }
     actions
 }

@@ -73,6 +73,10 @@ fn has_stopped(service: &DesiredService, containers: &[&ContainerFact]) -> bool 
     containers.iter().any(|container| match container.state {
         ContainerState::Exited(0) => service.lifetime == Lifetime::Lasting,
         ContainerState::Exited(_) | ContainerState::Stopped(_) => true,
-        ContainerState::Running | ContainerState::Paused | ContainerState::Absent => false,
+        ContainerState::Running
+        | ContainerState::Paused
+        | ContainerState::Absent
+        | ContainerState::Suspended(_)
+        | ContainerState::Rerun(_) => false,
     })
 }

@@ -35,6 +35,7 @@ pub fn action_for(
             .or_else(|| start_stopped(service, &containers))
             .or_else(|| too_few(service, &containers))
             .or_else(|| unhealthy(service, &containers, observed))
+            .or_else(|| failed_rerun(&containers))
             .unwrap_or_else(|| no_step(service, past, &image, &containers))
     };
     let decision = decision.with_origin(past);
@@ -51,7 +52,9 @@ pub fn action_for(
         },
         containers: decision.containers,
     };
-    limits::apply_heal(action, service, past, &containers, observed.begun.contains(key))
+    let action =
+        limits::apply_heal(action, service, past, &containers, observed.begun.contains(key));
+    limits::apply_suspension(action, observed.suspended_by(key))
 }
 
 /// Decides on a compose service without containers.
@@ -123,10 +126,12 @@ fn rotated(service: &DesiredService, past: &ServiceMemory) -> bool {
     service.env.is_some() && past.env.is_some() && service.env != past.env
 }
 
-/// Returns true for a one-shot whose containers all exited with 0.
+/// Returns true for a one-shot whose containers all exited with 0, at least in their first run.
 fn completed(service: &DesiredService, containers: &[&ContainerFact]) -> bool {
     service.lifetime == Lifetime::OneShot
-        && containers.iter().all(|c| c.state == ContainerState::Exited(0))
+        && containers
+            .iter()
+            .all(|c| matches!(c.state, ContainerState::Exited(0) | ContainerState::Rerun(_)))
 }
 
 fn image_drift(
@@ -176,7 +181,11 @@ fn start_stopped(service: &DesiredService, containers: &[&ContainerFact]) -> Opt
                 stopped.push(container.id.clone());
                 codes.push(code.to_string());
             }
-            ContainerState::Running | ContainerState::Paused | ContainerState::Absent => {}
+            ContainerState::Running
+            | ContainerState::Paused
+            | ContainerState::Absent
+            | ContainerState::Suspended(_)
+            | ContainerState::Rerun(_) => {}
         }
     }
     if !stopped.is_empty() {
@@ -223,6 +232,15 @@ fn unhealthy(
     };
     let acts = service.policy.recreate_on.unhealthy && sick > 0;
     acts.then(|| Decision::new(Step::Recreate, Reason::Unhealthy, detail))
+}
+
+/// Leaves a one-shot alone that failed for somebody else: a repetition may send a mail twice.
+fn failed_rerun(containers: &[&ContainerFact]) -> Option<Decision> {
+    containers.iter().find_map(|container| {
+        let ContainerState::Rerun(code) = container.state else { return None };
+        let detail = format!("exited with code {code} after somebody started it again; left alone");
+        Some(Decision::new(Step::Nothing, Reason::Stopped, detail))
+    })
 }
 
 /// Chooses the most informative reason for doing nothing.

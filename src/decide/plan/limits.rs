@@ -2,7 +2,9 @@
 //! wanted.
 
 use super::action::{Action, Reason, Step};
+use super::detail::NOT_RUNNING;
 use super::policy::{Changes, Heal};
+use super::stop_tool::StopTool;
 use super::types::{
     ContainerFact, ContainerState, Desired, DesiredService, Lifetime, ServiceMemory,
 };
@@ -18,7 +20,9 @@ pub fn apply_heal(
     begun: bool,
 ) -> Action {
     let heal = service.policy.heal;
-    if heal == Heal::All || begun {
+    // `apply_suspension` explains a change that waits for a tool.
+    let is_suspended = containers.iter().any(|c| c.suspended_by().is_some());
+    if heal == Heal::All || begun || is_suspended && !action.starts_again() {
         return action;
     }
     let by_operator = containers.iter().filter(|c| matches!(c.state, ContainerState::Stopped(_)));
@@ -45,7 +49,7 @@ pub fn apply_heal(
             if stopped.is_empty() && !stays_down {
                 return action;
             }
-            action.detail = format!("it does not run; {}", action.wanted_in_detail());
+            action.detail = format!("{NOT_RUNNING}{}", action.wanted_in_detail());
             Reason::Stopped
         }
         Step::Start | Step::Recreate | Step::Remove | Step::Signal | Step::Nothing => {
@@ -59,6 +63,24 @@ pub fn apply_heal(
     };
     action.detail = format!("{}; {by_whom}left alone: heal is {}", action.detail, heal.word());
     action.cancel(reason);
+    action
+}
+
+/// Cancels an action on a compose service that a `tool` has stopped, whatever `heal` says. Only a
+/// replica that exited by itself is still started, and only sablier's containers may be removed.
+#[must_use]
+pub fn apply_suspension(mut action: Action, tool: Option<StopTool>) -> Action {
+    let Some(tool) = tool else { return action };
+    if action.starts_again() || (action.step, tool) == (Step::Remove, StopTool::Sablier) {
+        return action;
+    }
+    let left = format!("left alone until {tool} starts it");
+    action.detail = if action.step != Step::Nothing || action.reason == Reason::Files {
+        format!("{NOT_RUNNING}{}; {left}", action.wanted_in_detail())
+    } else {
+        format!("stopped on purpose; {left}")
+    };
+    action.cancel(Reason::Stopped);
     action
 }
 

@@ -14,6 +14,7 @@ mod limits;
 mod mounts;
 mod policy;
 mod sharing;
+mod stop_tool;
 mod ties;
 mod types;
 mod waits;
@@ -23,6 +24,7 @@ mod tests;
 
 pub use action::{Action, ImagePair, Reason, Step};
 pub use dependents::{settle, together};
+pub(crate) use detail::awaits_start;
 pub use detail::{BACK, DetailKind, changed_keys_in};
 pub use draft::wanted;
 pub use guard::{
@@ -33,6 +35,7 @@ pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
 pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, RecreateOn};
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
+pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack, ImageFact,

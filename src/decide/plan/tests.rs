@@ -7,6 +7,7 @@ mod family;
 mod image;
 mod networks;
 mod policy;
+mod stops;
 use super::{
     ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack, ImageFact,
     Lifetime, Memory, Mounts, Observed, Orphans, Policy, ProjectMemory, Registry, ServiceMemory,

@@ -7,6 +7,7 @@ use super::key::ServiceKey;
 use super::mounts::{Mount, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
+use super::stop_tool::StopTool;
 
 /// The state that git declares, resolved by compose.
 #[derive(Debug, Clone, Default)]
@@ -241,6 +242,11 @@ impl Observed {
         self.containers_of(key).any(|container| container.state == ContainerState::Running)
     }
 
+    /// The tool that keeps a container of the compose service stopped.
+    pub(crate) fn suspended_by(&self, key: &ServiceKey) -> Option<StopTool> {
+        self.containers_of(key).find_map(ContainerFact::suspended_by)
+    }
+
     /// Returns true if a container of the compose service is running or paused.
     pub(super) fn is_up(&self, key: &ServiceKey) -> bool {
         self.containers_of(key).any(ContainerFact::is_up)
@@ -285,6 +291,12 @@ impl ContainerFact {
         self.project == key.project && self.compose_service == key.service
     }
 
+    /// The tool that keeps it stopped.
+    pub(crate) fn suspended_by(&self) -> Option<StopTool> {
+        let ContainerState::Suspended(tool) = self.state else { return None };
+        Some(tool)
+    }
+
     /// Returns true if it is running or paused.
     pub(super) fn is_up(&self) -> bool {
         matches!(self.state, ContainerState::Running | ContainerState::Paused)
@@ -304,6 +316,10 @@ pub enum ContainerState {
     Stopped(i64),
     /// Created but never started, half removed, or dead. Treated as missing.
     Absent,
+    /// Stopped on purpose, and labelled for a tool that starts it again.
+    Suspended(StopTool),
+    /// A completed one-shot that somebody else started again, and that failed with this exit code.
+    Rerun(i64),
 }
 
 /// The origin of a container's definition.

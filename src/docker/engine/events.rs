@@ -81,6 +81,51 @@ pub fn has_stop_event(
     Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
 }
 
+/// The end of a container's run, as far as the engine remembers it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// Somebody stopped it, or sent a signal that asks a program to end.
+    Stopped,
+    /// It exited after another signal: `docker kill`, or a stop whose event is yet to come.
+    Signalled,
+    /// It exited, and nobody had asked it to.
+    ByItself,
+    /// The engine does not remember the exit.
+    Forgotten,
+}
+
+/// INT, QUIT and TERM (signal(7)), as the engine names them in a `kill` event.
+const ENDING_SIGNALS: [&str; 3] = ["2", "3", "15"];
+
+/// Reads the end of the run of a container that began at `started`.
+///
+/// # Errors
+/// See [`EngineError`].
+pub(crate) fn ending(
+    engine: &Engine,
+    id: &ContainerId,
+    started: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<Ending, EngineError> {
+    let filters =
+        serde_json::json!({"container": [id.as_str()], "event": ["stop", "kill", "die", "died"]});
+    let (mut is_signalled, mut has_died) = (false, false);
+    for event in parse_events(&fetch(engine, &filtered_path(&filters, started, until))?) {
+        let signal = event.actor.attributes.get("signal").map_or("", String::as_str);
+        match event.action.as_str() {
+            "stop" => return Ok(Ending::Stopped),
+            "kill" if ENDING_SIGNALS.contains(&signal) => return Ok(Ending::Stopped),
+            "kill" => is_signalled = true,
+            _ => has_died = true,
+        }
+    }
+    Ok(match (is_signalled, has_died) {
+        (true, _) => Ending::Signalled,
+        (false, true) => Ending::ByItself,
+        (false, false) => Ending::Forgotten,
+    })
+}
+
 fn filtered_path(
     filters: &serde_json::Value,
     since: DateTime<Utc>,

@@ -19,6 +19,7 @@ mod wire;
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
+pub(crate) use events::{Ending, ending};
 pub use logs::{LogTail, log_tail};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub use subscription::{EngineSubscription, LiveEvent};

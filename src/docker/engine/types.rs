@@ -335,6 +335,18 @@ impl Inspected {
         self.state == State::Exited && self.exit_code == 0
     }
 
+    /// Returns true if the restart policy covers the last exit (moby `restartmanager`,
+    /// `ShouldRestart`). The engine suspends the policy for a container that was stopped.
+    pub(crate) fn is_due_for_restart(&self) -> bool {
+        match self.restart_policy {
+            RestartPolicy::Always | RestartPolicy::UnlessStopped => true,
+            RestartPolicy::OnFailure(max) => {
+                self.exit_code != 0 && (max == 0 || self.restart_count < max)
+            }
+            RestartPolicy::No | RestartPolicy::Unknown(_) => false,
+        }
+    }
+
     /// Returns true if the container has a health check that fails.
     #[must_use]
     pub fn is_unhealthy(&self) -> bool {

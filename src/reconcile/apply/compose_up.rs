@@ -171,6 +171,7 @@ fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
             if matches!(current.state, State::Running | State::Restarting) {
                 let listed: Vec<String> = claims.iter().map(Claim::to_string).collect();
                 log::info!("{} gives up {}", old.name, listed.join(", "));
+                work.apply.clients.own_stops.borrow_mut().insert(old.id.0.clone());
                 engine.stop(&old.id, work.apply.stop_grace(giver))?;
             }
             if claims.contains(&Claim::Name(current.name)) {

@@ -75,6 +75,7 @@ impl Apply<'_> {
                 for container in leaving.get(name.as_str()).into_iter().flatten() {
                     if networks.iter().any(|network| network.containers.contains_key(&container.id))
                     {
+                        self.clients.own_stops.borrow_mut().insert(container.id.0.clone());
                         self.clients.engine()?.stop(&container.id, grace)?;
                     }
                 }

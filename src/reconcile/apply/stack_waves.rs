@@ -6,10 +6,11 @@ use std::time::Duration;
 use super::from_worktree;
 use super::wave::{StartedWave, Wave};
 use super::work::{Apply, StackWork};
-use crate::decide::plan::{Lifetime, Sequence};
+use crate::decide::plan::{Action, Lifetime, Sequence, StopTool};
 use crate::decide::waves::{reachable, waves};
 use crate::docker::compose::Scope;
 use crate::problem::Cause;
+use crate::reconcile::observe::condition::suspended_by;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::reconcile::wait::{LockWait, Resumable};
 
@@ -63,14 +64,35 @@ impl StackWaves {
                 (self.started, self.project_lock) = Default::default();
             }
             let Some(names) = self.later.front() else { return Ok(()) };
-            let wave = ready(&work, names, &self.changing, verdicts);
+            let mut wave = ready(&work, names, &self.changing, verdicts);
             if wave.values().flatten().any(|action| action.makes()) {
                 await_project(&work, &mut self.project_lock)?;
             }
+            wave.retain(|_, action| action.is_none_or(|action| claim(&work, action)));
             self.started = Some(StartedWave::start(&work, &wave)?);
             self.later.pop_front();
         }
     }
+}
+
+/// Marks the containers that an action replaces, so that their stop counts as renew's own. Returns
+/// false instead if a tool has stopped one since the observation: the change then waits.
+fn claim(work: &StackWork<'_>, action: &Action) -> bool {
+    let Apply { clients, observation, .. } = work.apply;
+    if !action.makes() && !action.restarts() {
+        return true;
+    }
+    let key = action.key();
+    for container in observation.containers_of(&key).filter(|c| StopTool::of(&c.labels).is_some()) {
+        // An engine that does not answer fails the wave.
+        if let Ok(Ok(Some(now))) = clients.engine().map(|engine| engine.inspect(&container.id))
+            && let Ok(Some(_)) = suspended_by(clients, &now, &observation.record.stopped)
+        {
+            return false;
+        }
+    }
+    clients.own_stops.borrow_mut().extend(observation.ids_of(&key));
+    true
 }
 
 /// Waits while another run has compose working on the project. Each `up` takes the lock itself.

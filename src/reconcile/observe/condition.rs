@@ -1,4 +1,4 @@
-//! Conditions that the container list does not show: stopped by hand, unhealthy, restart loop.
+//! Conditions that the container list does not show: stopped on purpose, unhealthy, restart loop.
 //! Asks the engine only where the answer matters.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,15 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::{SETTLING, is_up_since};
-use crate::decide::plan::{ContainerState, Desired, Heal, ServiceKey};
+use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, ServiceKey, StopTool};
 use crate::docker::engine::{
-    Container, Engine, EventKind, Inspected, State, first_event_time, has_stop_event,
+    Container, Ending, Engine, EventKind, Inspected, State, ending, first_event_time,
     project_events,
 };
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
+use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
 
 /// The restart count from which a container may be in a restart loop.
 pub const RESTARTS_MAX: u64 = 3;
@@ -24,23 +25,34 @@ pub const RESTARTS_MAX: u64 = 3;
 const LOOP_PERIOD: TimeDelta = TimeDelta::minutes(5);
 
 /// The longest time between the exit of a container and the engine's stop event.
-const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(5);
+const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(1);
 
-/// The exit times of containers that were stopped by hand, by id. They go into the record, because
+/// The exit codes after KILL and TERM.
+const KILLED: i64 = 137;
+const TERMINATED: i64 = 143;
+
+/// The exit times of containers that were stopped on purpose, by id. They go into the record, because
 /// the engine keeps only 256 events and loses them when it restarts.
 type Stops = BTreeMap<String, DateTime<Utc>>;
 
-/// Returns the state of a container. One with compose's temporary name is a half-made replacement
-/// and counts as absent. A stop on which the heal policy depends is added to `found`.
+/// The findings about exited containers that go into the record.
+#[derive(Default)]
+pub(super) struct Notes {
+    pub stopped: Stops,
+    pub left_down: Vec<LeftDown>,
+}
+
+/// Returns the state of a container, and adds to `notes`. One with compose's temporary name is a
+/// half-made replacement and counts as absent.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn state_of(
+pub(super) fn state_of(
     clients: &Clients<'_>,
     desired: &Desired,
     container: &Container,
-    recorded: &Stops,
-    found: &mut Stops,
+    record: &Record,
+    notes: &mut Notes,
 ) -> Result<ContainerState, Problem> {
     let exited = match container.state {
         _ if is_temporary(&container.name) => None,
@@ -50,21 +62,78 @@ pub fn state_of(
         _ => None,
     };
     let Some(exited) = exited else { return Ok(ContainerState::Absent) };
-    let heal = desired.service(&container.key()).map_or(Heal::All, |service| service.policy.heal);
-    // Code 0 is the success of a one-shot and also a server's answer to `docker stop`, so the
-    // engine's events decide. For other codes they are read only if the policy depends on them.
-    let matters = exited.exit_code == 0 || heal != Heal::All;
-    if !matters || !was_stopped(clients, &exited, recorded)? {
-        return Ok(ContainerState::Exited(exited.exit_code));
+    let (key, id, code) = (container.key(), &exited.id.0, exited.exit_code);
+    let attempt = record.attempt(&key).filter(|attempt| attempt.before.contains(id));
+    if attempt.is_some_and(|attempt| !attempt.ended && !attempt.begun_now) {
+        // An interrupted run was about to replace it.
+        clients.own_stops.borrow_mut().insert(id.clone());
+    }
+    let stop = exited.finished_at.map(|at| (id.clone(), at));
+    if let Some(tool) = suspended_by(clients, &exited, &record.stopped)? {
+        notes.stopped.extend(stop);
+        notes.left_down.extend(left_down(&key.service, &exited, Some(tool)));
+        return Ok(ContainerState::Suspended(tool));
+    }
+    let declared = desired.service(&key);
+    if declared.is_some_and(|service| service.lifetime == Lifetime::OneShot)
+        && record.service(&key).is_some_and(|past| has_completed(past, id))
+    {
+        if code == 0 {
+            return Ok(ContainerState::Exited(0));
+        }
+        notes.left_down.extend(left_down(&key.service, &exited, None));
+        return Ok(ContainerState::Rerun(code));
+    }
+    let heal = declared.map_or(Heal::All, |service| service.policy.heal);
+    // Code 0 is the success of a one-shot and also a server's answer to `docker stop`. For other
+    // codes the cause matters only if the policy depends on it.
+    let matters = code == 0 || heal != Heal::All;
+    if !matters || !was_stopped(clients, &exited, &record.stopped)? {
+        return Ok(ContainerState::Exited(code));
     }
     if heal != Heal::All {
-        found.extend(exited.finished_at.map(|at| (exited.id.0, at)));
+        notes.stopped.extend(stop);
     }
-    Ok(ContainerState::Stopped(exited.exit_code))
+    Ok(ContainerState::Stopped(code))
 }
 
-/// Returns true if an exited container was stopped by hand, according to the `recorded` stops or
-/// to the events that the engine still has.
+/// Returns true if an earlier run saw this container complete.
+fn has_completed(past: &ServiceRecord, id: &str) -> bool {
+    past.completed && past.first_seen.is_none() && past.containers.contains(id)
+}
+
+/// The record's entry for an exited container.
+pub(super) fn left_down(
+    name: &str,
+    exited: &Inspected,
+    tool: Option<StopTool>,
+) -> Option<LeftDown> {
+    Some(LeftDown {
+        compose_service: name.to_owned(),
+        stopped_by: tool.map(StoredKey::Known),
+        exit_code: exited.exit_code,
+        since: exited.finished_at?,
+    })
+}
+
+/// The tool for which a container is labelled, if somebody other than renew stopped it on purpose.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(crate) fn suspended_by(
+    clients: &Clients<'_>,
+    inspected: &Inspected,
+    recorded: &Stops,
+) -> Result<Option<StopTool>, Problem> {
+    let Some(tool) = StopTool::of(&inspected.labels) else { return Ok(None) };
+    if inspected.state != State::Exited || clients.own_stops.borrow().contains(&inspected.id.0) {
+        return Ok(None);
+    }
+    Ok(was_stopped(clients, inspected, recorded)?.then_some(tool))
+}
+
+/// Returns true if an exited container was stopped on purpose. The `recorded` stops and the engine's
+/// events decide where they have the exit, and otherwise the container itself.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -73,14 +142,42 @@ pub fn was_stopped(
     inspected: &Inspected,
     recorded: &Stops,
 ) -> Result<bool, Problem> {
-    let Some(finished) = inspected.finished_at else { return Ok(false) };
+    let (Some(started), Some(finished)) = (inspected.started_at, inspected.finished_at) else {
+        return Ok(false);
+    };
+    // A failed start also ends the restart policy.
+    if !inspected.error.is_empty() {
+        return Ok(false);
+    }
     if recorded.get(&inspected.id.0) == Some(&finished) {
         return Ok(true);
     }
-    let Some(started) = inspected.started_at else { return Ok(false) };
-    // The engine would block until a time in the future has come.
-    let until = (finished + STOP_EVENT_DELAY).min(clients.clock.now());
-    Ok(has_stop_event(clients.engine()?, &inspected.id, started, until)?)
+    let (engine, now) = (clients.engine()?, clients.clock.now());
+    let mut end = ending(engine, &inspected.id, started, now)?;
+    if end == Ending::Signalled && (finished..finished + STOP_EVENT_DELAY).contains(&now) {
+        // The engine answers once that time has come.
+        end = ending(engine, &inspected.id, started, finished + STOP_EVENT_DELAY)?;
+    }
+    // The flag alone is also set if the kernel once killed a child process.
+    let lacked_memory = inspected.oom_killed && inspected.exit_code == KILLED;
+    match end {
+        Ending::Stopped => Ok(true),
+        Ending::Signalled | Ending::ByItself => Ok(false),
+        Ending::Forgotten if lacked_memory || inspected.state != State::Exited => Ok(false),
+        Ending::Forgotten if inspected.is_due_for_restart() => Ok(true),
+        // An engine that shuts down stops containers too, and nobody starts those again.
+        Ending::Forgotten if looks_suspended(inspected) => is_up_since(engine, finished, now),
+        Ending::Forgotten => Ok(false),
+    }
+}
+
+/// Returns true if a container has the label of a tool, and the exit code of a stop. Code 0 counts
+/// only for a server, since it is also the success of a one-shot.
+fn looks_suspended(exited: &Inspected) -> bool {
+    let is_server = exited.healthcheck.is_some() || !exited.ports.is_empty();
+    let obeyed = [KILLED, TERMINATED].contains(&exited.exit_code) && !exited.oom_killed
+        || exited.exit_code == 0 && is_server;
+    obeyed && StopTool::of(&exited.labels).is_some()
 }
 
 /// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left

@@ -1,14 +1,12 @@
 //! Finds recorded containers that have exited, were stopped or are gone. Changes nothing.
 
-use std::collections::BTreeMap;
-
 use chrono::{DateTime, Utc};
 
-use super::condition::was_stopped;
+use super::condition::{left_down, suspended_by, was_stopped};
 use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::state::Record;
+use crate::state::{LeftDown, Record};
 
 /// A compose service that does not run as it should, or did not for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +41,8 @@ pub enum IncidentKind {
     Unhealthy,
     /// The compose service has no container any more.
     Gone,
+    /// A tool has stopped the container, and starts it again.
+    Suspended(LeftDown),
 }
 
 impl IncidentKind {
@@ -62,6 +62,7 @@ impl IncidentKind {
                 what
             }
             IncidentKind::Stopped => "stopped by a person or a program".to_owned(),
+            IncidentKind::Suspended(ref entry) => entry.describe(),
             IncidentKind::Paused => "frozen by `docker pause`".to_owned(),
             IncidentKind::Unhealthy => "its health check fails".to_owned(),
             IncidentKind::Gone => "its container is gone".to_owned(),
@@ -89,7 +90,7 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
             }
             for container in own {
                 if let Some(inspected) = clients.engine()?.inspect(&container.id)? {
-                    incidents.extend(incident(clients, name, &inspected)?);
+                    incidents.extend(incident(clients, record, name, &inspected)?);
                 }
             }
         }
@@ -99,9 +100,16 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
 
 fn incident(
     clients: &Clients<'_>,
+    record: &Record,
     name: &str,
     inspected: &Inspected,
 ) -> Result<Option<Incident>, Problem> {
+    if let Some(tool) = suspended_by(clients, inspected, &record.stopped)?
+        && let Some(entry) = left_down(name, inspected, Some(tool))
+    {
+        let (at, what) = (Some(entry.since), IncidentKind::Suspended(entry));
+        return Ok(Some(Incident { compose_service: name.to_owned(), what, at }));
+    }
     let exited = IncidentKind::Exited {
         code: inspected.exit_code,
         oom: inspected.oom_killed,
@@ -110,7 +118,7 @@ fn incident(
     };
     let (what, at) = match &inspected.state {
         State::Paused => (IncidentKind::Paused, None),
-        State::Exited | State::Dead if was_stopped(clients, inspected, &BTreeMap::new())? => {
+        State::Exited | State::Dead if was_stopped(clients, inspected, &record.stopped)? => {
             (IncidentKind::Stopped, inspected.finished_at)
         }
         State::Exited | State::Dead if is_done(inspected) => return Ok(None),

@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
 use super::publish;
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step, awaits_start};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
@@ -105,7 +105,8 @@ fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<U
 
 /// The history's entry for an action whose change is pending.
 fn pending(action: &Action) -> Option<PendingService> {
-    let waits = action.reason.is_pending() && action.step == Step::Nothing;
+    let is_pending = action.reason.is_pending() || awaits_start(&action.detail);
+    let waits = is_pending && action.step == Step::Nothing;
     waits.then(|| PendingService {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),

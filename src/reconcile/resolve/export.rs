@@ -209,7 +209,9 @@ impl Export {
 
     fn link_untracked(&mut self, tracked: &Tracked, state_dir: &Path) -> io::Result<()> {
         let mut folders = vec![PathBuf::new()];
-        folders.extend(self.listing.entries().filter(is_folder).map(|entry| entry.path.into()));
+        // A submodule that renew does not follow stays empty, even if somebody checked it out.
+        let own = self.listing.entries().filter(|entry| entry.kind == EntryKind::Folder);
+        folders.extend(own.map(|entry| entry.path.into()));
         while let Some(folder) = folders.pop() {
             let Ok(present) = fs::read_dir(self.top.join(&folder)) else { continue };
             for entry in present.flatten() {

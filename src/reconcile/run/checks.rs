@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::backoff;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::target::Target;
+use super::{backoff, denied};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
@@ -92,6 +92,10 @@ impl Checks {
         let refused = refuses(&plan.actions, &target.stacks, &target.desired, observation);
         let moving = policy::moving(&target.desired, target.waits());
         let may_move = report.error.is_none() && !refused && moving != Moving::Nothing;
+        // Such a file alone keeps no other from moving.
+        if may_move && !scope.is_rollback {
+            report.add_error(denied::first(scope, plan));
+        }
         Checks { unset, impossible, delayed, turns, refused, moving, may_move }
     }
 
@@ -142,6 +146,7 @@ pub(super) fn impossible(
     if !scope.is_rollback {
         let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
+        impossible.extend(denied::blocked(scope, plan, &forward));
     }
     Ok(impossible)
 }

@@ -80,7 +80,9 @@ fn find_faults(
         let containers = neighbours.cx.clients.observed_containers(project)?;
         for name in names {
             let key = ServiceKey::new(project, name);
-            let Some(recorded) = neighbours.record.service(&key) else { continue };
+            // A later run of a completed one-shot is somebody else's.
+            let recorded = neighbours.record.service(&key).filter(|recorded| !recorded.completed);
+            let Some(recorded) = recorded else { continue };
             for container in containers.iter().filter(|c| c.compose_service == *name) {
                 if is_steady(container)
                     || is_temporary(&container.name)

@@ -42,6 +42,10 @@ pub(super) fn store(
         unmoved,
     };
     let mut new = after_run(old, &deployment, scope.now());
+    for entry in new.left_down.iter().filter(|entry| !old.left_down.contains(entry)) {
+        let level = if entry.stopped_by.is_some() { log::Level::Info } else { log::Level::Warn };
+        log::log!(level, "{}: {}", scope.name(), entry.describe());
+    }
     new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);

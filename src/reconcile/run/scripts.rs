@@ -172,6 +172,7 @@ impl<'a> Scripts<'a> {
         export.complete(self.cx.git)?;
         // Links are followed as in the working tree, so the script runs from its real directory.
         let path = export.links().inside(&self.cx.git.base().join(path))?;
+        export.refuse_submodule(&path)?;
         let name = path.to_string_lossy();
         let Some(entry) = export.entry(&name) else {
             let resolution = format!("correct {key}, or push the file");

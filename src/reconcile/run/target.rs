@@ -1,6 +1,8 @@
 //! The state that a run works towards: the stacks of the target commit, and the current release for
 //! compose services that have to wait. Changes no container.
 
+mod suspended;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fallback::Fallback;
@@ -31,6 +33,8 @@ pub struct Target {
     pub(super) fallback: Option<Fallback>,
     /// Compose services that are down and cannot be created as git declares them.
     pub(super) down_and_blocked: BTreeSet<ServiceKey>,
+    /// Compose services that wait for a tool to start a container, each with that event.
+    awaiting_tools: BTreeMap<ServiceKey, String>,
     /// Mounts of renew's own directories.
     pub(super) exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
@@ -70,6 +74,7 @@ impl Target {
             desired: Desired::default(),
             fallback: None,
             down_and_blocked: BTreeSet::new(),
+            awaiting_tools: BTreeMap::new(),
             clock_problem,
             deferred_until: None,
         };
@@ -108,8 +113,16 @@ impl Target {
                 fallback.desired.learn(&others);
             }
         }
-        if !record.quarantine.is_empty() {
+        let mut awaiting = self.waits_for_tools(&observation);
+        awaiting.retain(|key, _| !self.awaiting_tools.contains_key(key));
+        let waits_anew = !awaiting.is_empty();
+        self.awaiting_tools.extend(awaiting);
+        if waits_anew || !record.quarantine.is_empty() {
             self.choose_fallback(scope, record, Some(&observation.observed.images))?;
+        }
+        if waits_anew {
+            // The images of the fallback are not observed yet.
+            return self.observe(scope, record);
         }
         Ok(observation)
     }
@@ -171,6 +184,9 @@ impl Target {
                 .by_service
                 .entry(key.clone())
                 .or_insert(Wait::Deferred("it is no longer blocked".to_owned()));
+        }
+        for (key, event) in &self.awaiting_tools {
+            waits.by_service.entry(key.clone()).or_insert_with(|| Wait::Deferred(event.clone()));
         }
         if waits.is_empty() {
             self.fallback = None;

@@ -158,8 +158,11 @@ impl<'a> Worktree<'a> {
     /// Fails if `check` refuses, an untracked file is in the way, or git fails.
     pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
         let changes = self.differences()?;
-        let (moving, staying): (Vec<&Move>, Vec<&Move>) =
+        let (free, mut staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));
+        let (denied, moving): (Vec<&Move>, Vec<&Move>) =
+            free.into_iter().partition(|change| change.is_denied);
+        staying.extend(&denied);
         let config = target::config_path(self.config, self.git);
         let config_moves =
             moving.iter().any(|change| config.as_deref() == Some(Path::new(&change.path)));
@@ -167,6 +170,9 @@ impl<'a> Worktree<'a> {
             return Ok(false);
         }
         let behind = self.position.borrow().head != self.choice.target;
+        if let Some(Move { path, .. }) = denied.first().filter(|_| behind) {
+            log::warn!("{path} does not follow git: the tree's owner may not read or replace it");
+        }
         if behind || !moving.is_empty() {
             check(self, &self.choice.target, &moving)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
@@ -198,6 +204,13 @@ impl<'a> Worktree<'a> {
         };
         let used = changes.iter().filter(|change| ownership.uses(service, &change.path));
         Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
+    }
+
+    /// Selects the `unmoved` paths that the owner of the tree may not read or replace.
+    pub(crate) fn denied(&self, unmoved: &Unmoved) -> Vec<String> {
+        let changes = self.differences().unwrap_or_default();
+        let denied = changes.iter().filter(|it| it.is_denied && unmoved.0.contains(&it.path));
+        denied.map(|change| change.path.clone()).collect()
     }
 
     /// Moves the paths of one service to the target, as far as `moving` allows.
@@ -246,6 +259,7 @@ impl<'a> Worktree<'a> {
         let Moving::AllBut(staying) = moving else { return false };
         self.ownership.borrow().uses(service.name.as_str(), &change.path)
             && !overlaps(staying, &change.path)
+            && !change.is_denied
     }
 
     /// Restores `paths` from an earlier commit, except paths that another service uses.

@@ -45,6 +45,7 @@ impl Export {
         for path in mounted {
             self.filters.probe(git, Path::new(path))?;
             self.check_available(path)?;
+            self.refuse_submodule(Path::new(path))?;
             if let Some(file) = self.first_lfs_pointer(git, path)? {
                 // A submodule keeps its LFS files in the storage of another repository.
                 if self.listing.submodule_of(&file).is_some() {
@@ -91,6 +92,19 @@ impl Export {
         let mut entries = end.ancestors().filter_map(|above| self.entry(above.to_str()?));
         match entries.find(|entry| entry.kind == EntryKind::LeftOut) {
             Some(entry) => Err(Unsupported::LeftOut(entry.path.to_owned()).problem()),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a path of the commit that leads into an empty submodule, directly or through links.
+    ///
+    /// # Errors
+    /// `unsupported_submodule`, or the reason why it could not be fetched.
+    pub(crate) fn refuse_submodule(&self, path: &Path) -> Result<(), Problem> {
+        let Ok(end) = self.links.inside(path) else { return Ok(()) };
+        let mut entries = end.ancestors().filter_map(|above| self.entry(above.to_str()?));
+        match entries.find(|entry| entry.kind == EntryKind::Submodule) {
+            Some(entry) => Err(self.explain(&Unsupported::Submodule(entry.path.to_owned()))),
             None => Ok(()),
         }
     }

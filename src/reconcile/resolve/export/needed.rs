@@ -18,6 +18,13 @@ use crate::sys::path::normal;
 /// # Errors
 /// As [`Export::check_inputs`] and [`Export::make`].
 pub fn supply(export: &Export, git: &Git<'_>, files: &BTreeSet<PathBuf>) -> Result<bool, Problem> {
+    // Compose would skip an optional file in a submodule, and read an absolute path from the host.
+    for path in files.iter().flat_map(|file| [export.surroundings.without_alias(file), real(file)])
+    {
+        if let Ok(inside) = path.strip_prefix(&export.root).or(path.strip_prefix(&export.top)) {
+            export.refuse_submodule(inside)?;
+        }
+    }
     let entries: Vec<_> =
         files.iter().filter_map(|file| file_of_commit(export, file, &export.root)).collect();
     let lacking: Vec<_> = entries.iter().copied().filter(|entry| export.lacks(entry)).collect();

@@ -1,0 +1,269 @@
+//! Containers that were stopped on purpose, and one-shots that somebody else started again.
+
+use std::path::Path;
+
+use chrono::{TimeDelta, Utc};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::support::{Front, Sandbox, Turn, wait_for};
+
+const BACKUP: &str = "labels: [docker-volume-backup.stop-during-backup=nightly]";
+const SABLIER: &str = "labels: [sablier.enable=true]";
+/// Runs until the file /end has a command for it.
+const OBEYS: &str = "command: [sh, -c, 'trap \"exit 143\" TERM; until [ -s /end ]; do sleep 0.1; \
+                     done; c=$$(cat /end); rm /end; eval \"$$c\"']";
+
+/// A compose file of these compose services, each with further keys.
+fn stack(services: &[(&str, &str)]) -> String {
+    let lines = services
+        .iter()
+        .map(|(name, keys)| format!("  {name}: {{image: 'IMAGES/web:1', {keys}}}\n"));
+    format!("services:\n{}", lines.collect::<String>())
+}
+
+/// Deploys a stack under this `heal`.
+fn deploy(sandbox: &Sandbox, heal: &str, stack: &str) {
+    sandbox.publish("web:1");
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "heal": heal }]));
+    sandbox.commit(&[("compose.yaml", stack)], "A stack");
+    sandbox.renew(["sync"]).expect(0);
+}
+
+fn docker_on(sandbox: &Sandbox, command: &str, names: &[&str]) {
+    let ids = sandbox.ids();
+    sandbox.docker([command].into_iter().chain(names.iter().map(|name| ids[*name][0].as_str())));
+}
+
+fn wait_until_exited(sandbox: &Sandbox, name: &str) {
+    wait_for("an exit", 60, || (sandbox.the(name)["State"]["Status"] == "exited").then_some(()));
+}
+
+/// Lets a container that [`OBEYS`] run a last command.
+fn end_with(sandbox: &Sandbox, name: &str, command: &str) {
+    sandbox.trigger(&sandbox.ids()[name][0], &format!("echo '{command}' >/e; mv /e /end"));
+}
+
+/// The compose services whose containers do not run.
+fn down(sandbox: &Sandbox) -> Vec<String> {
+    let mut names: Vec<String> = sandbox.ids().into_keys().collect();
+    names.retain(|name| sandbox.the(name)["State"]["Status"] != "running");
+    names
+}
+
+/// The address of the engine behind a front that answers some requests itself.
+fn engine_with(sandbox: &Sandbox, part: String, body: String) -> String {
+    let socket = sandbox.root().join(format!("front{}.sock", body.len()));
+    Front::unix(&socket, Path::new(&sandbox.engine_socket()), move |line, _| {
+        if !line.contains(&part) {
+            return Turn::Pass;
+        }
+        Turn::Answer(format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+    });
+    format!("unix://{}", socket.display())
+}
+
+fn reasons(list: &Value) -> Vec<&str> {
+    list.as_array().expect("a list").iter().filter_map(|part| part["reason"].as_str()).collect()
+}
+
+#[test]
+fn a_stop_is_told_from_a_crash_without_the_engines_events() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let obeying = |keys: &str| format!("{OBEYS}, {keys}");
+    let services = stack(&[
+        ("always", "restart: always"),
+        ("unless", "restart: unless-stopped"),
+        ("retrying", &obeying("restart: 'on-failure:3'")),
+        ("labelled", &obeying(SABLIER)),
+        ("crashed", &obeying(BACKUP)),
+        ("exhausted", &obeying("restart: 'on-failure:1'")),
+        ("starved", &obeying(&format!("{BACKUP}, mem_limit: 8m, memswap_limit: 8m"))),
+        ("unstartable", &obeying("restart: always, volumes: ['./file:/etc/file']")),
+    ]);
+    sandbox.commit(&[("file", "")], "A file");
+    deploy(&sandbox, "crashed", &services);
+    docker_on(&sandbox, "stop", &["always", "unless", "retrying", "labelled"]);
+    end_with(&sandbox, "crashed", "exit 3");
+    end_with(&sandbox, "starved", "exec tail /dev/zero");
+    end_with(&sandbox, "exhausted", "exit 3");
+    wait_for("a restart", 60, || (sandbox.the("exhausted")["RestartCount"] == 1).then_some(()));
+    sandbox.come_up(&["exhausted"]);
+    end_with(&sandbox, "exhausted", "exit 3");
+    // The engine cannot mount a folder on a file.
+    let file = sandbox.host.join("file");
+    std::fs::remove_file(&file).and_then(|()| std::fs::create_dir(&file)).expect("a folder");
+    end_with(&sandbox, "unstartable", "exit 3");
+    for name in ["crashed", "starved", "exhausted", "unstartable"] {
+        wait_until_exited(&sandbox, name);
+    }
+    std::fs::remove_dir(&file).and_then(|()| std::fs::write(&file, "")).expect("a file");
+
+    let forgetful = engine_with(&sandbox, "/events?".into(), String::new());
+    sandbox.renew_with(["sync"], &[("DOCKER_HOST", &forgetful)]).expect(0);
+    assert_eq!(down(&sandbox), ["always", "labelled", "retrying", "unless"]);
+}
+
+#[test]
+fn a_restart_of_the_engine_is_no_stop_and_ends_none() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    sandbox.on_a_small_engine(512);
+    let services = stack(&[
+        ("stopped", "network_mode: none, restart: unless-stopped"),
+        ("running", &format!("network_mode: none, {OBEYS}, {BACKUP}")),
+    ]);
+    sandbox.publish("web:1");
+    let config = json!({
+        "repo": { "dir": "SANDBOX" }, "state_dir": "state", "disk_floor": "0",
+        "defaults": { "heal": "crashed", "verify": { "soak": "0s" } },
+        "services": [{ "name": "app", "compose_files": ["compose.yaml"] }],
+    });
+    sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
+    sandbox.commit(&[("compose.yaml", &services)], "A stack");
+    sandbox.renew(["sync"]).expect(0);
+    docker_on(&sandbox, "stop", &["stopped"]);
+    sandbox.own_engine().end(Signal::TERM);
+    sandbox.own_engine().start();
+    assert_eq!(down(&sandbox), ["running", "stopped"]);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(down(&sandbox), ["stopped"]);
+}
+
+#[test]
+fn only_the_stop_of_a_labelled_container_outlasts_the_daemon() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let services = stack(&[
+        ("db", &format!("restart: always, {BACKUP}")),
+        ("killed", &format!("restart: always, {BACKUP}")),
+        ("off", "restart: always, labels: [docker-volume-backup.stop-during-backup=false]"),
+    ]);
+    deploy(&sandbox, "all", &services);
+    let daemon = sandbox.start_renew(["run"]);
+    wait_for("its first run", 120, || sandbox.last_runs().filter(|runs| !runs[0].is_null()));
+    docker_on(&sandbox, "stop", &["db"]);
+    docker_on(&sandbox, "kill", &["killed"]);
+    docker_on(&sandbox, "stop", &["off"]);
+    sandbox.come_up(&["killed", "off"]);
+    daemon.terminate();
+    let log = daemon.finish().expect(0).stderr;
+    assert_eq!(down(&sandbox), ["db"], "{log}");
+    assert!(log.contains("db is stopped until docker-volume-backup starts it"), "{log}");
+
+    // Nor does a run start it that cannot read the record.
+    let mut record = sandbox.record();
+    record["format"] = json!(99);
+    sandbox.store_record(&record);
+    docker_on(&sandbox, "kill", &["off"]);
+    sandbox.renew(["sync"]).expect(1);
+    assert_eq!(down(&sandbox), ["db"]);
+}
+
+#[test]
+fn status_shows_a_sleeping_container_and_its_waiting_update() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let services = stack(&[("blog", &format!("restart: unless-stopped, {SABLIER}"))]);
+    deploy(&sandbox, "all", &services);
+    docker_on(&sandbox, "stop", &["blog"]);
+    let sleeps = || {
+        let text = sandbox.renew(["status"]).expect(0).stdout;
+        assert!(text.contains("blog sleeps until sablier wakes it"), "{text}");
+        assert!(!text.contains("RUNNING") && !text.contains("is down"), "{text}");
+        text
+    };
+    assert!(!sleeps().contains("Pending"));
+    sandbox.publish("web:1");
+    sandbox.plan_then_sync(0).did("blog none stopped");
+    assert!(sleeps().contains("wanted: recreate (image)"));
+    let status = sandbox.renew(["status", "--json"]).json();
+    assert_eq!(status["services"][0]["left_down"][0]["stopped_by"], "sablier");
+    assert_eq!(reasons(&status["services"][0]["waits"]), ["stopped"]);
+
+    docker_on(&sandbox, "start", &["blog"]);
+    assert!(!sandbox.renew(["status"]).stdout.contains("sleeps"));
+    sandbox.plan_then_sync(0).did("blog recreate image");
+    sandbox.settled();
+}
+
+#[test]
+fn a_backup_of_more_than_six_hours_needs_a_human() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let lasting = |label: &str| format!("restart: always, {label}");
+    deploy(&sandbox, "all", &stack(&[("db", &lasting(BACKUP)), ("blog", &lasting(SABLIER))]));
+    docker_on(&sandbox, "stop", &["db", "blog"]);
+    for (index, (name, minutes, expected)) in
+        [("db", 359, &[][..]), ("blog", 3000, &[]), ("db", 361, &["backup_overdue"])]
+            .into_iter()
+            .enumerate()
+    {
+        let mut container = sandbox.the(name);
+        container["State"]["FinishedAt"] = json!(Utc::now() - TimeDelta::minutes(minutes));
+        let path = format!("/containers/{}/json", sandbox.ids()[name][0]);
+        let host = engine_with(&sandbox, path, container.to_string() + &" ".repeat(index * 99));
+        let env = [("DOCKER_HOST", host.as_str())];
+        sandbox.renew_with(["sync"], &env).expect(0);
+        let status = sandbox.renew_with(["status", "--json"], &env).json();
+        assert_eq!(reasons(&status["needs_human"]), expected, "{name} after {minutes} minutes");
+    }
+    assert_eq!(down(&sandbox), ["blog", "db"]);
+    let metrics = sandbox.renew(["metrics"]).stdout;
+    assert!(
+        metrics.lines().any(|it| it.starts_with("renew_needs_human") && it.ends_with(" 1")),
+        "{metrics}"
+    );
+    docker_on(&sandbox, "start", &["db"]);
+    assert_eq!(sandbox.renew(["status", "--json"]).json()["needs_human"], json!([]));
+}
+
+#[test]
+fn a_backup_that_begins_during_a_change_is_not_cut_off() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let services = |version: u8| {
+        let health = "healthcheck: {test: 'test -e /ok', interval: 1s, retries: 99}";
+        let first = if version == 1 { "restart: always" } else { health };
+        let db =
+            format!("{BACKUP}, restart: always, depends_on: [first], environment: [V={version}]");
+        stack(&[("first", first), ("db", &db)])
+    };
+    deploy(&sandbox, "all", &services(1));
+    let before = sandbox.ids();
+    sandbox.commit(&[("compose.yaml", &services(2))], "Change both");
+    let sync = sandbox.start_renew(["sync"]);
+    let first = wait_for("the first wave", 120, || {
+        let new = sandbox.inspect("first").into_iter().find(|it| it["State"]["Health"].is_object());
+        Some(new?["Id"].as_str()?.to_owned())
+    });
+    sandbox.docker(["stop", &before["db"][0]]);
+    sandbox.docker(["exec", &first, "sh", "-c", ": >/ok"]);
+    let output = sync.finish();
+    assert_eq!(down(&sandbox), ["db"], "{output}");
+    sandbox.plan_then_sync(0).did("db none stopped\nfirst none settled");
+    sandbox.only_changed(&before, &["first"]);
+    docker_on(&sandbox, "start", &["db"]);
+    sandbox.plan_then_sync(0).did("db recreate config\nfirst none settled");
+}
+
+#[test]
+fn a_completed_one_shot_that_fails_for_somebody_else_is_reported_and_not_repeated() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let job = "command: [sh, -c, 'if [ -e /ran ]; then until [ -e /end ]; do sleep 0.1; done; \
+               exit 7; fi; : >/ran']";
+    deploy(&sandbox, "all", &stack(&[("job", job)]));
+    wait_until_exited(&sandbox, "job");
+    sandbox.renew(["sync"]).expect(0);
+    docker_on(&sandbox, "start", &["job"]);
+    // A run that sees it at work must not forget that it had completed.
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.trigger(&sandbox.ids()["job"][0], ": >/end");
+    wait_until_exited(&sandbox, "job");
+    let started = sandbox.the("job")["State"]["StartedAt"].take();
+    let said = sandbox.renew(["sync"]).expect(0).stderr;
+    assert!(said.contains("exited with code 7"), "{said}");
+    sandbox.plan_then_sync(0).did("job none stopped");
+    assert_eq!(sandbox.the("job")["State"]["StartedAt"], started);
+    let warnings = || sandbox.renew(["status", "--json"]).json()["warnings"].take();
+    assert_eq!(reasons(&warnings()), ["rerun_failed"]);
+
+    sandbox.publish("web:1");
+    sandbox.plan_then_sync(0).did("job recreate image");
+    assert_eq!(warnings(), json!([]));
+}
