@@ -9,6 +9,7 @@ pub mod networks;
 pub mod order;
 mod remove;
 mod replicas;
+pub mod restart;
 mod signal;
 mod stack_waves;
 mod wave;

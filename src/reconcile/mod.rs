@@ -10,13 +10,14 @@
 //! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
 //! - `images`, `record`: pulling, keeping and pruning images; the record and history of a run.
+//! - `verify`: watches changed containers.
 //! - `observe`: turns containers, images and registries into facts.
 //! - `context`: everything that the runs of one pass share.
 //! - `stack`: the stacks of a service and their desired state.
 //! - `resolve`: has compose turn the files of a commit into a model.
 //! - `source`: the repository, the target commit and the working tree.
 //! - `model`: reads compose's resolved model.
-//! - `verify`, `report`: watches changed containers; the result of a pass.
+//! - `report`: the result of a pass.
 //! - `clients`, `wait`: engine, compose, registries and clock; waiting as a value.
 
 mod apply;

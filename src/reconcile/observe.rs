@@ -1,6 +1,7 @@
 //! Asks the engine and the registries about containers and images. Changes and decides nothing.
 
 pub mod condition;
+pub mod crash_loop;
 pub mod definition;
 pub mod engine_outage;
 pub mod incidents;

@@ -73,7 +73,9 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
 fn reopen_attempts(record: &mut Record) {
     for (project, services) in &record.quarantine {
         for (name, failed) in services {
-            let Some(last) = failed.last().filter(|entry| !entry.absent) else { continue };
+            let Some(last) = failed.last().filter(|entry| !entry.absent && entry.holds()) else {
+                continue;
+            };
             let known = record.projects.get(project).and_then(|past| past.services.get(name));
             let before = known.map(|known| known.containers.clone()).unwrap_or_default();
             let attempt = Attempt {
@@ -82,6 +84,7 @@ fn reopen_attempts(record: &mut Record) {
                 cut_off: 0,
                 ended: false,
                 excused: true,
+                left_because: None,
                 begun_now: false,
             };
             let attempts = record.attempts.entry(project.clone()).or_default();
@@ -302,6 +305,7 @@ mod tests {
                     until: None,
                     tries: 1,
                     checked_locally: false,
+                    forward: None,
                 },
             );
             if let Some(begun) = begun {
@@ -311,6 +315,7 @@ mod tests {
                     cut_off: 2,
                     ended,
                     excused: false,
+                    left_because: None,
                     begun_now: false,
                 };
                 let attempts = BTreeMap::from([("web".to_owned(), attempt)]);

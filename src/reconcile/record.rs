@@ -30,6 +30,10 @@ pub struct Deployment<'a> {
     pub actions: &'a [Action],
     /// The verdicts on the actions.
     pub verdicts: &'a Verdicts,
+    /// The compose services whose change stays open, so that the next run judges it.
+    pub open: &'a BTreeSet<ServiceKey>,
+    /// The reasons why changes that are not good stay in place.
+    pub withheld: &'a BTreeMap<ServiceKey, String>,
     /// The containers and images after the actions.
     pub observation: &'a Observation,
     /// The target commit.
@@ -60,7 +64,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
             let past = old.service(&key);
             let fresh = record_service(deployment, stack, &key, service);
             if fresh.is_none() {
-                carry_over_attempt(&mut record, old, &key, deployment.observation);
+                carry_over_attempt(&mut record, old, &key, deployment);
             }
             let project = record.projects.entry(desired.project.clone()).or_default();
             if let Some(mut now) = fresh.or_else(|| past.cloned()) {
@@ -137,11 +141,20 @@ fn carry_over_attempt(
     record: &mut Record,
     old: &Record,
     key: &ServiceKey,
-    observation: &Observation,
+    deployment: &Deployment<'_>,
 ) {
+    let observation = deployment.observation;
     if let Some(attempt) = old.attempt(key) {
         let attempts = record.attempts.entry(key.project.clone()).or_default();
-        let mut attempt = Attempt { ended: true, ..attempt.clone() };
+        let is_open = deployment.open.contains(key);
+        let mut attempt = Attempt { ended: attempt.ended || !is_open, ..attempt.clone() };
+        attempt.excused |= is_open;
+        if let Some(why) = deployment.withheld.get(key) {
+            attempt.left_because = Some(why.clone());
+        }
+        if attempt.begun_now && !attempt.goal.files.is_empty() && attempt.goal.commit.is_empty() {
+            deployment.commit.clone_into(&mut attempt.goal.commit);
+        }
         if observation.unproven.contains(key) {
             attempt.goal.labels =
                 observation.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
@@ -204,7 +217,8 @@ fn definition_change(
     let needs_verdict =
         action.step != Step::Nothing || deployment.observation.unproven.contains(key);
     match deployment.verdicts.get(key) {
-        Some(Verdict::Bad(_)) => return None,
+        _ if deployment.open.contains(key) => return None,
+        Some(Verdict::Bad(_) | Verdict::Undecided(_)) => return None,
         None if needs_verdict => return None,
         Some(Verdict::Good | Verdict::Starting) | None => {}
     }

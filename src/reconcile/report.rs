@@ -63,6 +63,8 @@ pub struct ServiceReport {
     pub baseline: Baseline,
     /// Actions that were carried out or tried.
     pub tried: Vec<Action>,
+    /// Changed compose services that are not good and are left as they are, with the explanation.
+    pub undecided: BTreeMap<ServiceKey, String>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
@@ -130,6 +132,16 @@ impl ServiceReport {
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
             return Some(Lasting { undone, ..Lasting::of(problem, result) });
         }
+        if !self.undecided.is_empty() {
+            let message = self.undecided.values().cloned().collect::<Vec<_>>().join("; ");
+            let reason = Outcome::Unverified.name();
+            return Some(Lasting::new(
+                EventName::Failed,
+                reason,
+                &message,
+                "the next run looks again",
+            ));
+        }
         let mut stuck = Vec::new();
         for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {
             stuck.push(format!("{}: {}", action.compose_service, action.detail));
@@ -165,6 +177,7 @@ impl ServiceReport {
             notes: self.notes.iter().map(|note| hide(note)).collect(),
             baseline: Baseline { from, commit, used, untracked, edited, images, grown },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
+            undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             evidence: self.evidence,
             remarks,
         }

@@ -2,6 +2,7 @@
 //! run is level-triggered: repeated, it does nothing.
 
 mod applied;
+mod at_work;
 mod backoff;
 mod change;
 mod checks;
@@ -12,9 +13,10 @@ mod failure;
 mod fallback;
 mod files;
 mod footprint;
+mod forward;
 mod handover;
-mod neighbours;
 mod outcome;
+mod own_url;
 pub mod pause;
 mod plan;
 mod preview;
@@ -26,11 +28,14 @@ mod rollback;
 pub mod scope;
 mod scripts;
 mod settled;
+mod shared_files;
 mod slot;
 mod soak;
 mod summary;
 pub mod target;
+mod ties;
 mod todo;
+mod verifying;
 mod waits;
 
 use std::time::Duration;
@@ -52,9 +57,9 @@ use checks::Checks;
 use plan::Plan;
 use progress::{Locks, Progress, Stage};
 use scope::{LockedRecord, RunScope};
-use soak::Soak;
 use target::Target;
 use todo::Todo;
+use verifying::Verifying;
 
 pub use preview::{preview, resolve_only};
 
@@ -69,7 +74,7 @@ type State = Option<Progress>;
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, checks, applied, report }) = run else {
         // 1. Review probation
-        **record = probation::review(scope, std::mem::take(record))?;
+        let withheld = probation::review(scope, record)?;
         // 2. Resolve
         let mut target = Target::resolve(scope, record)?;
         let report = summary::begin(scope, &target, record);
@@ -78,7 +83,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 4. Plan
         let plan = Plan::new(scope, target, observation, record)?;
         handover::yield_to_provider(scope, &plan)?;
-        *run = Some(Progress::new(plan, record, report));
+        *run = Some(Progress::new(plan, record, withheld, report));
         return Ok(());
     };
     *stage = match stage {
@@ -101,17 +106,17 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 9. Apply
         Stage::Apply(applying) => {
             applying.advance(scope, plan, record, applied, report)?;
-            Stage::Verify(Soak::new(scope, plan, record, applied))
+            Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 10. Verify
-        Stage::Verify(soak) => {
-            soak.advance(scope, plan, applied)?;
+        Stage::Verify(verifying) => {
+            verifying.advance(scope, plan, record, checks, applied)?;
             Stage::record_or_roll_back(scope, plan, record, checks, applied)?
         }
         // 11. Roll back
-        Stage::RollBack(failure, inner) => {
+        Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
-            Stage::CleanUp(Ok(rollback::conclude(failure, restored, report)))
+            Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
         }
         // 12. Record
         Stage::Record => {

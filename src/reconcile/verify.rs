@@ -1,64 +1,59 @@
 //! Verifies changed containers by inspecting them. Never relies on compose's exit code.
 
-use std::collections::{BTreeMap, BTreeSet};
+pub mod meter;
+pub mod neighbours;
+pub mod subject;
+mod track;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::decide::plan::{Lifetime, ServiceKey};
-use crate::docker::engine::{ContainerId, HealthStatus, Healthcheck, Inspected, State};
+use crate::config::value::duration::show;
+use crate::decide::plan::ServiceKey;
+use crate::decide::verdict::{Period, Ruling, Sign, judge};
+use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
+use neighbours::Neighbours;
+use subject::Subject;
+use track::{STEADY, Track};
 
 /// The verdict on each compose service that was changed or watched.
 pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
 
 /// The time between two inspections of a container that is starting.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The time that a container without a health check must stay up. A command that fails at once is
-/// still `running` for an instant.
-const STEADY: Duration = Duration::from_secs(1);
 
 /// The result of verifying one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// Runs and passes its health check, if it has one; or is a one-shot that exited 0.
     Good,
-    /// Still starting when the time was over.
+    /// Still starting when the time was over, or stopped in its soak. It counts as deployed.
     Starting,
+    /// Not good, and left as it is for this reason. The change stays open for the next run.
+    Undecided(String),
     /// Failed with this problem.
     Bad(Problem),
 }
 
-/// A compose service to verify.
-pub struct Subject {
-    /// Its name.
-    pub name: String,
-    /// Distinguishes a one-shot from a service that must keep running.
-    pub lifetime: Lifetime,
-    /// True if it is declared with zero replicas.
-    pub is_none: bool,
-    /// True if other services wait for it to complete.
-    pub must_end: bool,
-    /// Its containers after the change.
-    pub containers: Vec<ContainerId>,
-    /// The containers that this change did not start. Their earlier restarts do not count.
-    pub ran_before: BTreeSet<ContainerId>,
-}
-
 /// A watch of compose services over several inspections.
 pub struct Watch {
-    subjects: Vec<(Subject, Verdict)>,
-    /// The monotonic time at which the watch began.
-    began: Duration,
+    /// The subjects, each with its verdict unless that is still to come.
+    subjects: Vec<(Subject, Option<Verdict>)>,
+    /// The monotonic time since which all subjects have a verdict.
+    quiet_since: Duration,
     inspector: Inspector,
 }
 
 /// The state kept between inspections.
+#[derive(Default)]
 struct Inspector {
-    elapsed: Duration,
-    timeout: Duration,
-    restarts: BTreeMap<ContainerId, u64>,
+    tracks: BTreeMap<ContainerId, Track>,
+    /// The containers that are due for their last try.
+    overdue: Vec<ContainerId>,
     /// True once a container with a health check was inspected.
     has_health_checks: bool,
 }
@@ -66,61 +61,71 @@ struct Inspector {
 impl Watch {
     /// Begins a watch, without an inspection yet.
     pub fn new(clients: &Clients<'_>, subjects: Vec<Subject>) -> Watch {
-        let (elapsed, timeout, restarts, has_health_checks) = Default::default();
         Watch {
-            subjects: subjects.into_iter().map(|subject| (subject, Verdict::Starting)).collect(),
-            began: clients.clock.monotonic(),
-            inspector: Inspector { elapsed, timeout, restarts, has_health_checks },
+            subjects: subjects.into_iter().map(|subject| (subject, None)).collect(),
+            quiet_since: clients.clock.monotonic(),
+            inspector: Inspector::default(),
         }
     }
 
-    /// Waits until each subject is good or bad, or the time is over: `timeout`, or what a health
-    /// check needs to fail, if that is longer.
+    /// Waits until each subject has a verdict.
     ///
     /// # Errors
     /// Fails if the engine does not answer, or renew is asked to stop.
-    pub fn verify(&mut self, clients: &Clients<'_>, timeout: Duration) -> Resumable<()> {
-        self.inspector.elapsed = clients.clock.monotonic() - self.began;
-        for (subject, verdict) in &mut self.subjects {
-            if *verdict == Verdict::Starting {
-                *verdict = self.inspector.check_service(clients, subject)?;
-            }
+    pub fn verify(&mut self, clients: &Clients<'_>) -> Resumable<()> {
+        for (subject, verdict) in self.subjects.iter_mut().filter(|(_, verdict)| verdict.is_none())
+        {
+            *verdict = self.inspector.check_service(clients, subject, Period::Verification)?;
         }
-        let starting = self.verdicts().any(|(_, verdict)| verdict == Verdict::Starting);
-        if !starting || self.inspector.elapsed >= timeout.max(self.inspector.timeout) {
-            return Ok(());
-        }
-        Err(look_again(clients, POLL_INTERVAL))
+        if self.is_waiting() { Err(look_again(clients, POLL_INTERVAL)) } else { Ok(()) }
     }
 
-    /// Watches verified containers for `time`, or until one restarts, exits or turns unhealthy.
-    /// If none has a health check, the second for which they were verified is part of `time`.
+    /// Watches verified containers until all have been well for `time`, or one fails. If none has a
+    /// health check, the second for which they were verified is part of `time`.
     ///
     /// # Errors
     /// Fails if the engine does not answer, or renew is asked to stop.
     pub fn soak(&mut self, clients: &Clients<'_>, time: Duration) -> Resumable<()> {
-        let watched = clients.clock.monotonic() - self.began;
-        self.inspector.elapsed = STEADY;
+        let now = clients.clock.monotonic();
         for (subject, verdict) in &mut self.subjects {
-            *verdict = self.inspector.check_service(clients, subject)?;
+            *verdict = self.inspector.check_service(clients, subject, Period::Soak)?;
         }
-        let verified = if self.inspector.has_health_checks { Duration::ZERO } else { STEADY };
-        let left = time.saturating_sub(verified + watched);
-        if left.is_zero() || self.verdicts().any(|(_, verdict)| matches!(verdict, Verdict::Bad(_)))
-        {
+        if self.verdicts().any(|(_, verdict)| matches!(verdict, Verdict::Bad(_))) {
             return Ok(());
         }
+        if self.is_waiting() {
+            self.quiet_since = now;
+            return Err(look_again(clients, POLL_INTERVAL));
+        }
+        let verified = if self.inspector.has_health_checks { Duration::ZERO } else { STEADY };
+        let left = time.saturating_sub(verified + (now - self.quiet_since));
         // The engine counts restarts, so none is missed between two inspections.
-        Err(look_again(clients, left.min(PAUSE_MAX)))
+        if left.is_zero() || self.subjects.is_empty() {
+            Ok(())
+        } else {
+            Err(look_again(clients, left.min(PAUSE_MAX)))
+        }
     }
 
-    /// The name and the latest verdict of each subject, in their order.
-    pub fn verdicts(&self) -> impl Iterator<Item = (String, Verdict)> {
-        self.subjects.iter().map(|(subject, verdict)| (subject.name.clone(), verdict.clone()))
+    /// Takes the containers that have to be started at once, for their last try.
+    pub fn take_overdue(&mut self) -> Vec<ContainerId> {
+        std::mem::take(&mut self.inspector.overdue)
+    }
+
+    /// Each subject with its latest verdict, in their order.
+    pub fn verdicts(&self) -> impl Iterator<Item = (ServiceKey, Verdict)> {
+        self.subjects.iter().map(|(subject, verdict)| {
+            (subject.setting.key.clone(), verdict.clone().unwrap_or(Verdict::Starting))
+        })
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.subjects.iter().any(|(_, verdict)| verdict.is_none())
     }
 }
 
-fn look_again(clients: &Clients<'_>, pause: Duration) -> Halt {
+/// A wait of `pause`, unless renew is asked to stop.
+pub fn look_again(clients: &Clients<'_>, pause: Duration) -> Halt {
     if clients.cancel.is_set() {
         return Problem::interrupted().into();
     }
@@ -128,70 +133,118 @@ fn look_again(clients: &Clients<'_>, pause: Duration) -> Halt {
 }
 
 impl Inspector {
+    /// The worst verdict on the containers of a subject; `None` while one is still to come.
     fn check_service(
         &mut self,
         clients: &Clients<'_>,
         subject: &Subject,
-    ) -> Result<Verdict, Problem> {
-        if subject.containers.is_empty() && subject.is_none {
-            return Ok(Verdict::Good);
+        period: Period,
+    ) -> Result<Option<Verdict>, Problem> {
+        let name = &subject.setting.key.service;
+        if subject.containers.is_empty() && !subject.is_none {
+            let message = format!("{name} has no container after the change");
+            return Ok(Some(bad(
+                Cause::NotCreated,
+                message,
+                "look at compose's output in the log",
+            )));
         }
-        if subject.containers.is_empty() {
-            let message = format!("{} has no container after the change", subject.name);
-            return Ok(bad(Cause::NotCreated, message, "look at compose's output in the log"));
-        }
-        let mut all = Verdict::Good;
+        let mut all = Some(Verdict::Good);
         for id in &subject.containers {
             let inspected = clients.engine()?.inspect(id)?;
             let Some(inspected) = inspected.filter(|one| one.state != State::Removing) else {
-                let message = format!("a container of {} is gone again", subject.name);
-                return Ok(bad(Cause::Vanished, message, "somebody else works on this stack"));
+                let message = format!("a container of {name} is gone again");
+                return Ok(Some(bad(
+                    Cause::Vanished,
+                    message,
+                    "somebody else works on this stack",
+                )));
             };
             self.has_health_checks |= inspected.health.is_some();
-            let so_far = if subject.ran_before.contains(id) { inspected.restart_count } else { 0 };
-            let before = *self.restarts.entry(id.clone()).or_insert(so_far);
-            match self.check_container(subject, &inspected, before) {
-                Verdict::Good => {}
-                Verdict::Starting => {
-                    let check = inspected.healthcheck.as_ref().map(time_to_fail);
-                    self.timeout = self.timeout.max(check.unwrap_or_default());
-                    all = Verdict::Starting;
-                }
-                bad @ Verdict::Bad(_) => return Ok(bad),
+            match self.check_container(clients, subject, &inspected, period)? {
+                Some(Verdict::Good) => {}
+                bad @ Some(Verdict::Bad(_)) => return Ok(bad),
+                other => all = all.and(other),
             }
         }
         Ok(all)
     }
 
-    fn check_container(&self, subject: &Subject, inspected: &Inspected, restarts: u64) -> Verdict {
-        let name = &subject.name;
-        let resolution = format!("look at `docker logs {}`", inspected.name);
-        let running = inspected.has_process();
-        if inspected.restart_count > restarts {
-            return Verdict::Bad(restarting(name, &inspected.name, inspected.exit_code));
+    fn check_container(
+        &mut self,
+        clients: &Clients<'_>,
+        subject: &Subject,
+        seen: &Inspected,
+        period: Period,
+    ) -> Result<Option<Verdict>, Problem> {
+        let name = &subject.setting.key.service;
+        if !seen.has_process() && (seen.started_at.is_none() || !seen.error.is_empty()) {
+            return Ok(Some(not_started(name, seen)));
         }
-        if !running && (inspected.started_at.is_none() || !inspected.error.is_empty()) {
-            return not_started(name, &inspected.error, resolution);
-        }
-        if subject.lifetime == Lifetime::OneShot && inspected.has_succeeded() {
-            return Verdict::Good;
-        }
-        if !running {
-            let why = if inspected.oom_killed { " (out of memory)" } else { "" };
-            let message = format!("{name} exited with code {}{why}", inspected.exit_code);
-            return bad(Cause::Exited, message, resolution);
-        }
-        match inspected.health.as_ref() {
-            Some(HealthStatus::Healthy) => Verdict::Good,
-            Some(HealthStatus::Starting | HealthStatus::Unknown(_)) => Verdict::Starting,
-            Some(HealthStatus::Unhealthy) => {
-                bad(Cause::Unhealthy, format!("{name} runs and its health check fails"), resolution)
+        let track = self.tracks.entry(seen.id.clone());
+        let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
+        let (sign, time) = track.look(clients, subject, seen)?;
+        let neighbours =
+            sign.may_be_excused(time).then(|| Neighbours::of(clients, seen, &subject.setting));
+        let neighbours = neighbours.transpose()?;
+        let (excuse, by) = neighbours.as_ref().and_then(|n| n.excuse(clients.clock.now())).unzip();
+        Ok(match (judge(period, sign, excuse, time), sign) {
+            (Ruling::Good, _) => Some(Verdict::Good),
+            (Ruling::Wait, _) => None,
+            (Ruling::Forgive, _) => {
+                log::debug!("{name} restarted while {} is not ready", by.unwrap_or_default());
+                track.forgive();
+                None
             }
-            None if subject.must_end => Verdict::Starting,
-            None if self.elapsed < STEADY => Verdict::Starting,
-            None => Verdict::Good,
-        }
+            (Ruling::LastTry, _) => {
+                track.begin_last_try();
+                self.overdue.push(seen.id.clone());
+                None
+            }
+            (Ruling::Leave, Sign::Starting) => Some(Verdict::Starting),
+            (Ruling::Leave, Sign::Stopped) if period == Period::Soak => Some(Verdict::Starting),
+            (Ruling::Leave, _) => {
+                Some(Verdict::Undecided(format!("{} was stopped on purpose", by.unwrap_or(name))))
+            }
+            (Ruling::Fail, _) => {
+                let mut problem = failure(name, seen, sign, subject.timeout);
+                if let (Some(by), Cause::Restarting) = (by, &problem.cause) {
+                    problem
+                        .message
+                        .push_str(&format!("; if it waits for {by}, raise verify.timeout"));
+                }
+                Some(Verdict::Bad(problem))
+            }
+        })
     }
+}
+
+/// The problem of a container that has failed with this sign.
+fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Problem {
+    let (cause, message) = match sign {
+        Sign::Restarted { .. } => return restarting(name, &seen.name, seen.exit_code),
+        Sign::TurnedUnhealthy => {
+            (Cause::Unhealthy, format!("{name} runs and its health check fails"))
+        }
+        Sign::NotYetHealthy => (
+            Cause::Unhealthy,
+            format!(
+                "{name} runs and its health check fails, still after {}; if it needs longer, raise \
+                 verify.timeout or the start_period of the check",
+                show(timeout)
+            ),
+        ),
+        Sign::Exited
+        | Sign::Well
+        | Sign::Unsettled
+        | Sign::Starting
+        | Sign::BackingOff
+        | Sign::Stopped => {
+            let why = if seen.oom_killed { " (out of memory)" } else { "" };
+            (Cause::Exited, format!("{name} exited with code {}{why}", seen.exit_code))
+        }
+    };
+    Problem::engine(cause, message, format!("look at `docker logs {}`", seen.name))
 }
 
 /// The problem of a compose service whose `container` keeps restarting and last exited with `code`.
@@ -206,7 +259,8 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
 }
 
 /// The verdict on a container that never ran: its start failed or was never requested.
-fn not_started(name: &str, error: &str, resolution: String) -> Verdict {
+fn not_started(name: &str, seen: &Inspected) -> Verdict {
+    let (error, resolution) = (seen.error.as_str(), format!("look at `docker logs {}`", seen.name));
     match (error, diagnose(error)) {
         ("", _) => {
             bad(Cause::NotStarted, format!("{name} was created but not started"), resolution)
@@ -217,12 +271,6 @@ fn not_started(name: &str, error: &str, resolution: String) -> Verdict {
         }
         (_, _) => bad(Cause::CannotStart, format!("{name} cannot be started: {error}"), resolution),
     }
-}
-
-/// The longest time that a health check can take to report unhealthy.
-fn time_to_fail(check: &Healthcheck) -> Duration {
-    let once = check.interval.saturating_add(check.timeout);
-    check.start_period.saturating_add(once.saturating_mul(check.retries.max(1)))
 }
 
 fn bad(cause: Cause, message: String, resolution: impl Into<String>) -> Verdict {

@@ -25,6 +25,9 @@ pub struct Attempt {
     /// asked for a retry since.
     #[serde(default, skip_serializing_if = "is_zero", rename = "engine_gone")]
     pub excused: bool,
+    /// The reason why the change was left in place without being good.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_because: Option<String>,
     /// True if the current run began the change, so nobody else created its containers.
     #[serde(skip)]
     pub begun_now: bool,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::file::is_zero;
+use crate::decide::plan::ServiceKey;
 use crate::sys::sha256::sha256;
 
 /// The compose projects of a release, by name.
@@ -87,7 +88,19 @@ pub struct Unlike {
     pub declared_sha256: String,
 }
 
+/// Lists the compose services of all `projects`.
+pub(super) fn services(projects: &Projects) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
+    projects.iter().flat_map(|(project, past)| {
+        past.services.iter().map(|(name, service)| (ServiceKey::new(project, name), service))
+    })
+}
+
 impl ServiceRecord {
+    /// A commit that has its files, in a release of the commit `of_release`.
+    pub(crate) fn files_commit<'a>(&'a self, of_release: &'a str) -> &'a str {
+        if self.commit.is_empty() { of_release } else { &self.commit }
+    }
+
     /// Returns true if definition, image, files and env file are equal.
     #[must_use]
     pub fn runs_as(&self, other: &ServiceRecord) -> bool {

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::projects::ServiceRecord;
 use crate::decide::plan::ServiceKey;
+use crate::problem::Cause;
 
 /// Number of failed targets kept per compose service; the oldest is forgotten first.
 const REMEMBERED_MAX: usize = 10;
@@ -40,6 +41,19 @@ pub struct Quarantine {
     /// True if the cause can be checked on this host. That check then replaces the back-off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not", rename = "told_here")]
     pub checked_locally: bool,
+    /// Set if the target ran, and so is better than an old version that does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forward: Option<Forward>,
+}
+
+/// The way back to a target that was rolled back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Forward {
+    /// It is taken if the old version fails.
+    Possible,
+    /// The old version has failed, so the target does not wait any more.
+    Taken,
 }
 
 /// Failed targets by compose project and service, the oldest first.
@@ -69,7 +83,44 @@ pub struct Hold {
     pub since: DateTime<Utc>,
 }
 
+impl Probation {
+    /// Lists the changed compose services.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = ServiceKey> {
+        let projects = self.services.iter();
+        projects
+            .flat_map(|(project, names)| names.iter().map(|name| ServiceKey::new(project, name)))
+    }
+}
+
 impl Quarantine {
+    /// The entry of a target that has failed by itself, for the first time and for good.
+    pub(crate) fn new(
+        target: ServiceRecord,
+        commit: &str,
+        since: DateTime<Utc>,
+        cause: &Cause,
+        message: &str,
+    ) -> Quarantine {
+        Quarantine {
+            target,
+            absent: false,
+            commit: commit.to_owned(),
+            since,
+            reason: cause.to_string(),
+            message: message.to_owned(),
+            with: None,
+            until: None,
+            tries: 1,
+            checked_locally: false,
+            forward: None,
+        }
+    }
+
+    /// Returns false if the target is deployed again, because the old version failed.
+    pub(crate) fn holds(&self) -> bool {
+        self.forward != Some(Forward::Taken)
+    }
+
     /// Returns true if the failed target differs from `good` in the image behind its tag alone.
     #[must_use]
     pub fn is_moved_tag(&self, good: &ServiceRecord) -> bool {

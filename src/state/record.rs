@@ -68,6 +68,9 @@ pub struct Record {
     /// The number of the current release.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub release: u64,
+    /// True while the first deployment has not succeeded. The record is no release then.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub provisional: bool,
     /// The highest number that any release had.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub newest_release: u64,
@@ -133,6 +136,21 @@ impl Record {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
 
+    /// Lists the compose services of the current release.
+    pub(crate) fn services(&self) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
+        super::projects::services(&self.projects)
+    }
+
+    /// Returns true if something has been deployed and verified, or taken over.
+    pub(crate) fn is_release(&self) -> bool {
+        !self.provisional && self.services().next().is_some()
+    }
+
+    /// The newest failed target of a compose service.
+    pub(crate) fn last_quarantine(&self, key: &ServiceKey) -> Option<&Quarantine> {
+        self.quarantine.get(&key.project)?.get(&key.service)?.last()
+    }
+
     /// The unfinished attempt to change one compose service.
     #[must_use]
     pub fn attempt(&self, key: &ServiceKey) -> Option<&Attempt> {
@@ -195,6 +213,15 @@ mod tests {
     const ENV: &str = include_str!("../../tests/golden/service-record-v1-env.json");
     const STOPPED: &str = include_str!("../../tests/golden/service-record-v1-stopped.json");
     const ACCEPTED: &str = include_str!("../../tests/golden/service-record-v1-accepted.json");
+
+    #[test]
+    fn a_change_that_was_left_in_place_is_read_whole() {
+        let golden = include_str!("../../tests/golden/service-record-v1-left.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert!(!record.is_release());
+        let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
+        assert_eq!(json(&record.render()), json(golden.as_bytes()));
+    }
 
     #[test]
     fn the_first_format_is_read_for_ever() {

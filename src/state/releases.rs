@@ -10,7 +10,9 @@ use super::dir::StateDir;
 use super::file::{self, StateFile};
 use super::locks::ServiceLock;
 use super::projects::Projects;
+use super::projects::ServiceRecord;
 use super::record::Record;
+use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 
 /// An earlier release, as its record described it.
@@ -25,6 +27,18 @@ pub struct Release {
     pub at: Option<DateTime<Utc>>,
     /// Its compose projects.
     pub projects: Projects,
+}
+
+impl Release {
+    /// Finds one of its compose services.
+    pub(crate) fn service(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
+        self.projects.get(&key.project)?.services.get(&key.service)
+    }
+
+    /// Lists its compose services.
+    pub(crate) fn services(&self) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
+        super::projects::services(&self.projects)
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]

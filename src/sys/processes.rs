@@ -2,10 +2,20 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// The place of the parent's id among the [`stat_fields`].
+const PARENT_FIELD: usize = 1;
+/// The places of the processor times: its own and those of its ended children, in ticks.
+const TIME_FIELDS: Range<usize> = 11..15;
+/// The length of a tick (`USER_HZ` is 100).
+const TICK_MS: u64 = 10;
 
 /// A running process.
 #[derive(Debug)]
@@ -31,4 +41,38 @@ pub fn named(prefix: &str) -> Vec<HostProcess> {
         }
     }
     found
+}
+
+/// Returns the processor time and the disk traffic in bytes of a container's first process and all
+/// its descendants, living or ended. Health checks are none of them. `None` if `pid` does not show
+/// a process of that `container` here. Only root sees the disk traffic of other users.
+pub(crate) fn tree_usage(pid: i32, container: &str) -> Option<(Duration, u64)> {
+    fs::read_to_string(format!("/proc/{pid}/cgroup")).ok().filter(|of| of.contains(container))?;
+    let mut by_parent: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for entry in fs::read_dir("/proc").ok()?.flatten() {
+        let pid = entry.file_name().to_string_lossy().into_owned();
+        if let Some(parent) = stat_fields(&pid).into_iter().nth(PARENT_FIELD) {
+            by_parent.entry(parent).or_default().push(pid);
+        }
+    }
+    let (mut ticks, mut disk_bytes, mut open) = (0, 0_u64, vec![pid.to_string()]);
+    while let Some(pid) = open.pop() {
+        let times = stat_fields(&pid).into_iter().skip(TIME_FIELDS.start).take(TIME_FIELDS.len());
+        ticks += times.filter_map(|field| field.parse::<u64>().ok()).sum::<u64>();
+        for line in fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default().lines() {
+            if let Some(("read_bytes" | "write_bytes", bytes)) = line.split_once(": ") {
+                disk_bytes = disk_bytes.saturating_add(bytes.parse().unwrap_or(0));
+            }
+        }
+        open.extend(by_parent.remove(&pid).unwrap_or_default());
+    }
+    Some((Duration::from_millis(ticks * TICK_MS), disk_bytes))
+}
+
+/// The fields of a process's `stat` after its name, which may contain anything.
+fn stat_fields(pid: &str) -> Vec<String> {
+    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let stat = String::from_utf8_lossy(&stat);
+    let fields = stat.rsplit_once(") ").map_or("", |(_, fields)| fields);
+    fields.split(' ').map(str::to_owned).collect()
 }

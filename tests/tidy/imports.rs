@@ -125,13 +125,14 @@ const ROOMS: &[&[&str]] = &[
     &["apply"],
     &["preflight"],
     &["images", "record"],
+    &["verify"],
     &["observe"],
     &["context"],
     &["stack"],
     &["resolve"],
     &["source"],
     &["model"],
-    &["verify", "report"],
+    &["report"],
     &["clients", "wait"],
 ];
 

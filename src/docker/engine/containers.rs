@@ -36,6 +36,14 @@ impl Engine {
         self.list(PROJECT)
     }
 
+    /// All containers of the host, running or not, without those of `compose run` and of lifecycle
+    /// hooks.
+    pub(crate) fn lasting_containers(&self) -> Result<Vec<Container>, EngineError> {
+        let listed: Vec<wire::Listed> = self.read("/containers/json?all=1")?;
+        let lasting = listed.into_iter().filter(|one| is_of_a_service(&one.labels));
+        Ok(lasting.map(Container::from).collect())
+    }
+
     /// The images that containers of any kind were made from, running or not.
     ///
     /// # Errors

@@ -99,7 +99,9 @@ fn own_name(names: &[String]) -> String {
 
 impl From<Inspected> for types::Inspected {
     fn from(raw: Inspected) -> types::Inspected {
+        let probes = raw.state.health.iter().flat_map(|health| &health.log);
         types::Inspected {
+            probes: probes.filter_map(|one| Some(time(&one.start)?..time(&one.end)?)).collect(),
             id: ContainerId(raw.id),
             name: raw.name.trim_start_matches('/').to_owned(),
             image_id: ImageId(raw.image),

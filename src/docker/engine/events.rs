@@ -1,6 +1,8 @@
 //! Reads past exits, starts and stops of containers. The engine keeps only its last 256 events
 //! (moby `daemon/events`), so a missing event proves nothing.
 
+use std::collections::BTreeMap;
+
 use chrono::{DateTime, Utc};
 
 use super::client::{Engine, refusal};
@@ -16,6 +18,8 @@ pub(super) const SERVICE: &str = "com.docker.compose.service";
 /// An exit or a start of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerEvent {
+    /// The container.
+    pub container: ContainerId,
     /// Its compose service.
     pub compose_service: String,
     /// The kind of event.
@@ -126,6 +130,20 @@ pub(crate) fn ending(
     })
 }
 
+/// Returns the last time between two instants at which each container was signalled or frozen.
+pub(crate) fn signal_times(
+    engine: &Engine,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
+    let filters = serde_json::json!({"type": ["container"], "event": ["kill", "pause"]});
+    let body = fetch(engine, &filtered_path(&filters, since, until))?;
+    let events = parse_events(&body);
+    Ok(events
+        .map(|it| (ContainerId(it.actor.id), DateTime::from_timestamp_nanos(it.time_nano)))
+        .collect())
+}
+
 fn filtered_path(
     filters: &serde_json::Value,
     since: DateTime<Utc>,
@@ -161,6 +179,7 @@ pub(super) fn event(raw: wire::Event) -> Option<ContainerEvent> {
     };
     let compose_service = raw.actor.attributes.get(SERVICE)?.clone();
     Some(ContainerEvent {
+        container: ContainerId(raw.actor.id),
         compose_service,
         kind,
         at: DateTime::from_timestamp_nanos(raw.time_nano),
@@ -188,9 +207,14 @@ mod tests {
         let at = |ns| DateTime::UNIX_EPOCH + TimeDelta::nanoseconds(ns);
         let found =
             super::project_events(&engine.unwrap(), "shop", at(0), at(3_000_000_000)).unwrap();
-        let web = |kind, ns| ContainerEvent { compose_service: "web".to_owned(), kind, at: at(ns) };
+        let web = |id: &str, kind, ns| ContainerEvent {
+            container: super::ContainerId(id.to_owned()),
+            compose_service: "web".to_owned(),
+            kind,
+            at: at(ns),
+        };
         let expected =
-            [web(EventKind::Died, 1_000_000_000), web(EventKind::Started, 2_000_000_005)];
+            [web("a", EventKind::Died, 1_000_000_000), web("b", EventKind::Started, 2_000_000_005)];
         assert_eq!(found, expected);
         let asked = log.lines();
         assert!(asked.iter().any(|line| line.contains("since=0.000000000&until=3.0")), "{asked:?}");

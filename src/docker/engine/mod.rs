@@ -11,6 +11,7 @@ pub(crate) mod fuzz;
 mod logs;
 mod pull;
 mod resources;
+mod stats;
 mod subscription;
 mod types;
 mod view;
@@ -18,10 +19,12 @@ mod wire;
 
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub use error::EngineError;
+pub(crate) use events::signal_times;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending};
 pub use logs::{LogTail, log_tail};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
+pub(crate) use stats::usage;
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
     AddressPool, BoundVolume, Container, ContainerId, ContainerMount, Environment, HealthStatus,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
@@ -206,6 +207,11 @@ impl Container {
         self.project == key.project && self.compose_service == key.service
     }
 
+    /// Its addresses in all its networks.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.networks.iter().flat_map(|network| network.addresses.iter().copied())
+    }
+
     /// The compose files that it was created from.
     #[must_use]
     pub fn compose_files(&self) -> Vec<PathBuf> {
@@ -299,6 +305,8 @@ pub struct Inspected {
     pub health: Option<HealthStatus>,
     /// The settings of its health check, if it has one.
     pub healthcheck: Option<Healthcheck>,
+    /// The times of its last health checks.
+    pub probes: Vec<Range<DateTime<Utc>>>,
     /// The restart policy.
     pub restart_policy: RestartPolicy,
     /// Its environment.
@@ -345,6 +353,11 @@ impl Inspected {
             }
             RestartPolicy::No | RestartPolicy::Unknown(_) => false,
         }
+    }
+
+    /// Returns true if the container has a health check that passes.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.health == Some(HealthStatus::Healthy)
     }
 
     /// Returns true if the container has a health check that fails.

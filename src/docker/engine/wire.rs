@@ -153,7 +153,8 @@ wire!(State {
     health: Option<Health>,
 });
 
-wire!(Health { status: String });
+wire!(Health { status: String, log: Vec<Probe> });
+wire!(Probe { start: String, end: String });
 
 wire!(Config {
     image: String,

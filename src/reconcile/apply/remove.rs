@@ -44,7 +44,8 @@ pub(super) fn is_still_needed(leaving: &Action, sequence: Sequence, verdicts: &V
     leaving.reason == Reason::Orphan
         && sequence == Sequence::Forward
         && verdicts.iter().any(|(key, verdict)| {
-            key.project == leaving.project && matches!(verdict, Verdict::Bad(_))
+            key.project == leaving.project
+                && matches!(verdict, Verdict::Bad(_) | Verdict::Undecided(_))
         })
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use super::batch::containers_of;
 use super::compose_up::{check_containers, up};
+use super::restart::watching;
 use super::work::{StackWork, subject};
 use super::{from_worktree, remove};
 use crate::config::value::choice::UpdateOrder;
@@ -14,6 +15,7 @@ use crate::docker::compose::{Existing, Scope};
 use crate::docker::engine::{Container, EngineView, State};
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::Observation;
 use crate::reconcile::verify::{Verdict, Watch};
 use crate::reconcile::wait::Resumable;
 
@@ -35,6 +37,8 @@ pub(super) struct OneByOne {
 /// The part of the current step that is due.
 enum Phase {
     Change,
+    /// An earlier run has made the change, and left it without a verdict.
+    Resume,
     Verify(Watch),
     Soak(Watch),
 }
@@ -51,7 +55,9 @@ impl OneByOne {
         if action.step != Step::Recreate
             || work.apply.service.for_compose_service(name).update_order != UpdateOrder::OneByOne
             || numbers.len().max(wanted) < 2
-            || !own.iter().any(|container| is_working(container))
+            || !own
+                .iter()
+                .any(|container| is_working(container) || was_left_at_work(work, container))
             || work.is_created_together(name)
         {
             return None;
@@ -61,7 +67,10 @@ impl OneByOne {
         let changed: BTreeSet<Number> = changed.map(|container| container.number).collect();
         let adds = numbers.len() < wanted;
         let outdated = if changed.is_empty() { &numbers - &surplus } else { &changed - &surplus };
-        let (action, phase, complaint) = (action.clone(), Phase::Change, String::new());
+        let left = own.iter().filter(|container| was_left_at_work(work, container));
+        let left: BTreeSet<Number> = left.map(|container| container.number).collect();
+        let phase = if left.is_empty() { Phase::Change } else { Phase::Resume };
+        let (action, outdated, complaint) = (action.clone(), &outdated - &left, String::new());
         Some(OneByOne { action, phase, adds, outdated, surplus, complaint })
     }
 
@@ -79,13 +88,21 @@ impl OneByOne {
                     self.phase = Phase::Verify(self.watch(work)?);
                     continue;
                 }
-                Phase::Verify(watch) => watch.verify(clients, limits.timeout).map(|()| watch)?,
-                Phase::Soak(watch) => watch.soak(clients, limits.soak).map(|()| watch)?,
+                Phase::Resume => {
+                    self.phase = Phase::Verify(self.watch(work)?);
+                    continue;
+                }
+                Phase::Verify(watch) => {
+                    watching(clients, watch, |it| it.verify(clients)).map(|()| watch)?
+                }
+                Phase::Soak(watch) => {
+                    watching(clients, watch, |it| it.soak(clients, limits.soak)).map(|()| watch)?
+                }
             };
             let verdict = watch.verdicts().next().map_or(Verdict::Good, |(_, verdict)| verdict);
             self.phase = match verdict {
                 _ if self.outdated.is_empty() && self.surplus.is_empty() => return Ok(verdict),
-                Verdict::Bad(_) => return Ok(verdict),
+                Verdict::Bad(_) | Verdict::Undecided(_) => return Ok(verdict),
                 // The run would record a change that is still starting as carried out.
                 Verdict::Starting => {
                     return Ok(Verdict::Bad(stalled(&self.action.compose_service)));
@@ -188,6 +205,21 @@ fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bo
         && is_working(container)
         && !work.apply.observation.unproven.contains(&action.key())
         && is_recorded(work, container)
+}
+
+/// Returns true for a replica of this very target that an earlier run left running undecided.
+fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
+    let Observation { record, observed, .. } = work.apply.observation;
+    let declared = work.services.get(&container.compose_service);
+    record.attempt(&container.key()).zip(declared).is_some_and(|(attempt, declared)| {
+        let image = observed.images.get(&declared.image).and_then(|it| it.local_id.as_ref());
+        !attempt.ended
+            && attempt.left_because.is_some()
+            && attempt.goal.definition_sha256 == declared.definition
+            && attempt.goal.files == declared.files
+            && image == Some(&container.image_id.0)
+            && !is_recorded(work, container)
+    })
 }
 
 fn is_recorded(work: &StackWork<'_>, container: &Container) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::batch::{self, Complaints, containers_of};
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
-use super::{compose_up, networks, signal};
+use super::{compose_up, networks, restart, signal};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::docker::compose::Existing;
@@ -103,10 +103,10 @@ impl StartedWave {
     /// # Errors
     /// When renew is asked to stop.
     pub fn verify(&mut self, work: &StackWork<'_>) -> Resumable<BTreeMap<String, Verdict>> {
-        let verified = self.watch.verify(work.apply.clients, work.apply.service.verify.timeout);
+        let clients = work.apply.clients;
+        let verified = restart::watching(clients, &mut self.watch, |watch| watch.verify(clients));
         let verified = verified.and_then(|()| self.replace_replicas(work));
-        let mut verdicts = self.judged.clone();
-        verdicts.extend(self.watch.verdicts());
+        let mut verdicts = self.verdicts();
         match verified {
             Ok(()) => batch::add_complaints(&mut verdicts, &self.complaints),
             Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
@@ -115,6 +115,11 @@ impl StartedWave {
             Err(halt) => return Err(halt),
         }
         Ok(verdicts)
+    }
+
+    fn verdicts(&self) -> BTreeMap<String, Verdict> {
+        let watched = self.watch.verdicts().map(|(key, verdict)| (key.service, verdict));
+        self.judged.clone().into_iter().chain(watched).collect()
     }
 
     /// Leaves the remaining replicas without a verdict once the change has failed: the rollback
@@ -138,8 +143,7 @@ impl StartedWave {
 
     /// Returns true if a verdict of this wave takes the whole change back.
     fn has_failed(&self, work: &StackWork<'_>) -> bool {
-        let mut verdicts = self.watch.verdicts().chain(self.judged.clone());
-        verdicts.any(|(name, verdict)| {
+        self.verdicts().into_iter().any(|(name, verdict)| {
             let action = work.acting.get(name.as_str());
             matches!(verdict, Verdict::Bad(problem) if problem.cause.blame() == Blame::Change)
                 && work.apply.sequence == Sequence::Forward

@@ -15,7 +15,8 @@ use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::reconcile::verify::{Subject, Verdict, Verdicts};
+use crate::reconcile::verify::subject::{Origin, Outset, Subject};
+use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::StateDir;
 
 /// Carries out the plan of one service.
@@ -30,6 +31,8 @@ pub struct Apply<'a> {
     pub desired: &'a Desired,
     /// The containers and images before the change.
     pub observation: &'a Observation,
+    /// The state of the service right before the change.
+    pub outset: &'a Outset,
     /// The state directory, which keeps the applied model and the record of a running compose.
     pub state: &'a StateDir,
     /// The repository.
@@ -161,8 +164,16 @@ pub(super) fn subject(
         matches!(container.state, State::Running | State::Restarting)
             && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
     });
+    let origin = match action {
+        Some(action) if action.step == Step::Signal => Origin::Signal,
+        None if work.apply.observation.unproven.contains(&key) => Origin::EarlierRun,
+        Some(_) | None => Origin::ThisRun,
+    };
+    let timeout = work.apply.service.verify.timeout;
     Some(Subject {
-        name: name.to_owned(),
+        setting: work.apply.outset.setting(&key, timeout),
+        origin,
+        timeout,
         lifetime: work.services.get(name)?.lifetime,
         is_none: work.services.get(name)?.replicas == 0,
         must_end: work.is_awaited(name),

@@ -22,6 +22,8 @@ struct Order {
     finished: BTreeSet<String>,
     /// Services whose present run ended early and is repeated.
     postponed: BTreeSet<String>,
+    /// Parked services that get another run after the present one.
+    again: BTreeSet<String>,
     /// The postponements since a run last finished.
     n_postponed: usize,
     /// Services that may not be postponed again, because all remaining ones wait for each other.
@@ -102,6 +104,10 @@ impl RunQueue {
         order.release(name);
         let partners = order.queue_partners(name);
         order.next.remove(name);
+        if order.again.remove(name) && !is_postponed {
+            order.queued.push_back(name.to_owned());
+            return partners;
+        }
         if !is_postponed {
             order.n_postponed = 0;
             order.pending.remove(name);
@@ -164,6 +170,16 @@ impl RunQueue {
         let mut order = self.0.borrow_mut();
         order.next.entry(name.to_owned()).or_default().push(partner.to_owned());
         order.partners.extend([name.to_owned(), partner.to_owned()]);
+    }
+
+    /// Gives `other` a run after that of `name`, even if it has had one or is having one.
+    pub fn run_again(&self, name: &str, other: &str) {
+        self.run_partner_next(name, other);
+        let order = &mut *self.0.borrow_mut();
+        order.finished.remove(other);
+        if order.parked.contains(other) {
+            order.again.insert(other.to_owned());
+        }
     }
 
     /// Returns true if a service takes part in a handover in this pass.

@@ -95,9 +95,18 @@ pub fn written_by(container: &Container) -> Vec<Data> {
     container.mounts.iter().filter_map(written).collect()
 }
 
+/// Lists the data that a container can read or write.
+#[must_use]
+pub fn mounted_by(container: &Container) -> Vec<Data> {
+    container.mounts.iter().filter_map(mounted).collect()
+}
+
 fn written(mount: &ContainerMount) -> Option<Data> {
+    mount.writable.then(|| mounted(mount)).flatten()
+}
+
+fn mounted(mount: &ContainerMount) -> Option<Data> {
     match mount.kind.as_str() {
-        _ if !mount.writable => None,
         "volume" => Some(Data::Volume(mount.name.clone())),
         "bind" => of_host(&mount.source),
         _ => None,

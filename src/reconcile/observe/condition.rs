@@ -1,28 +1,18 @@
-//! Conditions that the container list does not show: stopped on purpose, unhealthy, restart loop.
+//! Conditions that the container list does not show: stopped on purpose, unhealthy.
 //! Asks the engine only where the answer matters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::engine_outage::{SETTLING, is_up_since};
+use super::engine_outage::is_up_since;
 use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, ServiceKey, StopTool};
-use crate::docker::engine::{
-    Container, Ending, Engine, EventKind, Inspected, State, ending, first_event_time,
-    project_events,
-};
+use crate::docker::engine::{Container, Ending, Inspected, State, ending};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
-
-/// The restart count from which a container may be in a restart loop.
-pub const RESTARTS_MAX: u64 = 3;
-
-/// A container in a restart loop exits more than once in this time, because docker waits at most
-/// a minute between restarts.
-const LOOP_PERIOD: TimeDelta = TimeDelta::minutes(5);
 
 /// The longest time between the exit of a container and the engine's stop event.
 const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(1);
@@ -205,53 +195,4 @@ pub fn unhealthy(
         }
     }
     Ok(ids)
-}
-
-/// The containers in a restart loop. Inspects only those that the list shows as just started.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub fn looping<'c>(
-    clients: &Clients<'_>,
-    containers: &'c [Container],
-) -> Result<Vec<&'c Container>, Problem> {
-    let mut found = Vec::new();
-    for container in containers.iter().filter(|c| has_just_started(c)) {
-        let inspected = clients.engine()?.inspect(&container.id)?;
-        if inspected.is_some_and(|inspected| inspected.restart_count >= RESTARTS_MAX) {
-            found.push(container);
-        }
-    }
-    // After a start of the engine, containers may restart until their dependencies are up.
-    let now = clients.clock.now();
-    if !found.is_empty() && !is_up_since(clients.engine()?, now - SETTLING, now)? {
-        found.clear();
-    }
-    let mut loops = Vec::new();
-    for container in found {
-        if container.state == State::Restarting || ends_often(clients.engine()?, container, now)? {
-            loops.push(container);
-        }
-    }
-    Ok(loops)
-}
-
-fn has_just_started(container: &Container) -> bool {
-    match container.state {
-        State::Restarting => true,
-        // docker/go-units `HumanDuration`: "Less than a second" up to "59 seconds".
-        State::Running => StatusText::UpUnderOneMinute.is_in(&container.status),
-        _ => false,
-    }
-}
-
-/// Returns true if a container exited more than once in [`LOOP_PERIOD`], or the events do not reach
-/// back that far. The restart count alone is also high for a container that restarts every night.
-fn ends_often(engine: &Engine, container: &Container, now: DateTime<Utc>) -> Result<bool, Problem> {
-    let since = now - LOOP_PERIOD;
-    let events = project_events(engine, &container.project, since, now)?.into_iter();
-    let ends = events.filter(|event| {
-        event.kind == EventKind::Died && event.compose_service == container.compose_service
-    });
-    Ok(ends.count() > 1 || first_event_time(engine, now)?.is_none_or(|first| first > since))
 }

@@ -30,16 +30,7 @@ fn failure(
     let (run, action) = *history.actions_on(&key.project, &key.service).first()?;
     let target = ServiceRecord { image_id: action.image.now.clone()?, ..goal };
     let is_change = record.service(key).is_none_or(|known| !target.runs_as(known));
-    (is_change && Cause::from_key(&problem.reason).speaks_against_target()).then(|| Quarantine {
-        target,
-        absent: false,
-        commit: run.commit.clone(),
-        since: run.at,
-        reason: problem.reason.clone(),
-        message: problem.message.clone(),
-        with: None,
-        until: None,
-        tries: 1,
-        checked_locally: false,
-    })
+    let cause = Cause::from_key(&problem.reason);
+    (is_change && cause.speaks_against_target())
+        .then(|| Quarantine::new(target, &run.commit, run.at, &cause, &problem.message))
 }

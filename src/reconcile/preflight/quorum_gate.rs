@@ -42,6 +42,7 @@ pub struct GateMemory {
     answered: RefCell<Option<String>>,
     judgement: RefCell<Option<Judgement>>,
     own_url_silent: Cell<bool>,
+    is_expected: Cell<bool>,
     decision: Cell<Gate>,
 }
 
@@ -51,7 +52,7 @@ impl GateMemory {
     pub fn new(answered: Option<String>) -> GateMemory {
         let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
         let (own_url_silent, decision) = (Cell::new(false), Cell::new(Gate::Unasked));
-        GateMemory { answered, judgement, own_url_silent, decision }
+        GateMemory { answered, judgement, own_url_silent, is_expected: Cell::new(false), decision }
     }
 }
 
@@ -198,17 +199,40 @@ impl<'a> QuorumGate<'a> {
     /// When renew is asked to stop, or TLS cannot be set up.
     pub fn listen_before(&self) -> Result<(), Problem> {
         let health = &self.service.health;
-        let Some(url) = health.local_url.as_ref().filter(|_| self.answered().is_some()) else {
-            return Ok(());
+        let Some(url) = &health.local_url else { return Ok(()) };
+        let history = match self.answered() {
+            Some(_) if self.decision() != Gate::Unasked => return Ok(()),
+            Some(_) => UrlHistory::Answered,
+            None => UrlHistory::NeverAnswered,
         };
-        if self.memory.decision.get() == Gate::Unasked {
-            let target = HealthUrl::new(url.as_str());
-            let reply = self.with_prober(|prober| {
-                prober.local(&target, UrlHistory::Answered, health.timeout)
-            })?;
-            self.memory.own_url_silent.set(reply != LocalUrl::Answers);
+        let target = HealthUrl::new(url.as_str());
+        match self.with_prober(|prober| prober.local(&target, history, health.timeout))? {
+            LocalUrl::Answers => self.note_answer(),
+            _ => self.memory.own_url_silent.set(history == UrlHistory::Answered),
         }
         Ok(())
+    }
+
+    /// Expects `local_url` to answer after the change if it ever has, as it must after a rollback.
+    pub fn expect_answer(&self) {
+        self.memory.is_expected.set(true);
+    }
+
+    /// Probes `local_url` once, and returns true if it answers.
+    ///
+    /// # Errors
+    /// When renew is asked to stop, or TLS cannot be set up.
+    pub fn answers(&self) -> Result<bool, Problem> {
+        let health = &self.service.health;
+        let Some(url) = &health.local_url else { return Ok(false) };
+        let target = HealthUrl::new(url.as_str());
+        let reply = self.with_prober(|prober| {
+            prober.local(&target, UrlHistory::NeverAnswered, health.timeout)
+        })?;
+        if reply == LocalUrl::Answers {
+            self.note_answer();
+        }
+        Ok(reply == LocalUrl::Answers)
     }
 
     /// Probes `local_url` after a change: until it answers if it did before, else once. The probing
@@ -217,19 +241,14 @@ impl<'a> QuorumGate<'a> {
     /// # Errors
     /// When renew is asked to stop, or TLS cannot be set up.
     pub fn own_url(&self, began: Duration, patience: Duration) -> Resumable<OwnUrl> {
-        let health = &self.service.health;
-        let Some(url) = &health.local_url else { return Ok(OwnUrl::Unknown) };
+        let Some(url) = &self.service.health.local_url else { return Ok(OwnUrl::Unknown) };
         let target = HealthUrl::new(url.as_str());
         // A URL that was silent before the change proves nothing by staying silent.
         let silent =
             self.memory.own_url_silent.get() || self.memory.decision.get() == Gate::Bypassed;
-        let known = self.answered().is_some() && !silent;
+        let known = self.answered().is_some() && (!silent || self.memory.is_expected.get());
         let waited = self.clients.clock.monotonic() - began;
-        let reply = self.with_prober(|prober| {
-            prober.local(&target, UrlHistory::NeverAnswered, health.timeout)
-        })?;
-        if reply == LocalUrl::Answers {
-            self.note_answer();
+        if self.answers()? {
             return Ok(OwnUrl::Answers);
         }
         if !known {
@@ -239,8 +258,10 @@ impl<'a> QuorumGate<'a> {
             return Err(Halt::wait(self.clients.clock, ASK_EVERY, WaitReason::Watch));
         }
         let waited_s = patience.as_secs();
-        let message =
-            format!("{target} answered before the change and not within {waited_s} s after it");
+        let message = format!(
+            "{target} answered before the change and not within {waited_s} s after it; if it \
+             needs longer, raise verify.timeout, or give it a health check with a start_period"
+        );
         Ok(OwnUrl::Silent(message))
     }
 

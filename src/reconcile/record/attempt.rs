@@ -1,11 +1,12 @@
 //! Builds the record of a change that is stored before any container stops.
 
 use super::goal;
-use crate::decide::plan::{Action, Desired, Step};
+use crate::decide::plan::{Action, Desired, ServiceKey, Step};
+use crate::docker::engine::State;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
-use crate::state::{Attempt, Record};
+use crate::state::{Attempt, Record, ServiceRecord};
 
 /// Returns the record with an attempt for each action that creates containers. A service that
 /// keeps some of its containers gets none, because their definition does not change.
@@ -27,13 +28,37 @@ pub fn begin(
         let Some(goal) = goal(stacks, desired, &observation.record, action, unmoved) else {
             continue;
         };
+        if let Some(serving) = serving_without_record(record, observation, &action.key()) {
+            let project = begun.projects.entry(action.project.clone()).or_default();
+            project.services.insert(action.compose_service.clone(), serving.clone());
+            begun.provisional = !record.is_release();
+        }
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);
         let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
         let cut_off = same.map_or(0, Attempt::cuts);
-        let attempt =
-            Attempt { goal, before, cut_off, ended: false, excused: false, begun_now: true };
+        let attempt = Attempt {
+            goal,
+            before,
+            cut_off,
+            ended: false,
+            excused: false,
+            left_because: None,
+            begun_now: true,
+        };
         attempts.insert(action.compose_service.clone(), attempt);
     }
     begun
+}
+
+/// The version of a compose service that was never good but runs, as with a wrong health check.
+/// A rollback returns to it, since removing the compose service would leave less running.
+fn serving_without_record<'o>(
+    record: &Record,
+    observation: &'o Observation,
+    key: &ServiceKey,
+) -> Option<&'o ServiceRecord> {
+    let runs = observation.containers_of(key).any(|container| container.state == State::Running);
+    let is_unrecorded = record.service(key).is_none() && observation.unproven.contains(key);
+    observation.record.service(key).filter(|_| runs && is_unrecorded)
 }

@@ -35,7 +35,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         result: Known(at_rest(result)),
         error: report.error.as_ref().map(StoredProblem::from),
         gate: Known(report.gate),
-        waits: report.actions.iter().filter_map(pending).collect(),
+        waits: report.actions.iter().filter_map(pending).chain(undecided(report)).collect(),
         since: cx.clients.clock.now(),
         until: None,
     };
@@ -115,12 +115,22 @@ fn pending(action: &Action) -> Option<PendingService> {
     })
 }
 
+/// The history's entries for the changes that are left running without a verdict.
+fn undecided(report: &ServiceReport) -> impl Iterator<Item = PendingService> {
+    report.undecided.iter().map(|(key, why)| PendingService {
+        project: key.project.clone(),
+        compose_service: key.service.clone(),
+        reason: Known(Reason::Deferred),
+        detail: why.clone(),
+    })
+}
+
 /// The targets that were quarantined since the run `began`.
 fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantine> {
     let mut failed = Vec::new();
     for (project, services) in &record.quarantine {
         for (name, list) in services {
-            let of_run = list.iter().filter(|entry| entry.since >= began);
+            let of_run = list.iter().filter(|entry| entry.since >= began && entry.holds());
             failed.extend(of_run.map(|entry| PastQuarantine {
                 project: project.clone(),
                 compose_service: name.clone(),

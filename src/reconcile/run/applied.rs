@@ -1,14 +1,16 @@
 //! The effects of a run so far, and their verdicts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use crate::decide::plan::{Action, ServiceKey};
-use crate::docker::engine::{ContainerId, State};
+use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::history::ContainerEvidence;
 
@@ -37,6 +39,18 @@ pub(super) struct Applied {
     pub lease_refusal: Option<Problem>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
+    /// The compose services that were good before their soak.
+    pub verified: BTreeSet<ServiceKey>,
+    /// The state of the service right before the change.
+    pub outset: Outset,
+    /// The addresses that the replaced containers had.
+    pub addresses: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
+    /// Dependents that were restarted because `health.local_url` was silent.
+    pub restarted: BTreeSet<ServiceKey>,
+    /// Compose services that are not good and are not rolled back, each with the reason.
+    pub withheld: BTreeMap<ServiceKey, String>,
+    /// The compose services whose change stays open, so that the next run judges it.
+    pub open: BTreeSet<ServiceKey>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
 }
@@ -56,6 +70,23 @@ impl Applied {
     /// Returns true if a compose service was verified as good.
     pub fn is_good(&self, key: &ServiceKey) -> bool {
         self.verdicts.get(key) == Some(&Verdict::Good)
+    }
+
+    /// Notes the containers that `actions` are about to replace.
+    pub fn remember_addresses(&mut self, observation: &Observation, actions: &[Action]) {
+        for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
+            let addresses = observation.containers_of(&key).flat_map(Container::addresses);
+            let addresses: BTreeSet<IpAddr> = addresses.collect();
+            self.addresses.extend((!addresses.is_empty()).then_some((key, addresses)));
+        }
+    }
+
+    /// The compose services that are left without a verdict, each with the reason.
+    pub fn undecided(&self) -> impl Iterator<Item = (&ServiceKey, &String)> {
+        self.verdicts.iter().filter_map(|(key, verdict)| match verdict {
+            Verdict::Undecided(why) => Some((key, why)),
+            Verdict::Good | Verdict::Starting | Verdict::Bad(_) => None,
+        })
     }
 
     /// The compose services with a bad verdict, and their problems.

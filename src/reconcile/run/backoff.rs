@@ -125,7 +125,7 @@ pub(super) fn after_run(
         let before = record.delays.find(DelayKey::Service(&key));
         let hash = target_hash(plan, &key);
         match applied.verdicts.get(&key) {
-            Some(Verdict::Good | Verdict::Starting) => {}
+            Some(Verdict::Good | Verdict::Starting | Verdict::Undecided(_)) => {}
             // The engine refuses such a start at once, so trying again costs nothing.
             Some(Verdict::Bad(problem))
                 if action.starts_again() && problem.cause.retry() == Retry::NextStart => {}

@@ -8,15 +8,15 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{evidence, release, slot};
-use crate::decide::plan::{Action, Sequence, ServiceKey};
+use super::{evidence, release, slot, ties};
+use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::verify::Verdicts;
+use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::Resumable;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
@@ -29,7 +29,9 @@ pub(super) fn prepare(
     plan: &Plan,
     todo: &Todo,
 ) -> Result<Option<OutageWatch>, Problem> {
-    if todo.actions.iter().any(Action::makes) {
+    if todo.actions.iter().any(|action| plan.undoes(action)) {
+        plan.gate(scope).expect_answer();
+    } else if todo.actions.iter().any(|action| action.step != Step::Start || action.makes()) {
         plan.gate(scope).listen_before()?;
     }
     if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
@@ -65,7 +67,7 @@ impl Applying {
         report: &mut ServiceReport,
     ) -> Resumable<()> {
         let postponed = if self.remaining.is_some() {
-            self.run_waves(scope, plan, &mut applied.verdicts)?
+            self.run_waves(scope, plan, applied)?
         } else {
             let outgoing = store_attempt(scope, plan, record, &mut self.todo, report);
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
@@ -79,12 +81,16 @@ impl Applying {
             if !scope.is_rollback {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
+            let (observation, actions) = (&plan.observation, &self.todo.actions);
+            let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
+            applied.outset = Outset::observe(scope.cx.clients, observation, actions, dependencies)?;
+            applied.remember_addresses(observation, actions);
             while_retaining(scope, record, &outgoing, |record| {
                 if let Err(problem) = remove_networks(scope, plan, record, &self.todo) {
                     self.todo.actions.retain(|action| !action.makes());
                     report.add_error(Some(problem));
                 }
-                self.run_waves(scope, plan, &mut applied.verdicts)
+                self.run_waves(scope, plan, applied)
             })?
         };
         for action in self.todo.actions.drain(..) {
@@ -102,10 +108,11 @@ impl Applying {
         &mut self,
         scope: RunScope<'_>,
         plan: &Plan,
-        verdicts: &mut Verdicts,
+        applied: &mut Applied,
     ) -> Resumable<Vec<ServiceKey>> {
+        let Applied { verdicts, outset, .. } = applied;
         let Todo { actions, unmoved, .. } = &self.todo;
-        let mut apply = applier(scope, plan, &self.todo);
+        let mut apply = applier(scope, plan, &self.todo, outset);
         if apply.tree == Tree::Mixed && unmoved.0.is_empty() && plan.target.fallback.is_none() {
             apply.tree = Tree::Follows;
         }
@@ -152,6 +159,7 @@ fn store_attempt(
     let (stacks, desired) = (target.effective_stacks(), target.effective());
     let mut begun =
         attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved);
+    begun.local_url_answered = plan.gate(scope).answered();
     let mut outgoing = Retainers::new();
     if !scope.is_rollback {
         let comparison = Comparison::new(plan, record);
@@ -176,7 +184,7 @@ fn remove_networks(
     record: &mut LockedRecord<'_>,
     todo: &Todo,
 ) -> Result<(), Problem> {
-    let removed = applier(scope, plan, todo).release(&todo.actions)?;
+    let removed = applier(scope, plan, todo, &Outset::default()).release(&todo.actions)?;
     if removed.is_empty() {
         return Ok(());
     }
@@ -190,13 +198,19 @@ fn remove_networks(
     record.store()
 }
 
-fn applier<'a>(scope: RunScope<'a>, plan: &'a Plan, todo: &'a Todo) -> Apply<'a> {
+fn applier<'a>(
+    scope: RunScope<'a>,
+    plan: &'a Plan,
+    todo: &'a Todo,
+    outset: &'a Outset,
+) -> Apply<'a> {
     Apply {
         clients: scope.cx.clients,
         service: scope.service,
         stacks: plan.target.effective_stacks(),
         desired: plan.target.effective(),
         observation: &plan.observation,
+        outset,
         state: &scope.cx.state,
         git: scope.cx.git,
         top: scope.top().to_path_buf(),

@@ -20,8 +20,8 @@ use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::Stack;
 use crate::reconcile::stack::containment::not_allowed;
-use crate::reconcile::stack::{Stack, policy};
 use crate::state::Record;
 
 /// The findings of the preflight.
@@ -90,7 +90,7 @@ impl Checks {
         }
         report.add_error(plan.unavailable.values().chain(impossible.values()).next().cloned());
         let refused = refuses(&plan.actions, &target.stacks, &target.desired, observation);
-        let moving = policy::moving(&target.desired, target.waits());
+        let moving = target.moving();
         let may_move = report.error.is_none() && !refused && moving != Moving::Nothing;
         // Such a file alone keeps no other from moving.
         if may_move && !scope.is_rollback {

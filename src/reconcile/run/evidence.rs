@@ -10,7 +10,7 @@ use crate::harmless::{one_line, uncoloured};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::condition::looping;
+use crate::reconcile::observe::crash_loop::looping;
 use crate::secrets::{self, Secrets};
 use crate::state::history::{ContainerEvidence, LINES_MAX, bound, last_lines};
 

@@ -6,14 +6,15 @@ use super::applied::Applied;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::RunScope;
-use crate::config::Service;
+use super::ties::{self, Versions};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
+use crate::decide::rollback::{ChangedServices, kept, tied_to, with_bound};
 use crate::docker::engine::State;
 use crate::problem::{Blame, Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::turns::{Turn, bound_to};
-use crate::state::{Record, ServiceRecord};
+use crate::state::Record;
 
 /// A change that was cut off this often counts as failed.
 const CUT_OFF_MAX: u32 = 3;
@@ -24,6 +25,22 @@ pub(super) struct Failure {
     pub culprits: BTreeMap<ServiceKey, Problem>,
     /// The compose services that go back with them.
     pub companions: BTreeSet<ServiceKey>,
+    /// The good compose services that keep their new version for the sake of their data.
+    pub kept: BTreeSet<ServiceKey>,
+}
+
+/// The compose services that are not good and are not rolled back, each with the reason.
+pub(super) type Withheld = BTreeMap<ServiceKey, String>;
+
+/// The consequences of the verdicts of a run.
+#[derive(Default)]
+pub(super) struct Consequences {
+    /// The change to roll back.
+    pub failure: Option<Failure>,
+    /// The changes that stay in place although they are not good.
+    pub withheld: Withheld,
+    /// The compose services whose change the next run judges.
+    pub open: BTreeSet<ServiceKey>,
 }
 
 /// Finds the changes of this run that have to be rolled back. Healing is never rolled back.
@@ -33,48 +50,114 @@ pub(super) fn find(
     record: &Record,
     applied: &Applied,
     turns: &[Turn],
-) -> Option<Failure> {
-    if !has_way_back(scope, record) {
-        return None;
+) -> Consequences {
+    let mut withheld: Withheld =
+        applied.undecided().map(|(key, why)| (key.clone(), why.clone())).collect();
+    let undecided: BTreeSet<ServiceKey> = withheld.keys().cloned().collect();
+    let mut failed = against_change(plan, record, applied);
+    if undecided.is_empty() && (failed.is_empty() || scope.is_rollback) {
+        return Consequences::default();
     }
-    let Plan { target, observation, .. } = plan;
+    let changed = Comparison::new(plan, record).changed(applied);
+    let all = describe(scope, plan, record, applied, &changed, &failed.keys().cloned().collect());
+    // A failure may be owed to a migration that is still under way.
+    let unready = tied_to(&(&undecided - &applied.verified), &all);
+    let waiting = with_bound(&unready | &undecided, &all);
+    let one_shot = completed_one_shot(plan, &changed);
+    failed.retain(|key, _| {
+        let is_first = !record.is_release() && record.service(key).is_none();
+        if scope.is_rollback || !changed.contains_key(key) && !is_first {
+            return false;
+        }
+        let awaited = applied.undecided().next().filter(|_| waiting.contains(key));
+        let why = hindrance(scope, record, key, one_shot).or(awaited.map(|(_, why)| why.clone()));
+        withheld.extend(why.clone().map(|why| (key.clone(), why)));
+        why.is_none()
+    });
+    let mut reversible: BTreeSet<ServiceKey> = changed.keys().cloned().collect();
+    reversible
+        .retain(|key| hindrance(scope, record, key, one_shot).is_none() && !waiting.contains(key));
+    // The parts of a change are judged together, but a later change is not held up.
+    let is_fresh = undecided.iter().any(|key| applied.action(key).is_some());
+    let mut open = undecided;
+    if !open.is_empty() {
+        let parts = changed.into_keys().filter(|key| plan.observation.unproven.contains(key));
+        open.extend(parts.filter(|key| is_fresh || applied.action(key).is_none()));
+    }
+    let failure = (!failed.is_empty()).then(|| extent(plan, &failed, &reversible, &all, turns));
+    Consequences { failure, withheld, open }
+}
+
+/// The failures that speak against a target, or leave a compose service down.
+fn against_change(
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> BTreeMap<ServiceKey, Problem> {
     let comparison = Comparison::new(plan, record);
-    let reversible = reversible(scope, plan, record, &comparison.changed(applied));
     let mut failed = applied.failed();
     failed.retain(|key, problem| {
-        reversible.contains(key)
-            && problem.cause.blame() != Blame::Disturbed
+        problem.cause.blame() != Blame::Disturbed
             && applied.action(key).and_then(|action| comparison.repeats_release(action))
                 != Some(true)
-            && (problem.cause.speaks_against_target() || is_down(key, observation))
+            && (problem.cause.speaks_against_target() || is_down(key, &plan.observation))
     });
-    if failed.is_empty() {
-        return None;
+    failed
+}
+
+/// Describes the `changed` compose services and their ties.
+fn describe(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+    changed: &BTreeMap<ServiceKey, bool>,
+    failed: &BTreeSet<ServiceKey>,
+) -> ChangedServices {
+    let comparison = Comparison::new(plan, record);
+    let mut versions = Vec::new();
+    for key in changed.keys() {
+        versions.push(Versions {
+            key: key.clone(),
+            old: record.service(key).cloned().unwrap_or_default(),
+            new: comparison.goal(key, applied.action(key)).unwrap_or_default(),
+            containers: plan.observation.containers.iter().filter(|c| c.belongs_to(key)).collect(),
+            is_good: applied.verified.contains(key) && !failed.contains(key),
+        });
     }
-    let (mut culprits, mut companions) = (BTreeMap::new(), BTreeSet::new());
-    for (key, problem) in &failed {
-        if target.failed_dependency(key, &failed).is_some() {
-            companions.insert(key.clone());
-        } else {
-            culprits.insert(key.clone(), problem.clone());
-        }
-    }
-    // A container that ran and failed takes the whole change back, and so does a renamed project. A
-    // container that the engine refused takes only the compose services that are bound to it.
-    let takes_all = culprits.iter().any(|(key, problem)| {
-        problem.cause.blame() == Blame::Change
-            || target.stacks.renamed.iter().any(|renamed| renamed.to == key.project)
-    });
+    ties::describe(scope, &versions, &applied.outset.dependencies, failed)
+}
+
+/// Selects the `reversible` compose services that go back with the `failed` ones.
+fn extent(
+    plan: &Plan,
+    failed: &BTreeMap<ServiceKey, Problem>,
+    reversible: &BTreeSet<ServiceKey>,
+    all: &ChangedServices,
+    turns: &[Turn],
+) -> Failure {
+    let Plan { target, observation, .. } = plan;
+    let mut culprits = failed.clone();
+    culprits.retain(|key, _| target.failed_dependency(key, failed).is_none());
+    // A container that ran and failed speaks against the whole change, and a renamed project moves
+    // as a whole. One that the engine refused takes only the compose services that are bound to it.
+    let is_renamed =
+        target.stacks.renamed.iter().any(|it| culprits.keys().any(|key| key.project == it.to));
+    let has_run = culprits.values().any(|problem| problem.cause.blame() == Blame::Change);
     let bound = bound_to(&culprits.keys().cloned().collect(), &target.stacks.depends_on(), turns);
-    for key in reversible {
-        if (takes_all || bound.contains(&key))
-            && !observation.is_completed(&key)
-            && !culprits.contains_key(&key)
-        {
-            companions.insert(key);
+    let mut kept = kept(&failed.keys().cloned().collect(), all);
+    kept.retain(|key| {
+        !is_renamed && !bound.contains(key) && !target.stacks.had_another_name(&key.project)
+    });
+    let mut companions: BTreeSet<ServiceKey> = failed.keys().cloned().collect();
+    for key in reversible.iter().filter(|key| !observation.is_completed(key)) {
+        if is_renamed || bound.contains(key) || has_run && !kept.contains(key) {
+            companions.insert(key.clone());
         }
     }
-    Some(Failure { culprits, companions })
+    companions.retain(|key| !culprits.contains_key(key));
+    kept.retain(|key| has_run && reversible.contains(key));
+    Failure { culprits, companions, kept }
 }
 
 /// Finds the changes among `actions` that were cut off too often to be tried again.
@@ -83,7 +166,7 @@ pub(super) fn cut_off_too_often(
     record: &Record,
     actions: &[Action],
 ) -> Option<Failure> {
-    if !has_way_back(scope, record) {
+    if scope.is_rollback || !record.is_release() {
         return None;
     }
     let mut culprits = BTreeMap::new();
@@ -102,44 +185,43 @@ pub(super) fn cut_off_too_often(
             culprits.insert(action.key(), problem);
         }
     }
-    (!culprits.is_empty()).then(|| Failure { culprits, companions: BTreeSet::new() })
+    (!culprits.is_empty()).then(|| Failure {
+        culprits,
+        companions: BTreeSet::new(),
+        kept: BTreeSet::new(),
+    })
 }
 
-/// Returns true if `on_failure` lets a compose service go back. By default it stays if a one-shot
-/// may have `migrated` data, which the old release could not read.
-pub(super) fn may_go_back(service: &Service, key: &ServiceKey, migrated: bool) -> bool {
-    match service.for_compose_service(&key.service).on_failure {
-        Some(OnFailure::Keep) => false,
-        Some(OnFailure::Rollback) => true,
-        None => !migrated,
-    }
-}
-
-/// Returns false for a first deployment and for a rollback.
-fn has_way_back(scope: RunScope<'_>, record: &Record) -> bool {
-    !scope.is_rollback && !record.projects.is_empty()
-}
-
-/// The `changed` compose services that may go back and whose earlier definition is known.
-fn reversible(
+/// The reason why a compose service may not go back, if there is one. By default it stays if a
+/// `one_shot` has completed in the change: the old release might not read what that has migrated.
+pub(super) fn hindrance(
     scope: RunScope<'_>,
-    plan: &Plan,
     record: &Record,
-    changed: &BTreeMap<ServiceKey, bool>,
-) -> BTreeSet<ServiceKey> {
-    let migrated = changed.iter().any(|(key, created)| {
-        let lifetime = plan.target.desired.service(key).map(|service| service.lifetime);
-        *created && lifetime == Some(Lifetime::OneShot) && plan.observation.is_completed(key)
-    });
-    let mut reversible = BTreeSet::new();
-    for key in changed.keys() {
-        if may_go_back(scope.service, key, migrated)
-            && record.service(key).is_none_or(ServiceRecord::is_known)
-        {
-            reversible.insert(key.clone());
+    key: &ServiceKey,
+    one_shot: Option<&ServiceKey>,
+) -> Option<String> {
+    let on_failure = scope.service.for_compose_service(&key.service).on_failure;
+    Some(match (record.service(key), on_failure, one_shot) {
+        (None, ..) if !record.is_release() => "there is no earlier release".to_owned(),
+        (_, Some(OnFailure::Keep), _) => "on_failure is \"keep\"".to_owned(),
+        (Some(old), ..) if !old.is_known() => {
+            "it is unknown how the old version was made".to_owned()
         }
-    }
-    reversible
+        (_, None, Some(ran)) => format!("{} ran, and may have migrated data", ran.service),
+        (_, Some(OnFailure::Rollback) | None, _) => return None,
+    })
+}
+
+/// A one-shot among the `changed` compose services that was created and has completed.
+fn completed_one_shot<'c>(
+    plan: &Plan,
+    changed: &'c BTreeMap<ServiceKey, bool>,
+) -> Option<&'c ServiceKey> {
+    let mut created = changed.iter().filter(|(_, created)| **created).map(|(key, _)| key);
+    created.find(|key| {
+        let lifetime = plan.target.desired.service(key).map(|service| service.lifetime);
+        lifetime == Some(Lifetime::OneShot) && plan.observation.is_completed(key)
+    })
 }
 
 fn is_down(key: &ServiceKey, observation: &Observation) -> bool {

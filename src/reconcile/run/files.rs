@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::applied::Applied;
 use super::checks::Checks;
 use super::scope::{LockedRecord, RunScope};
+use super::shared_files;
 use super::target::Target;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Problem, Trouble};
@@ -63,6 +64,7 @@ pub(super) fn move_for(
             refuse_redirected_mounts,
         );
     }
+    shared_files::tell_others(scope, record);
     let back = move_back(scope, target, record, &checks.moving);
     match forward.and(back).err() {
         Some(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
@@ -90,12 +92,10 @@ fn move_back(
     let mut mounted = BTreeSet::new();
     for key in target.waits().by_service.keys().filter(|key| target.restores(key)) {
         let mut files = BTreeSet::new();
-        let mut commit = &record.commit;
+        let mut commit = record.commit.as_str();
         if let Some(recorded) = record.service(key) {
             files.extend(recorded.files.keys().cloned());
-            if !recorded.commit.is_empty() {
-                commit = &recorded.commit;
-            }
+            commit = recorded.files_commit(commit);
         }
         if let Some(desired) = target.desired.service(key) {
             files.extend(desired.files.keys().cloned());

@@ -6,7 +6,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::target::Target;
 use super::{evidence, soak, waits};
-use crate::decide::plan::{Reason, Step};
+use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::verify::Verdict;
@@ -26,13 +26,56 @@ pub(super) fn find_error(
 ) -> Result<(), Problem> {
     report.add_error(soak::find_crash_loops(scope, plan, record, &mut applied.verdicts)?);
     evidence::collect_from_failed(scope, &plan.observation, applied);
-    report.add_error(root_cause(&plan.target, checks, applied));
-    report.add_error(not_reached(applied));
+    let root = root_cause(&plan.target, checks, applied).filter(|_| report.error.is_none());
+    explain_withheld(scope, record, applied, root, report);
+    report.add_error(not_reached(applied).filter(|_| applied.open.is_empty()));
     report.add_error(applied.objection.clone());
     report.add_error(waits::problem(scope.name(), plan.target.waits()));
     report.add_error(applied.lease_refusal.clone());
     report.add_error(checks::denied_privileges(&plan.target, record, &plan.actions));
     Ok(())
+}
+
+/// Makes the `root` cause the error of the run, and says for each compose service that is not good
+/// why it is not rolled back.
+fn explain_withheld(
+    scope: RunScope<'_>,
+    record: &Record,
+    applied: &Applied,
+    root: Option<(ServiceKey, Problem)>,
+    report: &mut ServiceReport,
+) {
+    let mut withheld = applied.withheld.clone();
+    let command = |key: &ServiceKey| match record.service(key) {
+        Some(old) if !old.is_known() => {
+            "push a fix, or create the old container by hand".to_owned()
+        }
+        _ if !record.is_release() || record.release <= 1 && record.attempt(key).is_none() => {
+            "push a fix, or `git revert` the change".to_owned()
+        }
+        _ => format!("`renew rollback {}` goes back all the same", scope.name()),
+    };
+    if let Some((key, mut problem)) = root {
+        let earlier = record.attempt(&key).and_then(|attempt| attempt.left_because.clone());
+        if let Some(why) = withheld.remove(&key).or(earlier) {
+            problem.message = format!("{}; not rolled back, because {why}", problem.message);
+            problem.resolution = format!("{}; {}", problem.resolution, command(&key));
+        }
+        report.error = Some(problem);
+    }
+    for (key, why) in withheld {
+        let name = &key.service;
+        if matches!(applied.verdicts.get(&key), Some(Verdict::Undecided(_))) {
+            let text =
+                format!("{name} is not verified and is left as it is: {why}; {}", command(&key));
+            report.notes.push(text.clone());
+            report.undecided.insert(key, text);
+        } else {
+            report
+                .notes
+                .push(format!("{name} is not rolled back, because {why}; {}", command(&key)));
+        }
+    }
 }
 
 /// Sums a run up in one word.
@@ -49,7 +92,9 @@ pub(super) fn result(
     let has = |reason| plan.actions.iter().any(|action| action.reason == reason);
     if checks.refused {
         Outcome::Refused
-    } else if applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting) {
+    } else if !applied.open.is_empty()
+        || applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting)
+    {
         Outcome::Unverified
     } else if has(Reason::Deferred) {
         Outcome::Deferred
@@ -83,11 +128,15 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
 
 /// The problem of the first compose service that fails or is in back-off while its dependencies are
 /// well. The order is that of the names, so the error stays the same from run to run.
-fn root_cause(target: &Target, checks: &Checks, applied: &Applied) -> Option<Problem> {
+fn root_cause(
+    target: &Target,
+    checks: &Checks,
+    applied: &Applied,
+) -> Option<(ServiceKey, Problem)> {
     let mut failing = checks.delayed.clone();
     failing.extend(applied.failed());
     let root = failing.iter().find(|(key, _)| target.failed_dependency(key, &failing).is_none());
-    root.or(failing.first_key_value()).map(|(_, problem)| problem.clone())
+    root.or(failing.first_key_value()).map(|(key, problem)| (key.clone(), problem.clone()))
 }
 
 /// The problem of an action whose wave never came, because an earlier wave was not good.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::scope::RunScope;
 use super::target::Target;
-use crate::decide::plan::{Action, ServiceKey, Step, keep_whole, settle, stay_as_one};
+use crate::decide::plan::{Action, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::images::UnavailableImages;
@@ -87,6 +87,13 @@ impl Plan {
     pub fn remaining(&self, tried: &[Action]) -> Vec<Action> {
         let tried: BTreeSet<ServiceKey> = tried.iter().map(Action::key).collect();
         self.actions.iter().filter(|action| !tried.contains(&action.key())).cloned().collect()
+    }
+
+    /// Returns true if an action replaces or removes the containers of a failed change.
+    pub fn undoes(&self, action: &Action) -> bool {
+        self.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
+            && matches!(action.step, Step::Recreate | Step::Remove)
+            && !action.reason.is_repair()
     }
 
     /// The reason why the image that an action has to pull is not available.

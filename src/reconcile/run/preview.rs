@@ -49,7 +49,8 @@ pub(super) fn outlook(cx: &Context<'_>, service: &Service) -> Outlook {
 /// # Errors
 /// Fails if the engine does not answer, a stack does not resolve, or the record is unusable.
 pub fn resolve_only(scope: RunScope<'_>) -> Result<(Target, Record), Problem> {
-    let mut record = probation::review(scope, scope.load_record()?)?;
+    let mut record = scope.load_record()?;
+    probation::review(scope, &mut record)?;
     Ok((Target::resolve(scope, &mut record)?, record))
 }
 

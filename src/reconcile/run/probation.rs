@@ -1,211 +1,250 @@
 //! Finds changes that were verified and then failed within their probation. It only returns the
 //! record to the earlier release; the plan then rolls the containers back.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::{DateTime, TimeDelta};
 
-use super::failure::may_go_back;
-use super::neighbours::Neighbours;
+use super::failure::{Withheld, hindrance};
 use super::scope::RunScope;
-use crate::config::Service;
+use super::ties::{self, AllDependencies, Versions};
 use crate::decide::plan::ServiceKey;
+use crate::decide::rollback::kept;
+use crate::decide::verdict::excuse::{ChangeTimes, Relation};
+use crate::decide::verdict::{Period, Ruling, Sign, Time, judge};
 use crate::docker::engine::{Container, Inspected, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::condition::{RESTARTS_MAX, was_stopped};
+use crate::reconcile::model::Model;
+use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::crash_loop::crashes;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
-use crate::state::{Probation, Quarantine, Record, Release, releases};
+use crate::reconcile::verify::neighbours::{Neighbours, Setting};
+use crate::state::{Forward, Probation, Quarantine, Record, Release, releases};
 
-/// The failure of a compose service on probation.
-struct Fault {
-    key: ServiceKey,
-    cause: Cause,
-    message: String,
+/// The compose services that have failed on probation.
+type Faults = BTreeMap<ServiceKey, (Cause, String)>;
+
+/// A change on probation.
+struct Review<'a> {
+    scope: RunScope<'a>,
+    record: &'a Record,
+    probation: &'a Probation,
+    times: ChangeTimes,
 }
 
-/// Returns the record, set back to the earlier release if a change on probation has failed. Stores
-/// such a record unless the run is a preview.
+/// Sets the record back to the earlier release if a change on probation has failed, and stores it
+/// unless the run is a preview. Returns the failures that are not rolled back.
 ///
 /// # Errors
 /// Fails if the engine does not answer, or the record cannot be stored.
-pub(super) fn review(scope: RunScope<'_>, record: Record) -> Result<Record, Problem> {
-    let RunScope { cx, service, lock, is_rollback } = scope;
-    if is_rollback {
-        return Ok(record);
-    }
-    let now = scope.now();
-    let Some(probation) = record.probation.as_ref().filter(|probation| now < probation.until)
-    else {
-        return Ok(record);
-    };
-    let time = TimeDelta::from_std(service.verify.probation).unwrap_or(TimeDelta::MAX);
-    let changed = probation.until.checked_sub_signed(time).unwrap_or(DateTime::UNIX_EPOCH);
+pub(super) fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Problem> {
+    let (now, verify, mut withheld) = (scope.now(), scope.service.verify, Withheld::new());
+    let probation = record.probation.as_ref().filter(|probation| now < probation.until);
+    let Some(probation) = probation.filter(|_| !scope.is_rollback) else { return Ok(withheld) };
+    let [length, timeout] = [verify.probation, verify.timeout]
+        .map(|time| TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX));
+    let changed = probation.until.checked_sub_signed(length).unwrap_or(DateTime::UNIX_EPOCH);
     if changed > now {
         // The clock was set back, so events before and after the change look alike.
-        return Ok(record);
+        return Ok(withheld);
     }
-    let neighbours = Neighbours { cx, service, record: &record, changed };
-    let mut faults = find_faults(&neighbours, probation, now)?;
-    let migrated = has_migrated(&record, probation);
-    faults.retain(|fault| may_go_back(service, &fault.key, migrated));
+    let times = ChangeTimes { changed, well_since: Some(changed), timeout };
+    let review = Review { scope, record, probation, times };
+    let mut faults = review.find_faults(&mut withheld)?;
     // Read even without a fault, so that a broken file is logged before it is needed.
-    let releases = releases::load(&cx.state, scope.name());
-    if faults.is_empty() {
-        return Ok(record);
+    let releases = releases::load(&scope.cx.state, scope.name());
+    let earlier = releases.iter().rev().find(|release| release.id < record.release);
+    faults.retain(|key, _| {
+        let why = review
+            .hindrance(key)
+            .or_else(|| earlier.is_none().then(|| "there is no earlier release".to_owned()));
+        withheld.extend(why.clone().map(|why| (key.clone(), why)));
+        why.is_none()
+    });
+    let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else { return Ok(withheld) };
+    *record = review.go_back(&faults, earlier)?;
+    for (_, message) in faults.values() {
+        log::warn!("{}: within its probation: {message}", scope.name());
     }
-    let Some(earlier) = releases.iter().rev().find(|release| release.id != record.release) else {
-        return Ok(record);
-    };
-    let record = go_back(record, &faults, earlier, service, migrated, now);
-    for fault in &faults {
-        log::warn!("{}: within its probation: {}", scope.name(), fault.message);
+    if let Some(lock) = scope.lock {
+        scope.cx.state.store(lock, record)?;
     }
-    if let Some(lock) = lock {
-        cx.state.store(lock, &record)?;
-    }
-    Ok(record)
+    Ok(withheld)
 }
 
-/// Finds the compose services on probation of which a recorded container failed by itself.
-fn find_faults(
-    neighbours: &Neighbours<'_>,
-    probation: &Probation,
-    now: DateTime<Utc>,
-) -> Result<Vec<Fault>, Problem> {
-    let mut faults = Vec::new();
-    for (project, names) in &probation.services {
-        let engine = neighbours.cx.clients.engine()?;
-        let containers = neighbours.cx.clients.observed_containers(project)?;
-        for name in names {
-            let key = ServiceKey::new(project, name);
-            // A later run of a completed one-shot is somebody else's.
-            let recorded = neighbours.record.service(&key).filter(|recorded| !recorded.completed);
-            let Some(recorded) = recorded else { continue };
-            for container in containers.iter().filter(|c| c.compose_service == *name) {
-                if is_steady(container)
-                    || is_temporary(&container.name)
-                    || !recorded.containers.contains(&container.id.0)
+impl Review<'_> {
+    /// Finds the compose services of which a recorded container failed by itself. Adds those that a
+    /// neighbour excuses to `withheld`.
+    fn find_faults(&self, withheld: &mut Withheld) -> Result<Faults, Problem> {
+        let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
+        for (project, names) in &self.probation.services {
+            for container in clients.observed_containers(project)? {
+                let key = container.key();
+                // A later run of a completed one-shot is somebody else's.
+                let recorded = self.record.service(&key).filter(|recorded| !recorded.completed);
+                if names.contains(&key.service)
+                    && !is_steady(&container)
+                    && !is_temporary(&container.name)
+                    && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
+                    && let Some(seen) = clients.engine()?.inspect(&container.id)?
+                    && let Some(fault) = self.fault(&container, &seen, withheld)?
                 {
-                    continue;
-                }
-                let Some(inspected) = engine.inspect(&container.id)? else { continue };
-                let ran_before = probation.ran_before.contains(&container.id.0);
-                if let Some((cause, message)) = symptom(name, &inspected, ran_before, now)
-                    && !neighbours.may_explain(&key)?
-                    && failed_by_itself(neighbours, &inspected)?
-                {
-                    faults.push(Fault { key, cause, message });
-                    break;
+                    withheld.remove(&key);
+                    faults.entry(key).or_insert(fault);
                 }
             }
         }
+        Ok(faults)
     }
-    Ok(faults)
+
+    /// Judges one container.
+    fn fault(
+        &self,
+        container: &Container,
+        seen: &Inspected,
+        withheld: &mut Withheld,
+    ) -> Result<Option<(Cause, String)>, Problem> {
+        let (clients, now, key) = (self.scope.cx.clients, self.scope.now(), container.key());
+        let Inspected { restart_count: times, exit_code, .. } = *seen;
+        // The restarts of a container that ran before the change may be older than it.
+        let exits = match self.probation.ran_before.contains(&seen.id.0) {
+            true => None,
+            false => crashes(clients.engine()?, container, seen, now)?,
+        };
+        // 137 and 143 stand for KILL and TERM, which anybody may have sent.
+        let has_crashed = ![0, 137, 143].contains(&exit_code) || seen.oom_killed;
+        let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
+        if !(is_unhealthy || exits.is_some() || seen.state == State::Exited && has_crashed)
+            || !self.failed_by_itself(seen)?
+        {
+            return Ok(None);
+        }
+        let neighbours = self.neighbours(&key, seen)?;
+        let (name, started) = (&key.service, seen.started_at.unwrap_or(now));
+        let (sign, cause, message) = if let Some(exits) = exits.filter(|_| !is_unhealthy) {
+            let excused = exits.iter().filter(|at| neighbours.excuse(**at).is_some()).count();
+            let sign = Sign::Restarted { times, unexcused: times.saturating_sub(excused as u64) };
+            (sign, Cause::Restarting, format!("{name} restarted {times} times after its change"))
+        } else if is_unhealthy {
+            let is_unproven = started > self.times.changed || self.probation.unverified;
+            let is_early = is_unproven && now - started < self.times.timeout;
+            let sign = if is_early { Sign::NotYetHealthy } else { Sign::TurnedUnhealthy };
+            (sign, Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
+        } else {
+            let message = format!("{name} exited with code {exit_code} soon after its change");
+            (Sign::Exited, Cause::Exited, message)
+        };
+        let failed_at = seen.finished_at.filter(|_| !is_unhealthy).unwrap_or(now);
+        let (excuse, by) = neighbours.excuse(failed_at).unzip();
+        if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
+            return Ok(Some((cause, message)));
+        }
+        withheld.extend(by.map(|by| (key, format!("{by} was down or had just started"))));
+        Ok(None)
+    }
+
+    /// Returns false if a person or an engine shutdown stopped the container, or if a restarted
+    /// engine started it: that starts all containers at once, regardless of their dependencies.
+    fn failed_by_itself(&self, seen: &Inspected) -> Result<bool, Problem> {
+        let (clients, now) = (self.scope.cx.clients, self.scope.now());
+        let has_ended = seen.state == State::Exited;
+        if has_ended && was_stopped(clients, seen, &self.record.stopped)? {
+            return Ok(false);
+        }
+        // A new connection, because an engine that is shutting down still answers on the old one.
+        let engine = clients.connect_engine()?;
+        let started = seen.started_at.unwrap_or(now) - SETTLING;
+        let since = if has_ended { seen.finished_at } else { None };
+        is_up_since(&engine, since.unwrap_or(self.times.changed.max(started)), now)
+    }
+
+    /// The neighbours of a container, with the recorded compose services that it needs or names
+    /// and that have lost their containers.
+    fn neighbours(&self, key: &ServiceKey, seen: &Inspected) -> Result<Neighbours, Problem> {
+        let RunScope { cx, .. } = self.scope;
+        let changed: Vec<ServiceKey> = self.probation.keys().collect();
+        let setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
+        let mut neighbours = Neighbours::of(cx.clients, seen, &setting)?;
+        let existing = cx.clients.engine()?.all_compose_containers()?;
+        let definition = self.record.service(key).map(|own| &own.definition["service"]);
+        for service in cx.config.here() {
+            for (other, known) in
+                cx.state.record(service.name.as_str()).unwrap_or_default().services()
+            {
+                let own_name = known.definition["service"]["container_name"].as_str();
+                let mut hosts = own_name.into_iter().chain([other.service.as_str()]);
+                let is_needed = setting.relation(&other) == Relation::Dependency
+                    || definition.is_some_and(|own| hosts.any(|host| ties::names(own, host)));
+                let is_gone = !existing.iter().any(|container| container.belongs_to(&other));
+                if is_needed && is_gone && !known.completed && known.replicas > 0 {
+                    neighbours.add_missing(&other.service, self.scope.now());
+                }
+            }
+        }
+        Ok(neighbours)
+    }
+
+    /// The dependencies according to the cached models.
+    fn dependencies(&self) -> AllDependencies {
+        let mut all = AllDependencies::new();
+        for index in 0..self.scope.service.stacks.len() {
+            if let Some(stack) = self.scope.cx.state.cached(self.scope.name(), index) {
+                let model = Model::new(&stack.model);
+                let by_project = [(model.project().to_owned(), model.depends_on())];
+                all.extend(ties::all_dependencies(&by_project.into()));
+            }
+        }
+        all
+    }
+
+    fn hindrance(&self, key: &ServiceKey) -> Option<String> {
+        let mut changed = self.probation.keys();
+        let one_shot = changed.find(|key| self.record.service(key).is_some_and(|it| it.completed));
+        hindrance(self.scope, self.record, key, one_shot.as_ref())
+    }
+
+    /// Returns the record in which the failed compose services are as in `earlier`, with all that
+    /// go back along.
+    fn go_back(&self, faults: &Faults, earlier: &Release) -> Result<Record, Problem> {
+        let containers = self.scope.cx.clients.engine()?.all_compose_containers()?;
+        let keys = self.record.services().chain(earlier.services()).map(|(key, _)| key);
+        let mut versions = Vec::new();
+        for key in keys.collect::<BTreeSet<_>>() {
+            let [new, old] = [self.record.service(&key), earlier.service(&key)];
+            if !new.zip(old).is_some_and(|(new, old)| new.runs_as(old)) {
+                versions.push(Versions {
+                    old: old.cloned().unwrap_or_default(),
+                    new: new.cloned().unwrap_or_default(),
+                    containers: containers.iter().filter(|c| c.belongs_to(&key)).collect(),
+                    is_good: new.is_some() && !faults.contains_key(&key),
+                    key,
+                });
+            }
+        }
+        let failed = faults.keys().cloned().collect();
+        let all = ties::describe(self.scope, &versions, &self.dependencies(), &failed);
+        let (kept, mut record) = (kept(&failed, &all), self.record.clone());
+        for Versions { key, new, .. } in versions {
+            let fault = faults.get_key_value(&key).or(faults.first_key_value());
+            let goes = !kept.contains(&key) && self.hindrance(&key).is_none();
+            let Some((culprit, (cause, message))) = fault.filter(|_| goes) else { continue };
+            let entry = Quarantine {
+                absent: self.record.service(&key).is_none(),
+                with: (*culprit != key).then(|| culprit.clone()),
+                forward: Some(Forward::Possible),
+                ..Quarantine::new(new, &self.record.commit, self.scope.now(), cause, message)
+            };
+            record.set_back(&key, earlier.service(&key), entry);
+        }
+        record.return_to(earlier);
+        Ok(record)
+    }
 }
 
-/// Returns true if the list shows that a container has no [`symptom`], which spares an inspection.
+/// Returns true if the list shows that a container is well, which spares an inspection.
 fn is_steady(container: &Container) -> bool {
     let doubts = [StatusText::Unhealthy, StatusText::UpUnderTwoMinutes];
     container.state == State::Running && !doubts.iter().any(|doubt| doubt.is_in(&container.status))
-}
-
-/// Describes the failure of a container, if any. Restarts do not count if it has become stable, or
-/// if it `ran_before` the change: their number at that time is unknown.
-fn symptom(
-    name: &str,
-    inspected: &Inspected,
-    ran_before: bool,
-    now: DateTime<Utc>,
-) -> Option<(Cause, String)> {
-    let Inspected { state, restart_count, exit_code, .. } = inspected;
-    let is_stable =
-        *state == State::Running && inspected.started_at.is_some_and(|at| at <= now - SETTLING);
-    Some(match state {
-        State::Running if inspected.is_unhealthy() => {
-            (Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
-        }
-        _ if !ran_before && !is_stable && *restart_count >= RESTARTS_MAX => {
-            (Cause::Restarting, format!("{name} restarted {restart_count} times after its change"))
-        }
-        // 137 and 143 stand for KILL and TERM, which anybody may have sent.
-        State::Exited if ![0, 137, 143].contains(exit_code) || inspected.oom_killed => {
-            (Cause::Exited, format!("{name} exited with code {exit_code} soon after its change"))
-        }
-        _ => return None,
-    })
-}
-
-/// Returns false if a person or an engine shutdown stopped the container, or if a restarted engine
-/// started it: that starts all containers at once, regardless of their dependencies.
-fn failed_by_itself(neighbours: &Neighbours<'_>, inspected: &Inspected) -> Result<bool, Problem> {
-    let Neighbours { cx, record, changed, .. } = *neighbours;
-    let now = cx.clients.clock.now();
-    let has_ended = inspected.state == State::Exited;
-    if has_ended && was_stopped(cx.clients, inspected, &record.stopped)? {
-        return Ok(false);
-    }
-    // A new connection, because an engine that is shutting down still answers on the old one.
-    let engine = cx.clients.connect_engine()?;
-    let started = inspected.started_at.unwrap_or(now) - SETTLING;
-    let since = if has_ended { inspected.finished_at } else { None };
-    is_up_since(&engine, since.unwrap_or(changed.max(started)), now)
-}
-
-/// Returns true if the change on probation includes a completed one-shot.
-fn has_migrated(record: &Record, probation: &Probation) -> bool {
-    probation.services.iter().any(|(project, names)| {
-        let mut recorded =
-            names.iter().filter_map(|name| record.service(&ServiceKey::new(project, name)));
-        recorded.any(|service| service.completed)
-    })
-}
-
-/// Makes `earlier` the current release, and quarantines the compose services that differ from it.
-fn go_back(
-    mut record: Record,
-    faults: &[Fault],
-    earlier: &Release,
-    service: &Service,
-    migrated: bool,
-    now: DateTime<Utc>,
-) -> Record {
-    let mut keys = BTreeSet::new();
-    for (project, recorded) in record.projects.iter().chain(&earlier.projects) {
-        keys.extend(recorded.services.keys().map(|name| ServiceKey::new(project, name)));
-    }
-    for key in keys.into_iter().filter(|key| may_go_back(service, key, migrated)) {
-        let current = record.service(&key);
-        let previous =
-            earlier.projects.get(&key.project).and_then(|p| p.services.get(&key.service));
-        if current.zip(previous).is_some_and(|(current, previous)| current.runs_as(previous)) {
-            continue;
-        }
-        let own = faults.iter().find(|fault| fault.key == key);
-        let Some(fault) = own.or(faults.first()) else { continue };
-        let entry = Quarantine {
-            target: current.cloned().unwrap_or_default(),
-            absent: current.is_none(),
-            commit: record.commit.clone(),
-            since: now,
-            reason: fault.cause.to_string(),
-            message: fault.message.clone(),
-            with: own.is_none().then(|| fault.key.clone()),
-            until: None,
-            tries: 1,
-            checked_locally: false,
-        };
-        record.quarantine(&key, entry);
-        let services = &mut record.projects.entry(key.project).or_default().services;
-        match previous {
-            Some(previous) => services.insert(key.service, previous.clone()),
-            None => services.remove(&key.service),
-        };
-    }
-    record.release = earlier.id;
-    earlier.commit.clone_into(&mut record.commit);
-    record.probation = None;
-    record.went_back = true;
-    record
 }

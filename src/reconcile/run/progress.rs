@@ -3,14 +3,15 @@
 use super::applied::Applied;
 use super::change::{self, Applying};
 use super::checks::Checks;
-use super::failure::{self, Failure};
+use super::failure::{self, Consequences, Failure, Withheld};
 use super::handover::{self, TakerWait};
 use super::plan::Plan;
 use super::pull::Pulling;
+use super::rollback::{self, Reversal};
 use super::scope::{LockedRecord, RunScope};
-use super::soak::{self, Soak};
 use super::todo::Todo;
-use super::{evidence, files, preview, rollback};
+use super::verifying::Verifying;
+use super::{evidence, files, forward, preview, soak};
 use crate::decide::plan::Action;
 use crate::problem::Problem;
 use crate::reconcile::preflight::Blocked;
@@ -40,9 +41,9 @@ pub(super) enum Stage {
     /// Waits for the containers of a wave.
     Apply(Applying),
     /// Waits for the end of the soak.
-    Verify(Soak),
-    /// Waits for the run that rolls this failure back.
-    RollBack(Failure, Box<Option<Progress>>),
+    Verify(Verifying),
+    /// Waits for the run that rolls a failure back, or goes forward again.
+    RollBack(Reversal, Box<Option<Progress>>),
     /// The verdicts are in.
     Record,
     /// The run has this result.
@@ -81,9 +82,14 @@ impl Locks {
 
 impl Progress {
     /// A run that has changed nothing yet.
-    pub fn new(plan: Plan, record: &LockedRecord<'_>, report: ServiceReport) -> Progress {
+    pub fn new(
+        plan: Plan,
+        record: &LockedRecord<'_>,
+        withheld: Withheld,
+        report: ServiceReport,
+    ) -> Progress {
         let (stage, previous_commit) = (Stage::Pull(Box::default()), record.commit.clone());
-        let applied = Applied { previous_commit, ..Applied::new(&plan.observation) };
+        let applied = Applied { previous_commit, withheld, ..Applied::new(&plan.observation) };
         Progress { stage, plan, checks: Checks::default(), applied, report }
     }
 
@@ -133,10 +139,19 @@ impl Stage {
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         evidence::collect_from_failed(scope, &plan.observation, applied);
-        Ok(match failure::find(scope, plan, record, applied, &checks.turns) {
-            Some(failure) => Stage::roll_back(scope, plan, record, applied, failure),
-            None => Stage::Record,
-        })
+        let Consequences { failure, withheld, open } =
+            failure::find(scope, plan, record, applied, &checks.turns);
+        applied.withheld.extend(withheld);
+        applied.open = open;
+        if let Some(failure) = failure {
+            return Ok(Stage::roll_back(scope, plan, record, applied, failure));
+        }
+        let returning = forward::find(scope, plan, record, applied)?;
+        if returning.is_empty() {
+            return Ok(Stage::Record);
+        }
+        forward::release(scope, record, &returning);
+        Ok(Stage::RollBack(Reversal::Forward(returning), Box::default()))
     }
 
     fn roll_back(
@@ -147,6 +162,6 @@ impl Stage {
         failure: Failure,
     ) -> Stage {
         **record = rollback::quarantine(scope, plan, record, applied, &failure);
-        Stage::RollBack(failure, Box::default())
+        Stage::RollBack(Reversal::Back(failure), Box::default())
     }
 }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::applied::Applied;
-use super::backoff;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
+use super::{backoff, shared_files};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::images::prune::supersede;
@@ -33,10 +33,13 @@ pub(super) fn store(
         desired: target.effective(),
         actions,
         verdicts: &applied.verdicts,
+        open: &applied.open,
+        withheld: &applied.withheld,
         observation,
         commit: &scope.cx.target.id,
         arrived: target.fallback.is_none()
             && report.error.is_none()
+            && applied.open.is_empty()
             && unmoved.0.is_empty()
             && !actions.iter().any(|a| a.reason.keeps_commit()),
         unmoved,
@@ -58,6 +61,7 @@ pub(super) fn store(
         let spare = usize::from(active_probation(scope, old).is_some());
         stored = releases::trim(&scope.cx.state, old.lock, n_archived(scope) + spare);
     }
+    shared_files::tell_others(scope, &new);
     report.add_error(stored.err());
 }
 
@@ -73,8 +77,7 @@ pub(super) fn archive(
 ) -> Result<(), Problem> {
     let unverified = active_probation(scope, record).is_some_and(|probation| probation.unverified);
     let comparison = Comparison::new(plan, record);
-    if record.projects.is_empty() || unverified || !actions.iter().any(|a| comparison.is_change(a))
-    {
+    if !record.is_release() || unverified || !actions.iter().any(|a| comparison.is_change(a)) {
         return Ok(());
     }
     // One more than configured, so that a change which fails does not push a release out.
@@ -99,10 +102,11 @@ fn number_release(
     new: &mut Record,
 ) {
     let comparison = Comparison::new(plan, old);
-    let is_first = old.projects.is_empty() && !new.projects.is_empty();
+    let is_first = (old.projects.is_empty() || old.provisional) && !new.projects.is_empty();
     let mut deployed = comparison.changed(applied);
     deployed.retain(|key, _| {
         matches!(applied.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
+            && !applied.open.contains(key)
     });
     let removed_any = applied.tried.iter().any(|action| {
         action.step == Step::Remove
@@ -110,7 +114,9 @@ fn number_release(
             && old.service(&action.key()).is_some()
             && !applied.verdicts.contains_key(&action.key())
     });
-    if deployed.is_empty() && !is_first && !removed_any {
+    // A first deployment is a release once nothing of it has failed or is open.
+    new.provisional = is_first && deployed.is_empty() && !new.attempts.is_empty();
+    if new.provisional || deployed.is_empty() && !is_first && !removed_any {
         return;
     }
     new.newest_release = new.newest_release.max(new.release) + 1;

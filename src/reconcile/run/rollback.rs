@@ -5,16 +5,18 @@ use super::applied::Applied;
 use super::checks;
 use super::comparison::Comparison;
 use super::failure::Failure;
+use super::forward::{self, Returning};
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::target::Target;
 use crate::decide::backoff::CHANGE;
-use crate::decide::plan::{Action, ServiceKey};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::verify::Verdict;
 use crate::secrets::hide;
-use crate::state::{Quarantine, Record, ServiceRecord};
+use crate::state::{Forward, Quarantine, Record, ServiceRecord};
 
 /// Number of times that a change is retried as soon as the preflight no longer sees its obstacle.
 /// The limit is for obstacles that appear only once the old container is gone.
@@ -28,22 +30,22 @@ pub(super) fn quarantine(
     applied: &Applied,
     failure: &Failure,
 ) -> Record {
-    let Failure { culprits, companions } = failure;
+    let Failure { culprits, companions, .. } = failure;
     let (mut record, now) = (Record::clone(current), scope.now());
     for key in culprits.keys().chain(companions) {
         let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
         let tried = applied.action(key);
+        let target = Comparison::new(plan, current).goal(key, tried).unwrap_or_default();
+        let has_run = match applied.verdicts.get(key) {
+            Some(Verdict::Bad(own)) => matches!(own.cause, Cause::Unhealthy | Cause::LocalUrl),
+            _ => applied.verified.contains(key),
+        };
+        let message = hide(&problem.message);
         let mut entry = Quarantine {
-            target: Comparison::new(plan, current).goal(key, tried).unwrap_or_default(),
             absent: plan.target.desired.service(key).is_none(),
-            commit: scope.cx.target.id.clone(),
-            since: now,
-            reason: problem.cause.to_string(),
-            message: hide(&problem.message),
             with: (culprit != key).then(|| culprit.clone()),
-            until: None,
-            tries: 1,
-            checked_locally: false,
+            forward: has_run.then_some(Forward::Possible),
+            ..Quarantine::new(target, &scope.cx.target.id, now, &problem.cause, &message)
         };
         let may_pass = culprit == key
             && (!problem.cause.speaks_against_target()
@@ -55,6 +57,13 @@ pub(super) fn quarantine(
                 && tried.is_some_and(|action| fails_preflight(scope, plan, action));
         }
         record.quarantine(key, entry);
+        // A container that has reloaded its files keeps what it has read, so it must be replaced.
+        let recorded =
+            record.projects.get_mut(&key.project).and_then(|it| it.services.get_mut(&key.service));
+        if let Some(recorded) = recorded.filter(|_| tried.is_some_and(|it| it.step == Step::Signal))
+        {
+            recorded.containers.clear();
+        }
         if let Some(attempts) = record.attempts.get_mut(&key.project) {
             attempts.remove(&key.service);
         }
@@ -75,18 +84,43 @@ pub(super) fn quarantine(
     record
 }
 
-/// Merges the report of the rollback into that of the failed run, and returns the result of both.
-pub(super) fn conclude(
+/// The reason why a run calls another.
+pub(super) enum Reversal {
+    /// A change has failed.
+    Back(Failure),
+    /// The old versions of these compose services have failed in a rollback.
+    Forward(Returning),
+}
+
+impl Reversal {
+    /// Merges the report of the `inner` run into that of the outer, and returns the result of both.
+    pub fn conclude(
+        &self,
+        mut inner: ServiceReport,
+        record: &Record,
+        applied: &mut Applied,
+        report: &mut ServiceReport,
+    ) -> Outcome {
+        report.notes.append(&mut inner.notes);
+        report.evidence.append(&mut inner.evidence);
+        report.undecided.append(&mut inner.undecided);
+        match self {
+            Reversal::Back(failure) => conclude(failure, inner, record, report),
+            Reversal::Forward(returning) => forward::conclude(returning, inner, applied, report),
+        }
+    }
+}
+
+fn conclude(
     failure: &Failure,
     rollback: ServiceReport,
+    record: &Record,
     report: &mut ServiceReport,
 ) -> Outcome {
     report.error = failure.culprits.values().next().cloned();
     if let Some(error) = &mut report.error {
         error.trouble = Trouble::Engine;
     }
-    report.notes.extend(rollback.notes);
-    report.evidence.extend(rollback.evidence);
     // A rollback that succeeds ends with one of these two.
     if let Some(problem) = rollback.error
         && !matches!(problem.cause, Cause::Quarantined | Cause::RetriedLater)
@@ -98,15 +132,25 @@ pub(super) fn conclude(
         report.error = Some(Problem::engine(cause, message, problem.resolution.clone()));
         return Outcome::Failed;
     }
-    if rollback.tried.is_empty() {
-        // The change failed before it replaced anything.
+    let is_back = |key: &&ServiceKey| record.last_quarantine(key).is_some_and(Quarantine::holds);
+    if rollback.tried.is_empty() || !failure.culprits.keys().any(|key| is_back(&key)) {
+        // The change failed before it replaced anything, or its old version runs even less.
         return Outcome::Failed;
     }
-    let restored =
-        failure.culprits.keys().chain(&failure.companions).filter(|key| {
-            rollback.tried.iter().any(|action| action.compose_service == key.service)
-        });
-    report.notes.push(format!("went back: {}", names(restored)));
+    let mut restored: Vec<&ServiceKey> =
+        failure.culprits.keys().chain(&failure.companions).filter(is_back).collect();
+    restored
+        .retain(|key| rollback.tried.iter().any(|action| action.compose_service == key.service));
+    report.notes.push(format!("went back: {}", names(restored.into_iter())));
+    if !failure.kept.is_empty() {
+        report.notes.push(format!(
+            "not rolled back, because it is good, holds data and has no tie to what failed: {}; \
+             `renew rollback {} --to {}` takes all back",
+            names(failure.kept.iter()),
+            report.name,
+            record.release
+        ));
+    }
     if let Some(error) = &mut report.error {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;

@@ -10,7 +10,6 @@ use crate::problem::Problem;
 use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::worktree::Moving;
-use crate::reconcile::stack::policy;
 use crate::state::{Record, leases};
 
 /// Observes a service. If the result gives it work, the engine was asked by this run and the remote
@@ -56,7 +55,7 @@ fn has_work(
     observation: &Observation,
 ) -> Result<bool, Problem> {
     let actions = target.actions(observation);
-    let may_move = policy::moving(&target.desired, target.waits()) != Moving::Nothing;
+    let may_move = target.moving() != Moving::Nothing;
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || !observation.unproven.is_empty()
         // An older commit would pass for a revert, and free a slot that has to be kept.

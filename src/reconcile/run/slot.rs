@@ -138,14 +138,7 @@ fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
 
 /// Returns true for the first try to roll back a change that failed after its run, in probation.
 fn begins_undo(plan: &Plan, record: &Record, action: &Action) -> bool {
-    is_undo(plan, action) && record.attempt(&action.key()).is_none()
-}
-
-/// Returns true if an action replaces or removes the containers of a failed change.
-fn is_undo(plan: &Plan, action: &Action) -> bool {
-    has_failed(plan, action)
-        && matches!(action.step, Step::Recreate | Step::Remove)
-        && !action.reason.is_repair()
+    plan.undoes(action) && record.attempt(&action.key()).is_none()
 }
 
 /// Returns true if the compose service of an action stays on the current release after a failure.
@@ -169,7 +162,7 @@ pub(super) fn only_heal(
     let mut actions = plan.decide(scope)?;
     let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
     // Undoing a failed change never waits, and takes its dependents along.
-    let undoes = actions.iter().any(|action| is_undo(plan, action));
+    let undoes = actions.iter().any(|action| plan.undoes(action));
     for action in &mut actions {
         let key = action.key();
         let wanted = plan.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);

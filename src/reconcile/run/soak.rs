@@ -1,9 +1,7 @@
-//! The second half of verifying: good containers must stay good for a while, and the service's own
-//! URL must answer. Changes no container.
+//! The soak of a change: good containers must stay good for a while.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use super::applied::Applied;
 use super::comparison::Comparison;
@@ -12,51 +10,51 @@ use super::scope::{LockedRecord, RunScope};
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::observe::condition::looping;
+use crate::reconcile::apply::restart::watching;
+use crate::reconcile::observe::crash_loop::looping;
 use crate::reconcile::observe::engine_outage::is_unreachable;
-use crate::reconcile::preflight::quorum_gate::OwnUrl;
-use crate::reconcile::verify::{Subject, Verdict, Verdicts, Watch, restarting};
-use crate::reconcile::wait::Resumable;
+use crate::reconcile::verify::subject::{Origin, Subject};
+use crate::reconcile::verify::{Verdict, Verdicts, Watch, restarting};
+use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
 
 /// The watch of a change whose containers have been verified.
 pub(super) struct Soak {
-    /// The compose services that are watched.
-    watched: Vec<ServiceKey>,
-    /// Those among them that have new containers.
-    created: BTreeSet<ServiceKey>,
-    watch: Watch,
+    /// A second look at the containers that crashed in their wave: a later one may have brought
+    /// what they need.
+    second_look: Watch,
+    /// The watch of the good containers, once it has begun.
+    watch: Option<Watch>,
     /// True if the run only heals, so that no rollback and no lease slot depend on the watch.
     yields_to_fault: bool,
-    /// The monotonic time since which `health.local_url` is asked.
-    asking_since: Option<Duration>,
 }
 
 impl Soak {
-    /// Begins to watch the containers that were created or started.
+    /// Prepares to watch the containers that were created or started.
     pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Soak {
-        let mut created: BTreeSet<ServiceKey> = plan.observation.unproven.iter().cloned().collect();
-        created.extend(applied.tried.iter().filter(|action| action.makes()).map(Action::key));
-        let mut watched: Vec<ServiceKey> = created.iter().cloned().collect();
-        // A container that had ended may end again.
-        for action in &applied.tried {
-            if action.starts_again() && !action.restarts() && !created.contains(&action.key()) {
-                watched.push(action.key());
+        let mut crashed = Vec::new();
+        for (key, problem) in applied.failed() {
+            let first = plan.observation.containers_of(&key).filter_map(|c| c.created).min();
+            let has_later = plan.observation.containers.iter().any(|other| {
+                other.created > first && !other.belongs_to(&key) && applied.is_good(&other.key())
+            });
+            let is_whole = plan.observation.unproven.contains(&key);
+            if problem.cause == Cause::Restarting && has_later && is_whole {
+                let subject = subject(scope, plan, applied, &key);
+                let must_end = subject.lifetime == Lifetime::OneShot;
+                crashed.extend(
+                    (!must_end).then_some(Subject { origin: Origin::EarlierRun, ..subject }),
+                );
             }
         }
-        watched.retain(|key| applied.is_good(key) && !plan.observation.is_completed(key));
-        created.retain(|key| watched.contains(key));
-        let subjects = watched.iter().map(|key| subject(plan, applied, key)).collect();
         let yields_to_fault = !scope.is_rollback
             && scope.service.lease.is_none()
-            && watched.iter().all(|key| record.service(key).is_some())
+            && started(plan, applied).iter().all(|key| record.service(key).is_some())
             && Comparison::new(plan, record).changed(applied).is_empty();
-        let watch = Watch::new(scope.cx.clients, subjects);
-        Soak { watched, created, watch, yields_to_fault, asking_since: None }
+        Soak { second_look: Watch::new(scope.cx.clients, crashed), watch: None, yields_to_fault }
     }
 
-    /// Watches for `verify.soak`, then asks `health.local_url`. The silence of a URL that never
-    /// answered proves nothing.
+    /// Watches until a whole `verify.soak` has passed without a restart.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or the engine does not answer.
@@ -66,26 +64,34 @@ impl Soak {
         plan: &Plan,
         applied: &mut Applied,
     ) -> Resumable<()> {
-        let Soak { watched, created, watch, yields_to_fault, asking_since } = self;
-        let (clients, verify) = (scope.cx.clients, scope.service.verify);
-        if asking_since.is_none() && !watched.is_empty() && !verify.soak.is_zero() {
+        let (clients, time) = (scope.cx.clients, scope.service.verify.soak);
+        if self.watch.is_none() {
+            watching(clients, &mut self.second_look, |watch| watch.verify(clients))?;
+            applied.verdicts.extend(self.second_look.verdicts());
+            let good = applied.verdicts.keys().filter(|key| applied.is_good(key));
+            applied.verified = good.cloned().collect();
+        }
+        let watch = self.watch.get_or_insert_with(|| {
+            let watched = started(plan, applied).into_iter().filter(|_| !time.is_zero());
+            Watch::new(clients, watched.map(|key| subject(scope, plan, applied, &key)).collect())
+        });
+        match watching(clients, watch, |watch| watch.soak(clients, time)) {
             // Another container waits for the next run.
-            let is_cut_short = *yields_to_fault && clients.fault.load(Ordering::SeqCst);
-            watch.soak(clients, if is_cut_short { Duration::ZERO } else { verify.soak })?;
-            let verdicts = watch.verdicts().map(|(_, verdict)| verdict);
-            applied.verdicts.extend(watched.iter().cloned().zip(verdicts));
+            Err(Halt::Wait(_)) if self.yields_to_fault && clients.fault.load(Ordering::SeqCst) => {}
+            result => result?,
         }
-        let since = *asking_since.get_or_insert(clients.clock.monotonic());
-        if !created.is_empty()
-            && created.iter().all(|key| applied.is_good(key))
-            && let OwnUrl::Silent(message) = plan.gate(scope).own_url(since, verify.timeout)?
-        {
-            let resolution = "look at the logs of the service";
-            let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
-            applied.verdicts.extend(created.iter().map(|key| (key.clone(), bad.clone())));
-        }
+        applied.verdicts.extend(watch.verdicts());
         Ok(())
     }
+}
+
+/// The good compose services whose containers were created or started, and still run.
+fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
+    // A container that had ended may end again.
+    let started =
+        applied.tried.iter().filter(|it| it.makes() || it.starts_again() && !it.restarts());
+    let all = started.map(Action::key).chain(plan.observation.unproven.iter().cloned());
+    all.filter(|key| applied.is_good(key) && !plan.observation.is_completed(key)).collect()
 }
 
 /// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A
@@ -153,10 +159,13 @@ pub(super) fn find_crash_loops(
     Ok(unrecorded)
 }
 
-fn subject(plan: &Plan, applied: &Applied, key: &ServiceKey) -> Subject {
+fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey) -> Subject {
     let declared = plan.target.effective().service(key);
+    let timeout = scope.service.verify.timeout;
     Subject {
-        name: key.service.clone(),
+        setting: applied.outset.setting(key, timeout),
+        origin: if applied.action(key).is_some() { Origin::ThisRun } else { Origin::EarlierRun },
+        timeout,
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
         is_none: declared.is_some_and(|declared| declared.replicas == 0),
         must_end: false,

@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{slot, todo};
+use super::{own_url, slot, todo};
 use crate::decide::plan::{Registry, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::preflight::exposure::Exposure;
@@ -50,10 +50,15 @@ pub(super) fn finish(
     if !scope.is_rollback {
         report.remarks = Some(remarks(scope, plan));
         // A good verdict without an action completes the change of an interrupted run.
-        let verified_any = applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
+        let verified_any = applied.open.is_empty()
+            && applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
         if applied.script_agreed || verified_any || !applied.tried.is_empty() {
             let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
             report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
+        }
+        for note in own_url::notes(scope, plan, applied).unwrap_or_default() {
+            log::warn!("{}: {note}", scope.name());
+            report.notes.push(note);
         }
         slot::settle(scope, plan, applied, report);
     }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::fallback::Fallback;
 use super::scope::RunScope;
+use super::shared_files::{self, HeldFiles};
 use super::waits;
 use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
@@ -16,10 +17,11 @@ use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::window;
 use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::Stacks;
+use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::recorded::recorded_image;
 use crate::reconcile::stack::upgrade::upgrade_record;
+use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::state::Record;
 
@@ -39,6 +41,8 @@ pub struct Target {
     pub(super) exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
     pub(super) clock_problem: Option<Problem>,
+    /// The files with which another service has failed.
+    held: HeldFiles,
     /// The event for which all changes wait: a window, or a target that resolves.
     deferred_until: Option<String>,
 }
@@ -76,6 +80,7 @@ impl Target {
             down_and_blocked: BTreeSet::new(),
             awaiting_tools: BTreeMap::new(),
             clock_problem,
+            held: HeldFiles::default(),
             deferred_until: None,
         };
         target.set_desired(scope, changes);
@@ -84,6 +89,7 @@ impl Target {
             cx.claim(service, &target.stacks)?;
             takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
         }
+        target.held = shared_files::review(scope, &target.stacks, &target.desired, record)?;
         target.choose_fallback(scope, record, None)?;
         Ok(target)
     }
@@ -179,6 +185,9 @@ impl Target {
             all: self.deferred_until.clone().map(Wait::Deferred),
             by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
         };
+        for (key, wait) in &self.held.waits {
+            waits.by_service.entry(key.clone()).or_insert_with(|| wait.clone());
+        }
         for key in &self.down_and_blocked {
             waits
                 .by_service
@@ -231,6 +240,14 @@ impl Target {
     /// Returns true if a compose service is rolled back to the current release, or kept there.
     pub(super) fn restores(&self, key: &ServiceKey) -> bool {
         self.waits().by_service.get(key).is_some_and(Wait::restores)
+    }
+
+    /// The files that may move to the target.
+    pub(super) fn moving(&self) -> Moving {
+        match policy::moving(&self.desired, self.waits()) {
+            Moving::AllBut(staying) => Moving::AllBut(&staying | &self.held.paths),
+            Moving::Nothing => Moving::Nothing,
+        }
     }
 
     /// Finds the files of the stacks that are not yet as the target commit has them.

@@ -88,9 +88,17 @@ pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
         let resolution = format!("push a fix; {retry}; `renew why {service}` shows what happened");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
-    let (key, wait) = waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Retry(_)))?;
-    let message = format!("{} is {}", key.service, wait.description());
-    Some(Problem::engine(Cause::RetriedLater, message, retry))
+    if let Some((key, wait)) =
+        waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Retry(_)))
+    {
+        let message = format!("{} is {}", key.service, wait.description());
+        return Some(Problem::engine(Cause::RetriedLater, message, retry));
+    }
+    // It went back with a compose service of another service.
+    let (key, wait) =
+        waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Companion(_)))?;
+    let message = format!("the new version of {} {}", key.service, wait.description());
+    Some(Problem::engine(Cause::Quarantined, message, "`renew status` shows the failure"))
 }
 
 /// The quarantine with its definitions as the installed compose reads them, so that an upgrade of
@@ -101,7 +109,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
         for (name, entries) in services {
             let key = ServiceKey::new(project, name);
             let failed = all.entry(key.clone()).or_default();
-            for entry in entries {
+            for entry in entries.iter().filter(|entry| entry.holds()) {
                 let is_asked_for = scope.cx.clients.urgency.asked_at > Some(entry.since);
                 // If the preflight sees the cause, there is no need to wait for the back-off.
                 let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback;

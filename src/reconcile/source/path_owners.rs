@@ -18,8 +18,47 @@ pub struct Ownership {
     used: BTreeMap<String, BTreeSet<String>>,
     /// The services whose record has each compose service, in configuration order.
     recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    /// The mounted files with which each service has failed.
+    failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
     config: Option<PathBuf>,
+}
+
+/// A mounted path whose new content was part of a failed change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailedFile {
+    /// The service that failed.
+    pub service: String,
+    /// Its compose service that mounts the path.
+    pub key: ServiceKey,
+    /// The path.
+    pub path: String,
+    /// A commit with the content that failed.
+    pub failed_commit: String,
+    /// A commit with the content that it went back to.
+    pub good_commit: String,
+}
+
+/// Lists the mounted paths that changed in the quarantined targets of a service.
+pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
+    let mut files = Vec::new();
+    for (key, good) in record.services() {
+        let entry = record.last_quarantine(&key);
+        let own = entry.filter(|it| it.with.is_none() && it.until.is_none() && it.holds());
+        let Some(entry) = own else { continue };
+        for (path, oid) in &entry.target.files {
+            if good.files.get(path).is_some_and(|good| good != oid) {
+                files.push(FailedFile {
+                    service: service.to_owned(),
+                    key: key.clone(),
+                    path: path.clone(),
+                    failed_commit: entry.commit.clone(),
+                    good_commit: good.files_commit(&record.commit).to_owned(),
+                });
+            }
+        }
+    }
+    files
 }
 
 impl Ownership {
@@ -32,7 +71,11 @@ impl Ownership {
         let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
         for service in config.here() {
             let name = service.name.as_str();
-            let Record { paths, projects, .. } = state.record(name).unwrap_or_default();
+            let record = state.record(name).unwrap_or_default();
+            if !record.quarantine.is_empty() {
+                all.set_failed(name, failed_files(name, &record));
+            }
+            let Record { paths, projects, .. } = record;
             let paths = if paths.is_empty() { folders(service, git.base()) } else { paths };
             all.add(name, paths);
             for (project, past) in projects {
@@ -49,7 +92,30 @@ impl Ownership {
     #[must_use]
     pub fn narrowed_to(&self, service: &str) -> Ownership {
         let used = [(service.to_owned(), self.paths(service))].into();
-        Ownership { used, recorded: Arc::clone(&self.recorded), config: self.config.clone() }
+        let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
+        Ownership { used, recorded, failed, config: self.config.clone() }
+    }
+
+    /// The files with which services other than this one have failed.
+    pub fn failed_for_others(&self, service: &str) -> Vec<FailedFile> {
+        self.failed.values().flatten().filter(|file| file.service != service).cloned().collect()
+    }
+
+    /// Returns true if a service has failed with a change of this path.
+    pub fn has_failed_with(&self, service: &str, path: &str) -> bool {
+        let files = self.failed.get(service).into_iter().flatten();
+        overlaps(&files.map(|file| file.path.clone()).collect(), path)
+    }
+
+    /// Replaces the failed files of a service. Returns the other services that this concerns.
+    pub fn set_failed(&mut self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
+        let before = Arc::make_mut(&mut self.failed).insert(service.to_owned(), files.clone());
+        let (before, mut others) = (before.unwrap_or_default(), BTreeSet::new());
+        for file in before.iter().chain(&files).filter(|_| before != files) {
+            let users = self.used.iter().filter(|(_, used)| overlaps(used, &file.path));
+            others.extend(users.map(|(name, _)| name.clone()).filter(|name| name != service));
+        }
+        others
     }
 
     /// The services whose record has a compose service, in the order of the configuration.

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::clean_tree;
-use super::path_owners::{Ownership, overlaps};
+use super::path_owners::{FailedFile, Ownership, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
 use super::unmoved::Unmoved;
@@ -151,6 +151,11 @@ impl<'a> Worktree<'a> {
         self.ownership.borrow()
     }
 
+    /// As [`Ownership::set_failed`].
+    pub fn set_failed_files(&self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
+        self.ownership.borrow_mut().set_failed(service, files)
+    }
+
     /// Moves every path that no service uses. Returns true if the configuration file moved.
     /// If all services are only observed, nothing moves unless that file changes.
     ///
@@ -262,7 +267,8 @@ impl<'a> Worktree<'a> {
             && !change.is_denied
     }
 
-    /// Restores `paths` from an earlier commit, except paths that another service uses.
+    /// Restores `paths` from an earlier commit, except paths that another service uses and
+    /// that this one has not failed with.
     ///
     /// # Errors
     /// As [`Worktree::follow_branch`], or the commit is not there any more.
@@ -287,9 +293,13 @@ impl<'a> Worktree<'a> {
         let ownership = self.ownership.borrow();
         let mut moving = Vec::new();
         for change in &changes {
-            let is_exclusive =
-                ownership.others(name, &change.path).is_empty() && !self.is_config(change);
-            if is_exclusive && change.changes_file() && overlaps(paths, &change.path) {
+            let is_own = ownership.others(name, &change.path).is_empty()
+                || ownership.has_failed_with(name, &change.path);
+            if is_own
+                && !self.is_config(change)
+                && change.changes_file()
+                && overlaps(paths, &change.path)
+            {
                 moving.push(change);
             }
         }

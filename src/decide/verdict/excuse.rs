@@ -1,0 +1,104 @@
+//! Decides if a neighbouring container explains the failure of a changed one.
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+/// The ways in which a neighbour explains a failure, the weakest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Excuse {
+    /// It has crashed, is unhealthy or has just started.
+    Unready,
+    /// Somebody stopped it.
+    Stopped,
+    /// Somebody stopped it, and it is a declared dependency or holds data.
+    NeededAndStopped,
+}
+
+/// A container in the same stack as the failing one, or on one of its networks.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Neighbour {
+    /// Its relation to the failing container.
+    pub relation: Relation,
+    /// Its state.
+    pub state: NeighbourState,
+    /// True if it has writable data, as a database does.
+    pub holds_data: bool,
+}
+
+/// The relation of a neighbour to the failing container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Relation {
+    /// The failing container needs it, according to `depends_on`.
+    Dependency,
+    /// It needs the failing container, and may have failed for that reason.
+    Dependent,
+    /// No dependency is declared, and both are part of the same change.
+    ChangedToo,
+    /// No dependency is declared. Many stacks omit them, so there may be one all the same.
+    Other,
+}
+
+/// The state of a neighbour.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum NeighbourState {
+    /// It runs.
+    Running {
+        /// The time of its last start.
+        since: DateTime<Utc>,
+        /// The time of its creation if this is its first start, else of that start.
+        begun: DateTime<Utc>,
+        /// True if it has a health check that does not pass.
+        lacks_health: bool,
+    },
+    /// It ended by itself at this time.
+    Crashed(DateTime<Utc>),
+    /// Somebody stopped or froze it at this time.
+    Stopped(DateTime<Utc>),
+    /// It is a one-shot that has done its work.
+    Completed,
+    /// It restarts over and over.
+    Looping,
+}
+
+/// The times against which a neighbour's are held.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ChangeTimes {
+    /// The time of the change.
+    pub changed: DateTime<Utc>,
+    /// The start of the version that ran well up to `changed`, if one did.
+    pub well_since: Option<DateTime<Utc>>,
+    /// `verify.timeout`.
+    pub timeout: TimeDelta,
+}
+
+/// Returns the excuse that a neighbour gives for a failure `at` that time.
+pub(crate) fn excuse(of: &Neighbour, times: &ChangeTimes, at: DateTime<Utc>) -> Option<Excuse> {
+    let is_declared = of.relation == Relation::Dependency;
+    match of.state {
+        _ if of.relation == Relation::Dependent => None,
+        NeighbourState::Completed | NeighbourState::Looping => None,
+        NeighbourState::Running { since, begun, lacks_health } => {
+            // A version that came up beside it has shown that it is ready.
+            let is_proven = times.well_since.is_some_and(|well| begun <= well);
+            let is_new = !is_proven && at - since <= times.timeout;
+            (is_new || is_declared && lacks_health).then_some(Excuse::Unready)
+        }
+        NeighbourState::Crashed(since) | NeighbourState::Stopped(since)
+            if times.well_since.is_some() && since < times.changed =>
+        {
+            None
+        }
+        NeighbourState::Stopped(_) if is_declared || of.holds_data => {
+            Some(Excuse::NeededAndStopped)
+        }
+        NeighbourState::Crashed(since) | NeighbourState::Stopped(since)
+            if at - since.max(times.changed) > times.timeout =>
+        {
+            None
+        }
+        NeighbourState::Stopped(_) => Some(Excuse::Stopped),
+        // Two that fail of the same change would excuse each other.
+        NeighbourState::Crashed(_) => {
+            (of.relation != Relation::ChangedToo).then_some(Excuse::Unready)
+        }
+    }
+}

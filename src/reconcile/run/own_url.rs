@@ -1,0 +1,189 @@
+//! The check of `health.local_url` after a change, and the commonest cause of its silence: a
+//! dependent that keeps the old address of a replaced container.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::applied::Applied;
+use super::comparison::Comparison;
+use super::plan::Plan;
+use super::scope::RunScope;
+use super::ties::calls;
+use crate::decide::plan::{Action, Changes, ServiceKey, Step};
+use crate::docker::engine::{Container, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::apply::restart;
+use crate::reconcile::preflight::quorum_gate::OwnUrl;
+use crate::reconcile::report::STEP_LOG;
+use crate::reconcile::stack::declared;
+use crate::reconcile::verify::Verdict;
+use crate::reconcile::wait::Resumable;
+use crate::state::Record;
+
+/// The silence after which dependents are restarted. Most find a new address sooner by themselves.
+const RESTART_AFTER: Duration = Duration::from_secs(5);
+
+/// The wait for `health.local_url`.
+pub(super) struct UrlCheck {
+    /// The compose services that its silence speaks against.
+    changed: BTreeSet<ServiceKey>,
+    /// The dependents that are still to be restarted if it stays silent.
+    stale: Vec<Container>,
+    /// The monotonic time since which it is asked.
+    since: Duration,
+    patience: Duration,
+}
+
+impl UrlCheck {
+    /// Prepares to ask, unless nothing has changed or a changed compose service is not good.
+    pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> UrlCheck {
+        let mut changed = BTreeSet::new();
+        if scope.service.health.local_url.is_some() {
+            let comparison = Comparison::new(plan, record);
+            let acted = applied.tried.iter().filter(|action| {
+                action.makes() || comparison.is_change(action) || plan.undoes(action)
+            });
+            changed.extend(acted.map(Action::key).chain(plan.observation.unproven.iter().cloned()));
+            changed.retain(|key| !plan.observation.is_completed(key));
+        }
+        let is_removed = |key| applied.action(key).is_some_and(|it| it.step == Step::Remove);
+        if !changed.iter().all(|key| applied.is_good(key) || is_removed(key)) {
+            changed.clear();
+        }
+        let mut stale: Vec<Container> = Vec::new();
+        for key in &changed {
+            // After a rollback a dependent may have either of two earlier addresses.
+            if plan.target.restores(key)
+                || has_moved(applied, key, &plan.observation.containers) != Some(false)
+            {
+                stale.extend(
+                    running_dependents(plan, applied, key, &plan.observation.containers).cloned(),
+                );
+            }
+        }
+        stale.sort_by(|a, b| a.id.cmp(&b.id));
+        stale.dedup_by(|a, b| a.id == b.id);
+        let since = scope.cx.clients.clock.monotonic();
+        UrlCheck { changed, stale, since, patience: scope.service.verify.timeout }
+    }
+
+    /// Waits for the URL to answer. The silence of one that did not answer before proves nothing.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or TLS cannot be set up.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        while !self.changed.is_empty() {
+            let is_last = self.stale.is_empty();
+            let patience = if is_last { self.patience } else { self.patience.min(RESTART_AFTER) };
+            match plan.gate(scope).own_url(self.since, patience)? {
+                OwnUrl::Answers | OwnUrl::Unknown => break,
+                OwnUrl::Silent(message) if is_last => {
+                    let resolution = "look at the logs of the service";
+                    let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
+                    applied
+                        .verdicts
+                        .extend(self.changed.iter().map(|key| (key.clone(), bad.clone())));
+                    break;
+                }
+                OwnUrl::Silent(_) => self.restart_stale(scope, plan, applied),
+            }
+        }
+        self.changed.clear();
+        Ok(())
+    }
+
+    fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+        for container in self.stale.drain(..) {
+            let (key, name) = (container.key(), &container.compose_service);
+            let is_allowed = plan.target.desired.service(&key).map(|it| &it.policy.changes);
+            let Some((stack, _)) = declared(&plan.target.stacks.list, &key) else { continue };
+            if is_allowed == Some(&Changes::Observed) {
+                continue;
+            }
+            log::info!(target: STEP_LOG, "{}: restart {name} (local_url is silent)", scope.name());
+            match restart::dependent(
+                scope.cx.clients,
+                &container,
+                stack.model().longest_stop(&[name]),
+            ) {
+                Ok(()) => drop(applied.restarted.insert(key)),
+                Err(problem) => log::warn!("{}: cannot restart {name}: {problem}", scope.name()),
+            }
+        }
+        self.since = scope.cx.clients.clock.monotonic();
+    }
+}
+
+/// Names the dependents under which a replaced container got another address.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn notes(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+) -> Result<Vec<String>, Problem> {
+    let mut notes = Vec::new();
+    let mut replaced: Vec<&ServiceKey> = applied.addresses.keys().collect();
+    replaced.retain(|key| {
+        running_dependents(plan, applied, key, &plan.observation.containers).count() > 0
+    });
+    if replaced.is_empty() {
+        return Ok(notes);
+    }
+    // A rollback may have replaced them once more.
+    let containers = scope.cx.clients.engine()?.all_compose_containers()?;
+    for key in replaced {
+        let has_moved = has_moved(applied, key, &containers) == Some(true);
+        let dependents = running_dependents(plan, applied, key, &containers).map(Container::key);
+        for dependent in dependents.collect::<BTreeSet<_>>() {
+            let (name, other) = (&key.service, &dependent.service);
+            let what = match applied.restarted.contains(&dependent) {
+                true => "was restarted, because local_url was silent",
+                false if has_moved => "runs on and may keep the old one",
+                false => continue,
+            };
+            notes.push(format!(
+                "{name} got another address; {other} {what}. With `depends_on: {{{name}: \
+                 {{condition: service_started, restart: true}}}}` it follows {name} at once"
+            ));
+        }
+    }
+    Ok(notes)
+}
+
+/// Returns true if an address of a compose service is gone; `None` if the old ones are unknown.
+fn has_moved(applied: &Applied, key: &ServiceKey, containers: &[Container]) -> Option<bool> {
+    let own = containers.iter().filter(|container| container.belongs_to(key));
+    let now = own.flat_map(Container::addresses).collect();
+    applied.addresses.get(key).map(|before| !before.is_subset(&now))
+}
+
+/// The containers that depend on a replaced compose service or name it, and have run since before.
+fn running_dependents<'c>(
+    plan: &'c Plan,
+    applied: &'c Applied,
+    key: &'c ServiceKey,
+    containers: &'c [Container],
+) -> impl Iterator<Item = &'c Container> {
+    let replaced = containers.iter().find(|container| container.belongs_to(key));
+    let is_new = applied.action(key).is_none_or(Action::makes);
+    containers.iter().filter(move |other| {
+        let Some(replaced) = replaced.filter(|_| is_new && !other.belongs_to(key)) else {
+            return false;
+        };
+        let definition = declared(&plan.target.stacks.list, &other.key());
+        other.state == State::Running
+            && applied.ran_before.contains(&other.id)
+            && other.created <= replaced.created
+            && definition.is_some_and(|(_, definition)| {
+                other.project == key.project && definition["depends_on"].get(&key.service).is_some()
+                    || calls(definition, replaced)
+            })
+    })
+}

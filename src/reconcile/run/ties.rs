@@ -1,0 +1,166 @@
+//! Finds the ties between the compose services of a change, in their records and containers.
+//! Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::scope::RunScope;
+use crate::config::value::choice::OnFailure;
+use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
+use crate::decide::rollback::{ChangedService, ChangedServices, mentions};
+use crate::decide::waves::{Dependencies, reachable};
+use crate::docker::engine::Container;
+use crate::reconcile::model::data::{mounted_by, written_by};
+use crate::reconcile::model::sharing;
+use crate::reconcile::observe::mounts;
+use crate::state::ServiceRecord;
+
+/// The direct and indirect dependencies of each compose service.
+pub(super) type AllDependencies = BTreeMap<ServiceKey, BTreeSet<ServiceKey>>;
+
+/// A compose service before and after a change. An empty record stands for its absence.
+pub(super) struct Versions<'a> {
+    pub key: ServiceKey,
+    pub old: ServiceRecord,
+    pub new: ServiceRecord,
+    /// Its present containers.
+    pub containers: Vec<&'a Container>,
+    /// True if the new version was verified, and has not failed since.
+    pub is_good: bool,
+}
+
+/// Closes the dependencies within each project.
+pub(super) fn all_dependencies(by_project: &BTreeMap<String, Dependencies>) -> AllDependencies {
+    let mut all = AllDependencies::new();
+    for (project, depends_on) in by_project {
+        for name in depends_on.keys() {
+            let needed = reachable(name, depends_on);
+            let needed = needed.iter().map(|other| ServiceKey::new(project, other));
+            all.insert(ServiceKey::new(project, name), needed.collect());
+        }
+    }
+    all
+}
+
+/// Describes the compose services of a change in which the `failed` ones go back.
+pub(super) fn describe(
+    scope: RunScope<'_>,
+    versions: &[Versions<'_>],
+    dependencies: &AllDependencies,
+    failed: &BTreeSet<ServiceKey>,
+) -> ChangedServices {
+    let takes_all = failed.iter().any(|key| demands_rollback(scope, key));
+    let mut all = ChangedServices::new();
+    for one in versions {
+        let has_data = one.containers.iter().any(|c| holds_data(scope, c, &one.new.files));
+        let mut service = ChangedService {
+            is_worth_keeping: one.is_good
+                && has_data
+                && !takes_all
+                && !demands_rollback(scope, &one.key),
+            needs: dependencies.get(&one.key).cloned().unwrap_or_default(),
+            ..ChangedService::default()
+        };
+        for other in versions.iter().filter(|other| other.key != one.key) {
+            let definition = &one.new.definition["service"];
+            let is_named = names(definition, &other.key.service)
+                || other.containers.iter().any(|container| calls(definition, container))
+                || aliases(&other.new.definition["service"]).any(|name| names(definition, name));
+            service.needs.extend(is_named.then(|| other.key.clone()));
+            service.shares_with.extend(one.shares_with(other).then(|| other.key.clone()));
+            service.bound_to.extend(one.is_bound_to(other).then(|| other.key.clone()));
+        }
+        all.insert(one.key.clone(), service);
+    }
+    all
+}
+
+/// Returns true if `on_failure` says `rollback` explicitly.
+pub(super) fn demands_rollback(scope: RunScope<'_>, key: &ServiceKey) -> bool {
+    scope.service.for_compose_service(&key.service).on_failure == Some(OnFailure::Rollback)
+}
+
+/// Returns true if a container can write data that is not among the `files` of the repository.
+pub(super) fn holds_data(
+    scope: RunScope<'_>,
+    container: &Container,
+    files: &BTreeMap<String, String>,
+) -> bool {
+    !mounts::observed(&container.mounts, scope.top(), files).is_empty()
+}
+
+/// Returns true if the `definition` of a compose service names a container as a host.
+pub(super) fn calls(definition: &Value, container: &Container) -> bool {
+    names(definition, &container.name) || names(definition, &container.compose_service)
+}
+
+/// Returns true if the environment or the command in a `definition` names a host.
+pub(super) fn names(definition: &Value, host: &str) -> bool {
+    let variables = definition["environment"].as_object().into_iter().flat_map(|all| all.values());
+    let lines = ["command", "entrypoint"].map(|key| &definition[key]);
+    let words = lines.into_iter().flat_map(|line| line.as_array().into_iter().flatten());
+    variables.chain(lines).chain(words).filter_map(Value::as_str).any(|text| mentions(text, host))
+}
+
+/// The further names that a `definition` gives its containers.
+fn aliases(definition: &Value) -> impl Iterator<Item = &str> {
+    let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
+    let aliases = networks.flat_map(|network| network["aliases"].as_array().into_iter().flatten());
+    aliases.chain([&definition["hostname"]]).filter_map(Value::as_str)
+}
+
+impl Versions<'_> {
+    /// Returns true if `other` mounts data that this one writes, or both got the same new image.
+    fn shares_with(&self, other: &Versions<'_>) -> bool {
+        let theirs: Vec<_> = other.containers.iter().flat_map(|c| mounted_by(c)).collect();
+        let mut written = self.containers.iter().flat_map(|container| written_by(container));
+        written.any(|data| theirs.iter().any(|their| data.overlaps(their)))
+            || self.new_image().is_some_and(|image| other.new_image() == Some(image))
+    }
+
+    fn new_image(&self) -> Option<&str> {
+        Some(self.new.image_id.as_str()).filter(|id| !id.is_empty() && *id != self.old.image_id)
+    }
+
+    /// Returns true if this one uses a namespace of `other`, mounts the same changed file, or took
+    /// a port or a name from it.
+    fn is_bound_to(&self, other: &Versions<'_>) -> bool {
+        let (mine, theirs) = (&self.new.definition["service"], &other.new.definition["service"]);
+        let joins = sharing::ties(mine).into_iter().any(|tie| match tie.parent {
+            _ if tie.shared == Shared::Restarts => false,
+            Parent::Service(name) => other.key == ServiceKey::new(&self.key.project, &name),
+            Parent::Container(name) => {
+                is_name_of(&name, &other.key, theirs["container_name"].as_str())
+            }
+        });
+        let given_up = &claims(&other.old.definition["service"]) - &claims(theirs);
+        joins
+            || !claims(mine).is_disjoint(&given_up)
+            || self
+                .changed_files()
+                .any(|path| other.changed_files().any(|its| path.starts_with(its)))
+    }
+
+    fn changed_files(&self) -> impl Iterator<Item = &Path> {
+        let changed = self
+            .new
+            .files
+            .iter()
+            .filter(|(path, oid)| self.old.files.get(*path).is_some_and(|old| old != *oid));
+        changed.map(|(path, _)| Path::new(path))
+    }
+}
+
+/// The published ports, the container name and the fixed addresses in a `definition`.
+fn claims(definition: &Value) -> BTreeSet<&str> {
+    let ports = definition["ports"].as_array().into_iter().flatten().map(|port| &port["published"]);
+    let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
+    let addresses = networks.flat_map(|on| [&on["ipv4_address"], &on["ipv6_address"]]);
+    ports
+        .chain(addresses)
+        .chain([&definition["container_name"]])
+        .filter_map(Value::as_str)
+        .collect()
+}

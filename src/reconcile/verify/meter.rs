@@ -1,0 +1,95 @@
+//! Measures if containers are at work. Changes nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::verdict::activity::{Usage, is_at_work};
+use crate::docker::engine::{ContainerId, Inspected, usage};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::sys::processes::tree_usage;
+
+/// The most processor time that one health check is thought to take. A longer one waits.
+const PROBE_MAX: Duration = Duration::from_secs(1);
+
+/// A measurement of one container.
+pub struct Meter {
+    id: ContainerId,
+    first: Reading,
+    /// The durations of the health checks so far, by their start.
+    probes: BTreeMap<DateTime<Utc>, Duration>,
+}
+
+/// The counters of a container at one time.
+struct Reading {
+    at: DateTime<Utc>,
+    /// By the engine's statistics, which include health checks and lack the disk on some kernels.
+    of_engine: Option<Usage>,
+    /// By the container's own processes, if they are visible.
+    of_processes: Option<Usage>,
+}
+
+impl Meter {
+    /// Begins to measure a container, unless it does not run.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn start(clients: &Clients<'_>, id: &ContainerId) -> Result<Option<Meter>, Problem> {
+        let Some(inspected) = running(clients, id)? else { return Ok(None) };
+        let first = Reading::take(clients, &inspected)?;
+        Ok(Some(Meter { id: id.clone(), first, probes: BTreeMap::new() }))
+    }
+
+    /// Notes the latest health checks, of which the engine keeps five.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn look(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        for probe in running(clients, &self.id)?.into_iter().flat_map(|seen| seen.probes) {
+            let took = (probe.end - probe.start).to_std().unwrap_or_default();
+            if probe.end > self.first.at {
+                self.probes.insert(probe.start, took.min(PROBE_MAX));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the container has been at work since the start.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn finish(mut self, clients: &Clients<'_>) -> Result<bool, Problem> {
+        let Some(inspected) = running(clients, &self.id)? else { return Ok(false) };
+        let last = Reading::take(clients, &inspected)?;
+        self.look(clients)?;
+        let window = (last.at - self.first.at).to_std().unwrap_or_default();
+        // One more may be under way.
+        let probes = self.probes.values().chain(self.probes.values().max()).sum();
+        let sources = [
+            (self.first.of_engine.zip(last.of_engine), probes),
+            (self.first.of_processes.zip(last.of_processes), Duration::ZERO),
+        ];
+        Ok(sources.into_iter().any(|(readings, probes)| {
+            readings.is_some_and(|(first, last)| is_at_work(first, last, window, probes))
+        }))
+    }
+}
+
+impl Reading {
+    fn take(clients: &Clients<'_>, container: &Inspected) -> Result<Reading, Problem> {
+        let of_engine = usage(clients.engine()?, &container.id);
+        let of_processes = tree_usage(container.pid, container.id.as_str());
+        Ok(Reading {
+            at: clients.clock.now(),
+            of_engine: of_engine.inspect_err(|error| log::debug!("{error}")).ok(),
+            of_processes: of_processes
+                .map(|(processor, disk_bytes)| Usage { processor, disk_bytes }),
+        })
+    }
+}
+
+fn running(clients: &Clients<'_>, id: &ContainerId) -> Result<Option<Inspected>, Problem> {
+    Ok(clients.engine()?.inspect(id)?.filter(Inspected::has_process))
+}

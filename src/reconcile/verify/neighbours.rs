@@ -1,0 +1,157 @@
+//! Looks for an outside cause of a failure: a container that the failing one may depend on is down
+//! or has just started. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::plan::ServiceKey;
+use crate::decide::verdict::excuse::{
+    ChangeTimes, Excuse, Neighbour, NeighbourState, Relation, excuse,
+};
+use crate::docker::engine::{Container, HealthStatus, Inspected, State, signal_times};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::data::written_by;
+use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::crash_loop::crashes;
+
+/// The place of a changed compose service among the others, and the times of its change.
+#[derive(Debug, Clone)]
+pub struct Setting {
+    /// The compose service.
+    pub key: ServiceKey,
+    /// Its relations; any that is not listed is [`Relation::Other`].
+    pub relations: BTreeMap<ServiceKey, Relation>,
+    /// The times of its change.
+    pub times: ChangeTimes,
+}
+
+impl Setting {
+    /// Finds the relations of `key` in the `dependencies` of each compose service.
+    pub fn new<'k>(
+        key: &ServiceKey,
+        dependencies: &BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
+        changed: impl Iterator<Item = &'k ServiceKey>,
+        times: ChangeTimes,
+    ) -> Setting {
+        let mut relations: BTreeMap<_, _> =
+            changed.map(|other| (other.clone(), Relation::ChangedToo)).collect();
+        for (other, needed) in dependencies {
+            if other == key {
+                relations.extend(needed.iter().map(|one| (one.clone(), Relation::Dependency)));
+            } else if needed.contains(key) {
+                relations.insert(other.clone(), Relation::Dependent);
+            }
+        }
+        Setting { key: key.clone(), relations, times }
+    }
+
+    /// The relation to another compose service.
+    pub fn relation(&self, other: &ServiceKey) -> Relation {
+        self.relations.get(other).copied().unwrap_or(Relation::Other)
+    }
+}
+
+/// The neighbours of a failing container, each with its name.
+pub struct Neighbours {
+    list: Vec<(String, Neighbour)>,
+    times: ChangeTimes,
+}
+
+impl Neighbours {
+    /// Inspects the containers in the stack and on the networks of `failing`, whoever made them.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn of(
+        clients: &Clients<'_>,
+        failing: &Inspected,
+        setting: &Setting,
+    ) -> Result<Neighbours, Problem> {
+        let (engine, now) = (clients.engine()?, clients.clock.now());
+        let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
+        let mut list = Vec::new();
+        for container in around(clients, failing, &setting.key)? {
+            let Some(inspected) = engine.inspect(&container.id)? else { continue };
+            let signal = signalled.get(&container.id).copied();
+            if let Some(state) = state_of(clients, &container, &inspected, signal)? {
+                let relation = setting.relation(&container.key());
+                let holds_data = !written_by(&container).is_empty();
+                list.push((container.name, Neighbour { relation, state, holds_data }));
+            }
+        }
+        Ok(Neighbours { list, times: setting.times })
+    }
+
+    /// Adds a compose service that the failing one needs, and whose containers were removed.
+    pub fn add_missing(&mut self, name: &str, now: DateTime<Utc>) {
+        let (relation, state) = (Relation::Dependency, NeighbourState::Stopped(now));
+        self.list.push((name.to_owned(), Neighbour { relation, state, holds_data: false }));
+    }
+
+    /// The best excuse for a failure `at` that time, with the name of the neighbour that gives it.
+    pub fn excuse(&self, at: DateTime<Utc>) -> Option<(Excuse, &str)> {
+        let all = self.list.iter();
+        all.filter_map(|(name, one)| Some((excuse(one, &self.times, at)?, name.as_str()))).max()
+    }
+}
+
+/// Lists the containers of other compose services in the project of `key`, and all others on a
+/// network of its container.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn around(
+    clients: &Clients<'_>,
+    container: &Inspected,
+    key: &ServiceKey,
+) -> Result<Vec<Container>, Problem> {
+    let mut all = clients.engine()?.lasting_containers()?;
+    let parent = container.network_mode.strip_prefix("container:");
+    let parent =
+        all.iter().find(|one| parent == Some(one.id.as_str()) || parent == Some(&one.name));
+    let joined = container.networks.iter().chain(parent.iter().flat_map(|one| &one.networks));
+    let mut networks: BTreeSet<String> = joined.map(|network| network.name.clone()).collect();
+    networks.remove("none");
+    all.retain(|other| {
+        let is_on_network = other.networks.iter().any(|network| networks.contains(&network.name));
+        !other.belongs_to(key) && (other.project == key.project || is_on_network)
+    });
+    Ok(all)
+}
+
+/// The state of a neighbour that was last `signalled` at that time; `None` if it tells nothing.
+fn state_of(
+    clients: &Clients<'_>,
+    container: &Container,
+    inspected: &Inspected,
+    signalled: Option<DateTime<Utc>>,
+) -> Result<Option<NeighbourState>, Problem> {
+    let Inspected { created, started_at: Some(started), finished_at, .. } = *inspected else {
+        return Ok(None);
+    };
+    let ended = finished_at.unwrap_or(started);
+    Ok(Some(match inspected.state {
+        State::Paused => NeighbourState::Stopped(signalled.unwrap_or(started)),
+        State::Exited | State::Dead if was_stopped(clients, inspected, &BTreeMap::new())? => {
+            NeighbourState::Stopped(ended)
+        }
+        State::Exited if inspected.exit_code == 0 => NeighbourState::Completed,
+        State::Exited | State::Dead => NeighbourState::Crashed(ended),
+        _ if crashes(clients.engine()?, container, inspected, clients.clock.now())?.is_some() => {
+            NeighbourState::Looping
+        }
+        State::Restarting => NeighbourState::Crashed(ended),
+        State::Running | State::Removing => {
+            // A database closes its port when it gets the signal to stop, and runs on for a while.
+            let since = started.max(signalled.unwrap_or(started));
+            let is_first_start = finished_at.is_none() && signalled.is_none();
+            let begun = created.filter(|_| is_first_start).unwrap_or(since);
+            let lacks_health =
+                inspected.health.as_ref().is_some_and(|h| *h != HealthStatus::Healthy);
+            NeighbourState::Running { since, begun, lacks_health }
+        }
+        State::Created | State::Unknown(_) => return Ok(None),
+    }))
+}

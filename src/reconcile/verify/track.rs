@@ -1,0 +1,154 @@
+//! Follows one container over the looks of a watch, and turns each into a sign. Changes nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use super::subject::{Origin, Subject};
+use crate::decide::plan::Lifetime;
+use crate::decide::verdict::{Period, RESTARTS_MAX, Sign, Time};
+use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::condition::was_stopped;
+
+/// The time that a container without a health check must stay up. A command that fails at once is
+/// still `running` for an instant.
+pub(super) const STEADY: Duration = Duration::from_secs(1);
+
+/// The memory of the earlier looks at a container. Its durations are monotonic times.
+pub(super) struct Track {
+    /// The time that the container had before this watch, from an earlier run.
+    head_start: Duration,
+    /// The first look at which it was not well. Its timeout counts from there.
+    unwell_since: Option<Duration>,
+    /// The start of its present run.
+    started_at: Option<DateTime<Utc>>,
+    /// The look from which it has been up for long enough.
+    steady_from: Duration,
+    /// True if it has been good in its present run.
+    was_well: bool,
+    /// True if the last look found it ended.
+    had_ended: bool,
+    /// Its restart count at the last look.
+    restarts: u64,
+    /// The part of that count which is no evidence.
+    forgiven: u64,
+    /// The restarts before its last try, which resets the engine's count.
+    before_last_try: u64,
+}
+
+impl Track {
+    /// Begins with the first look.
+    pub fn new(
+        clients: &Clients<'_>,
+        subject: &Subject,
+        seen: &Inspected,
+        period: Period,
+    ) -> Track {
+        let was_well = period == Period::Soak;
+        let is_old = was_well || subject.ran_before.contains(&seen.id);
+        let forgiven =
+            if is_old && seen.state != State::Restarting { seen.restart_count } else { 0 };
+        let begun = if seen.restart_count == 0 { seen.started_at } else { seen.created };
+        let begun = begun.filter(|_| subject.origin == Origin::EarlierRun);
+        let age = begun.and_then(|begun| (clients.clock.now() - begun).to_std().ok());
+        Track {
+            head_start: age.unwrap_or_default(),
+            unwell_since: None,
+            started_at: seen.started_at,
+            steady_from: clients.clock.monotonic() + if was_well { Duration::ZERO } else { STEADY },
+            was_well,
+            had_ended: false,
+            restarts: forgiven,
+            forgiven,
+            before_last_try: 0,
+        }
+    }
+
+    /// Reads a look.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn look(
+        &mut self,
+        clients: &Clients<'_>,
+        subject: &Subject,
+        seen: &Inspected,
+    ) -> Result<(Sign, Time), Problem> {
+        let now = clients.clock.monotonic();
+        if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
+            (self.steady_from, self.was_well) = (now + STEADY, false);
+        }
+        let sign = self.sign(clients, subject, seen)?;
+        if sign == Sign::Well {
+            self.was_well = true;
+            return Ok((sign, Time::Left));
+        }
+        let waited = now - *self.unwell_since.get_or_insert(now);
+        let is_up = if sign == Sign::Starting {
+            let to_fail = seen.healthcheck.as_ref().map(time_to_fail).unwrap_or_default();
+            waited >= subject.timeout.max(to_fail)
+        } else {
+            waited + self.head_start >= subject.timeout
+        };
+        Ok((sign, if is_up { Time::Up } else { Time::Left }))
+    }
+
+    /// Takes the restarts so far as no evidence.
+    pub fn forgive(&mut self) {
+        self.forgiven = self.restarts;
+    }
+
+    /// Notes that the container is started by hand. Its next crash is evidence.
+    pub fn begin_last_try(&mut self) {
+        self.before_last_try += self.restarts;
+        (self.restarts, self.forgiven) = (0, 0);
+    }
+
+    fn sign(
+        &mut self,
+        clients: &Clients<'_>,
+        subject: &Subject,
+        seen: &Inspected,
+    ) -> Result<Sign, Problem> {
+        let has_ended = !seen.has_process() && seen.state != State::Restarting;
+        let had_ended = std::mem::replace(&mut self.had_ended, has_ended);
+        let has_restarted =
+            std::mem::replace(&mut self.restarts, seen.restart_count) < self.restarts;
+        // A start by hand resets the count.
+        self.forgiven = self.forgiven.min(self.restarts);
+        Ok(match (&seen.state, &seen.health) {
+            _ if subject.lifetime == Lifetime::OneShot && seen.has_succeeded() => Sign::Well,
+            // The engine reports a stop a moment after the exit.
+            _ if has_ended && !had_ended => Sign::Unsettled,
+            _ if has_ended && subject.origin == Origin::Signal => Sign::Exited,
+            _ if has_ended && was_stopped(clients, seen, &BTreeMap::new())? => Sign::Stopped,
+            _ if has_ended => Sign::Exited,
+            (State::Paused, _) => Sign::Stopped,
+            _ if has_restarted => Sign::Restarted {
+                times: self.before_last_try + self.restarts,
+                // A signal is not meant to end a container even once.
+                unexcused: match subject.origin {
+                    Origin::Signal => RESTARTS_MAX,
+                    Origin::ThisRun | Origin::EarlierRun => self.restarts - self.forgiven,
+                },
+            },
+            (State::Restarting, _) => Sign::BackingOff,
+            (_, Some(HealthStatus::Healthy)) => Sign::Well,
+            (_, Some(HealthStatus::Starting | HealthStatus::Unknown(_))) => Sign::Starting,
+            (_, Some(HealthStatus::Unhealthy)) if self.was_well => Sign::TurnedUnhealthy,
+            (_, Some(HealthStatus::Unhealthy)) => Sign::NotYetHealthy,
+            (_, None) if subject.must_end => Sign::Starting,
+            (_, None) if clients.clock.monotonic() < self.steady_from => Sign::Unsettled,
+            (_, None) => Sign::Well,
+        })
+    }
+}
+
+/// The longest time that a health check can take to report unhealthy.
+fn time_to_fail(check: &Healthcheck) -> Duration {
+    let once = check.interval.saturating_add(check.timeout);
+    check.start_period.saturating_add(once.saturating_mul(check.retries.max(1)))
+}

@@ -1,0 +1,37 @@
+//! Returns a record to an earlier release, as a whole or in part. Reads no file.
+
+use super::{Quarantine, Record, Release, ServiceRecord};
+use crate::decide::plan::ServiceKey;
+
+impl Record {
+    /// Quarantines the current version of a compose service, and puts the `earlier` in its place.
+    pub(crate) fn set_back(
+        &mut self,
+        key: &ServiceKey,
+        earlier: Option<&ServiceRecord>,
+        entry: Quarantine,
+    ) {
+        self.quarantine(key, entry);
+        let services = &mut self.projects.entry(key.project.clone()).or_default().services;
+        match earlier {
+            Some(earlier) => services.insert(key.service.clone(), earlier.clone()),
+            None => services.remove(&key.service),
+        };
+    }
+
+    /// Numbers the record after compose services were set back to `earlier`. If a lasting one has
+    /// kept its new version, the mixture is a release of its own.
+    pub(crate) fn return_to(&mut self, earlier: &Release) {
+        let is_whole = self.services().all(|(key, now)| {
+            now.completed || earlier.service(&key).is_some_and(|old| old.runs_as(now))
+        });
+        if is_whole {
+            self.release = earlier.id;
+            earlier.commit.clone_into(&mut self.commit);
+        } else {
+            self.newest_release = self.newest_release.max(self.release) + 1;
+            self.release = self.newest_release;
+        }
+        (self.probation, self.went_back) = (None, true);
+    }
+}
