@@ -185,6 +185,20 @@ fn status_shows_a_sleeping_container_and_its_waiting_update() {
 }
 
 #[test]
+fn the_change_of_a_dependent_neither_wakes_nor_replaces_a_sleeping_container() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let services = stack(&[("blog", SABLIER), ("proxy", "depends_on: [blog]")]);
+    deploy(&sandbox, "all", &services);
+    let before = sandbox.ids();
+    docker_on(&sandbox, "stop", &["blog"]);
+    sandbox
+        .commit(&[("compose.yaml", &services.replace("1', ", "1', user: '1', "))], "Change both");
+    sandbox.plan_then_sync(0).did("blog none stopped\nproxy recreate config");
+    sandbox.only_changed(&before, &["proxy"]);
+    assert_eq!(down(&sandbox), ["blog"]);
+}
+
+#[test]
 fn a_backup_of_more_than_six_hours_needs_a_human() {
     let Some(sandbox) = Sandbox::open() else { return };
     let lasting = |label: &str| format!("restart: always, {label}");
