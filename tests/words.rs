@@ -116,7 +116,7 @@ fn every_key_of_what_commands_tell_is_explained() {
         found.extend(keys);
     }
     // Those of the file around what is printed, and one whose own fields stand in its place.
-    for stored in ["exposures", "format", "last", "problem", "released", "unasked_once"] {
+    for stored in ["exposures", "format", "last", "problem", "released", "seen", "unasked_once"] {
         assert!(found.remove(stored), "{stored}");
     }
     assert!(found.len() >= 40, "only {found:?} were found");

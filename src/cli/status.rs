@@ -43,14 +43,15 @@ const HELP: &str = "Usage: renew [--config PATH] status [NAME]... [--check] [--a
 
 Shows when renew last ran, and each service as that run left it: its state, the
 commit and images that run, and the changes that are pending. Then it lists the
-problems that need a human, each with its remedy. It asks the daemon, if one is
+problems that need a human, each with its remedy: under \"Can wait\" if the
+version before a failed change was seen running. It asks the daemon, if one is
 running, and else docker; never git or the network.
 
 {options}
 
 States:
   ok           it runs as git declares
-  rolled back  a change failed, and the version before it runs again
+  rolled back  a change failed, and was undone
   quarantined  the same, later: that change is not tried again by itself
   failed       something could not be done; the service may be down
   unverified   it was changed, and is not yet known to be healthy

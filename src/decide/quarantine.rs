@@ -16,6 +16,8 @@ pub struct ServiceTarget {
     pub files: BTreeMap<String, String>,
     /// As [`DesiredService::env`].
     pub env: Option<String>,
+    /// As [`DesiredService::image`]; empty if it is unknown.
+    pub image: String,
     /// The id of the image, if that was known.
     pub image_id: Option<String>,
     /// The registries' digests of it.
@@ -54,15 +56,18 @@ impl ServiceTarget {
             && self.files == declared.files
             && self.env == declared.env;
         let image = images.map(|images| images.get(&declared.image).cloned().unwrap_or_default());
-        !self.absent && same && image.is_none_or(|image| self.has_image(&image))
+        !self.absent && same && image.is_none_or(|image| self.has_image(&declared.image, &image))
     }
 
     /// Returns true if the image that would run is the failed one. The registry's image counts if
-    /// it is newer. An unknown image counts as the same, since nothing could be created from it.
-    fn has_image(&self, image: &ImageFact) -> bool {
-        let same_digest = image.meant.as_ref().is_none_or(|digest| self.digests.contains(digest));
+    /// it is newer. Where an image is unknown its `reference` decides: another one has to be pulled,
+    /// so that the run learns what it names, or why it cannot be had.
+    fn has_image(&self, reference: &str, image: &ImageFact) -> bool {
+        let same_reference = self.image.is_empty() || self.image == reference;
+        let same_digest =
+            image.meant.as_ref().map_or(same_reference, |digest| self.digests.contains(digest));
         match (&self.image_id, &image.local_id, &image.registry) {
-            (None, _, _) => true,
+            (None, _, _) => same_reference,
             (Some(_), None, _) | (Some(_), Some(_), Registry::Newer) => same_digest,
             (Some(failed), Some(id), _) => failed == id || image.aliases.contains(failed),
         }

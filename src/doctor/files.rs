@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::finding::{Finding, Host};
 use crate::harmless::shell_word;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, free_space};
 use crate::reconcile::{Env, bytes};
 use crate::state::StateDir;
 use crate::sys::files::Files;
@@ -74,8 +74,7 @@ pub fn disks(host: Host<'_>) -> Vec<Finding> {
         disk(Path::new(&info.root_dir), host.config.disk_floor_bytes, resolution)
     });
     let state = existing(&host.config.state_dir);
-    let resolution = format!("free space on the disk that `df -h {}` shows", shell_word(state));
-    images.into_iter().chain([disk(state, STATE_BYTES_MIN, &resolution)]).collect()
+    images.into_iter().chain([disk(state, STATE_BYTES_MIN, &free_space(state))]).collect()
 }
 
 fn disk(dir: &Path, floor: u64, resolution: &str) -> Finding {

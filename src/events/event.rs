@@ -9,7 +9,7 @@ use crate::decide::outcome::Outcome;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::state::ServiceLock;
-use crate::state::history::{HistoryEntry, RunStatus, UncheckedImage};
+use crate::state::history::{HistoryEntry, RunStatus, Sighting, UncheckedImage};
 
 /// Something that happened. Publish it every time: the stream drops repetitions.
 #[derive(Debug, Clone, Copy)]
@@ -116,6 +116,8 @@ pub struct RunDetails<'a> {
     /// The compose services whose profile is off, and the warnings about mounts of renew's own
     /// folders; `None` if the run ended before it observed.
     pub remarks: Option<(&'a BTreeSet<ServiceKey>, &'a [String])>,
+    /// The containers that the run left, if it had an error and the engine answered.
+    pub seen: Option<Sighting>,
 }
 
 impl<'a> RunEvent<'a> {

@@ -39,6 +39,7 @@ impl<'a> HistoryUpdate<'a> {
         if let Some((inactive, exposures)) = details.remarks {
             after.inactive.clone_from(inactive);
             after.exposures = exposures.to_vec();
+            after.seen.clone_from(&details.seen);
         }
         Some(HistoryUpdate { run, details, before, after })
     }

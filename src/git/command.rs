@@ -8,7 +8,7 @@ use super::handle::Git;
 use super::login::{self, Login};
 use super::redact;
 use crate::problem::foreign::git::GitMessage;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, free_space};
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Exit, Job, Redirect};
 
@@ -220,8 +220,15 @@ impl Git<'_> {
         Problem::setup(
             Cause::GitFailed,
             format!("git {verb} in {top} failed ({exit}): {complaint}"),
-            format!("try `git -C {top} {verb}` by hand"),
+            self.lack_of_space(&complaint)
+                .unwrap_or_else(|| format!("try `git -C {top} {verb}` by hand")),
         )
+    }
+
+    /// The resolution for a command that failed on a full disk. Git does not always say so.
+    pub(super) fn lack_of_space(&self, complaint: &str) -> Option<String> {
+        let is_full = GitMessage::NoSpace.is_in(complaint) || sys::fs::is_full(&self.top);
+        is_full.then(|| free_space(&self.top))
     }
 
     /// Recognizes errors that any git command can report and that have a known resolution.

@@ -77,7 +77,9 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
             "check the address (`git -C {top} remote set-url {name} URL` corrects it); a \
              server may give the same answer when read access is missing"
         ),
-        false => "check the network and the git server".to_owned(),
+        false => git
+            .lack_of_space(&complaint)
+            .unwrap_or_else(|| "check the network and the git server".to_owned()),
     };
     Problem::setup(
         Cause::GitFetch,

@@ -6,9 +6,11 @@ pub mod foreign;
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+use std::path::Path;
 
 pub use cause::{Blame, Cause, Owner, Retry};
 
+use crate::harmless::shell_word;
 use crate::secrets::hide;
 use crate::steady::steady;
 
@@ -138,3 +140,8 @@ impl fmt::Display for Problem {
 }
 
 impl std::error::Error for Problem {}
+
+/// The resolution for a lack of space on the disk that holds `dir`.
+pub(crate) fn free_space(dir: &Path) -> String {
+    format!("free space on the disk that `df -h {}` shows", shell_word(dir))
+}

@@ -5,6 +5,7 @@ pub mod attempt;
 pub mod explanation;
 pub mod history;
 pub mod publish;
+mod sighting;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,8 +2,10 @@
 //! for people; no run decides by it. A versioned format that is printed as it is stored.
 
 mod evidence;
+mod sighting;
 
 pub use evidence::{ContainerEvidence, LINES_MAX, bound, last_lines};
+pub use sighting::{SeenImage, Sighting};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -33,6 +35,9 @@ pub struct History {
     /// The result of the latest failed runs.
     #[serde(default)]
     pub last_failure: Option<RunStatus>,
+    /// The containers as the latest run left them, if it had an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen: Option<Sighting>,
     /// Images whose tags could not be checked in several consecutive passes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unasked: Vec<UncheckedImage>,

@@ -1,6 +1,7 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
-//! from stored state: no request, no lock, no write.
+//! from stored state and the free space: no request, no lock, no write.
 
+mod disks;
 pub mod leases;
 mod left_down;
 mod live;
@@ -90,6 +91,7 @@ impl HostStatus {
             status.needs_human.push(Attention::new(None, "time_zone", message, resolution));
         }
         status.needs_human.extend(live.iter().flat_map(needs_human::of_daemon));
+        status.needs_human.extend(disks::full(config));
         status.live = live;
         status.warnings.extend(risks::list(config).into_iter().map(|(_, risk)| risk.into()));
         let state = StateDir::at(&config.state_dir);

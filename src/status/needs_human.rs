@@ -6,10 +6,11 @@ use serde::Serialize;
 use super::live::Live;
 use super::service::ServiceStatus;
 use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Parts, Problem};
 use crate::state::Record;
 use crate::state::StoredKey::Known;
-use crate::state::history::{ProblemSince, RunStatus, UncheckedImage};
+use crate::state::history::{ProblemSince, RunStatus, Sighting, UncheckedImage};
 
 /// A condition that an operator should look at.
 #[derive(Debug, Serialize)]
@@ -46,6 +47,11 @@ impl Attention {
             since: None,
             meanwhile: None,
         }
+    }
+
+    /// Returns true if a good version runs, so that this can wait.
+    pub(crate) fn can_wait(&self) -> bool {
+        self.meanwhile.is_some()
     }
 
     /// Describes a stored problem of a service, or of renew as a whole.
@@ -121,8 +127,16 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
         return parts;
     }
     let troubled = status.history.last.as_ref().and_then(|last| trouble(name, last));
-    let meanwhile = reassurance(status, now);
-    parts.extend(troubled.map(|part| Attention { since: status.since(), meanwhile, ..part }));
+    if let Some(mut part) = troubled {
+        part.since = status.since();
+        if let Some(seen) = seen_after_rollback(status) {
+            for ServiceKey { service: member, .. } in &seen.down {
+                part.message.push_str(&format!("; {member} is down"));
+            }
+            part.meanwhile = seen.release_runs.then(|| running_version(status, now));
+        }
+        parts.push(part);
+    }
     parts.extend(unasked(name, &status.history.unasked));
     for (compose_service, how) in status.record.unlike() {
         let message = format!("{compose_service} was made {how}: not as git declares");
@@ -135,13 +149,17 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
     parts
 }
 
-/// Says which version runs, if the only problem is a failed change that was rolled back.
-fn reassurance(status: &ServiceStatus, now: DateTime<Utc>) -> Option<String> {
+/// The containers as the last run saw them, if its problem is a change that was rolled back, and no
+/// other change has begun since.
+fn seen_after_rollback(status: &ServiceStatus) -> Option<&Sighting> {
     let last = status.history.last.as_ref()?;
-    // A run that finds the restored release unwell has the result `failed`.
-    if !matches!(last.result, Known(Outcome::RolledBack | Outcome::Quarantined)) {
-        return None;
-    }
+    let went_back = matches!(last.result, Known(Outcome::RolledBack | Outcome::Quarantined));
+    let mut attempts = status.record.attempts.values().flatten();
+    status.history.seen.as_ref().filter(|_| went_back && attempts.all(|(_, one)| one.ended))
+}
+
+/// Says that the current release runs, and how old it is.
+fn running_version(status: &ServiceStatus, now: DateTime<Utc>) -> String {
     let (release, today) = (status.record.release, now.with_timezone(&Local).date_naive());
     let day = status.history.released.get(&release).map(|at| at.with_timezone(&Local).date_naive());
     let version = match day {
@@ -150,7 +168,7 @@ fn reassurance(status: &ServiceStatus, now: DateTime<Utc>) -> Option<String> {
         Some(day) => format!("version of {day}"),
         None => "last good version".to_owned(),
     };
-    Some(format!("you need do nothing: the {version} runs (release {release})"))
+    format!("the {version} runs (release {release})")
 }
 
 /// Describes the images whose tags could not be checked, grouped by cause.

@@ -41,10 +41,13 @@ pub fn security_policy() -> String {
 #[must_use]
 pub fn html(config: &Config, status: &HostStatus) -> String {
     let unreadable: Vec<Attention> = status.problems.iter().cloned().map(Attention::from).collect();
-    let urgent: Vec<&Attention> = unreadable.iter().chain(&status.needs_human).collect();
-    let (host, headline) = (escape(&hostname()), headline(config, status, urgent.len()));
+    let (later, urgent): (Vec<_>, Vec<_>) =
+        unreadable.iter().chain(&status.needs_human).partition(|part| part.can_wait());
+    let (host, headline) =
+        (escape(&hostname()), headline(config, status, urgent.len(), later.len()));
     let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
     main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
+    main += &conditions(config, "Can wait", "wait", &later, status.at);
     main += "<h2>Services</h2>\n";
     if let Some(push) = &status.pushed {
         let (commit, when) = (short_id(&push.commit), ago(push.at, status.at));
@@ -64,16 +67,18 @@ pub fn html(config: &Config, status: &HostStatus) -> String {
     TEMPLATE.replacen("{main}", &main, 1).replacen("{title}", &format!("{host}: {headline}"), 1)
 }
 
-fn headline(config: &Config, status: &HostStatus, urgent: usize) -> String {
+fn headline(config: &Config, status: &HostStatus, urgent: usize, later: usize) -> String {
     let results = status.services.iter().map(|stored| stored.state().parse());
     let good =
         results.filter(|result| matches!(result, Ok(Outcome::Ok | Outcome::Changed))).count();
     let all = config.here().count();
     let services = if all == 1 { "service" } else { "services" };
-    let needs = match urgent {
-        0 => "nothing needs you".to_owned(),
-        1 => "1 thing needs you".to_owned(),
-        count => format!("{count} things need you"),
+    let needs = match (urgent, later) {
+        (0, 0) => "nothing needs you".to_owned(),
+        (0, 1) => "1 thing can wait".to_owned(),
+        (0, count) => format!("{count} things can wait"),
+        (1, _) => "1 thing needs you".to_owned(),
+        (count, _) => format!("{count} things need you"),
     };
     format!("{good} of {all} {services} as declared, {needs}")
 }

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::config::Service;
 use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
@@ -54,7 +55,7 @@ pub struct ServicePart<'s> {
     next: Option<String>,
 }
 
-/// An image of the current release.
+/// The image of a compose service.
 #[derive(Debug, Serialize)]
 pub struct ImagePart<'s> {
     project: &'s str,
@@ -179,7 +180,8 @@ impl ServiceStatus {
         self.history.entries.back()
     }
 
-    /// Lists the images of the current release.
+    /// Lists the images of the current release, or of the containers that a failed change left in
+    /// its place.
     #[must_use]
     pub fn images(&self) -> Vec<ImagePart<'_>> {
         let mut images = Vec::new();
@@ -199,6 +201,24 @@ impl ServiceStatus {
                     since: first.map(|(entry, _)| entry.at),
                 });
             }
+        }
+        for seen in self.history.seen.iter().flat_map(|seen| &seen.images) {
+            let ServiceKey { project, service: name } = &seen.service;
+            let at =
+                images.iter().position(|it| it.project == project && it.compose_service == name);
+            let released = at.map(|at| images.remove(at));
+            let made = self.history.actions_on(project, name).into_iter();
+            let made = made.take_while(|(_, done)| done.image.now.as_ref() == Some(&seen.id));
+            let part = released.filter(|part| part.running == seen.id).unwrap_or(ImagePart {
+                project,
+                compose_service: name,
+                declared: seen.declared.clone(),
+                running: &seen.id,
+                digest: None,
+                built: None,
+                since: made.last().map(|(entry, _)| entry.at),
+            });
+            images.insert(at.unwrap_or(images.len()), part);
         }
         images
     }

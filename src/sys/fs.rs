@@ -253,6 +253,18 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// With less free space than this, a record or a few objects of git no longer fit.
+const FULL_BELOW_BYTES: u64 = 256 * 1024;
+
+/// Returns true if the file system of `path` has run out of blocks or of inodes. One that counts
+/// neither reports a total of 0, and is never full.
+pub(crate) fn is_full(path: &Path) -> bool {
+    rustix::fs::statvfs(path).is_ok_and(|stat| {
+        stat.f_blocks > 0 && stat.f_bavail.saturating_mul(stat.f_frsize) < FULL_BELOW_BYTES
+            || stat.f_files > 0 && stat.f_favail == 0
+    })
+}
+
 /// Returns true if the file system of `path` is mounted `noexec` (mount(8)).
 #[must_use]
 pub fn is_noexec(path: &Path) -> bool {

@@ -118,6 +118,26 @@ fn a_state_directory_that_is_full_or_read_only() {
 }
 
 #[test]
+fn a_full_disk_is_named_by_sync_and_found_by_status() {
+    let Some(sandbox) = three_running() else { return };
+    let state = SmallDisk::under(&sandbox, sandbox.state(), 2048);
+    fs::remove_dir_all(sandbox.root().join("aside")).expect("the copy");
+    let clone = SmallDisk::under(&sandbox, sandbox.host.clone(), 2048);
+    sandbox.commit(&[("README", "Another line.\n")], "Explain");
+    let hints = [&state, &clone].map(|disk| {
+        disk.fill(0);
+        format!("`df -h {}`", disk.at.display())
+    });
+    let synced = sandbox.renew(["sync"]).expect(1);
+    assert!(synced.stderr.contains(&hints[1]) && !synced.stderr.contains("network"), "{synced}");
+    sandbox.renew(["status", "--check"]).expect(2).shows(&["(disk_full)", &hints[0], &hints[1]]);
+    state.free();
+    clone.free();
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["status", "--check"]).expect(0);
+}
+
+#[test]
 fn a_daemon_that_can_write_nothing_heals_and_listens_once_it_can() {
     let Some(sandbox) = three_running() else { return };
     sandbox.config(json!([{

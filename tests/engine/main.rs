@@ -42,6 +42,7 @@ mod rig;
 #[allow(dead_code, reason = "as above")]
 mod stage;
 mod start;
+mod status_after_failure;
 mod trust;
 mod undo;
 mod unsaid;

@@ -39,8 +39,9 @@ fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() 
 
     let mut rest = html.as_str();
     for next in [
-        "<h1>0 of 1 service as declared, 1 thing needs you",
-        "Needs a human",
+        "<h1>0 of 1 service as declared, 1 thing can wait",
+        "<h2>Can wait",
+        "runs (release 1)",
         "<code>renew retry app --config /",
         "<h2>Services",
         "rolled back",
@@ -51,6 +52,7 @@ fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() 
     ] {
         rest = rest.split_once(next).unwrap_or_else(|| panic!("no {next} in {rest}")).1;
     }
+    assert!(!html.contains("Needs a human"), "{html}");
     for absent in ["c4nary", "<img", "<form", "<button", " style=", "src=\"", "url(", "@import"] {
         assert!(!html.contains(absent), "{absent}");
     }

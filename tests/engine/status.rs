@@ -86,9 +86,9 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
     let down = wait_for("an engine that answers status in time", 300, || {
         Some(sandbox.renew(["status"])).filter(|status| status.stdout.contains("web is down"))
     });
-    assert!(!down.stdout.contains("you need do nothing"), "{down}");
+    assert!(!down.stdout.contains("Can wait"), "{down}");
     let blind = sandbox.renew_with(["status"], &[("DOCKER_HOST", "unix:///nowhere")]).expect(0);
-    assert!(!blind.shows(&["engine_not_running"]).stdout.contains("you need do nothing"));
+    assert!(!blind.shows(&["engine_not_running"]).stdout.contains("Can wait"));
     // One run heals it, and the next finds only the quarantine.
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
@@ -105,7 +105,7 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
         sandbox.renew_with(["status", "--check"], india).expect(2).shows(&[
             &version,
             "app/web (quarantined): commit by Ada: A bad web",
-            "you need do nothing: the version of 2020-02-03 runs",
+            "the version of 2020-02-03 runs",
             retry,
         ]),
         sandbox.renew_with(["why", "app"], india).shows(&[
@@ -150,7 +150,7 @@ fn fits_the_terminal(sandbox: &Sandbox, retry: &str) {
     }
     let synced = sandbox.on_terminal((80, 24), "sync", PLAIN).shows(&[retry]);
     assert!(widest(synced.stdout.clone()) <= 80, "{synced}");
-    sandbox.on_terminal((80, 24), "status", &[]).shows(&["\u{1b}[31mNeeds a human:"]);
+    sandbox.on_terminal((80, 24), "status", &[]).shows(&["\u{1b}[33mCan wait:"]);
 }
 
 #[test]

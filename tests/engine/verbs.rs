@@ -15,7 +15,7 @@ fn follow_ends_a_hold_and_only_retry_tries_a_failed_change_again() {
         );
         let bad = sandbox.commit(&[("compose.yaml", &web("command: [sh, -c, exit 3]"))], "Bad");
         sandbox.renew(["sync"]).expect(2);
-        let calm = sandbox.renew(["status"]).stdout.contains("you need do nothing");
+        let calm = sandbox.renew(["status"]).stdout.contains("Can wait:");
         assert_eq!(calm, on_failure == "rollback");
         sandbox.renew(["rollback", "app", "--to", "1"]).expect(0).shows(&["`renew follow app"]);
         let again = sandbox.renew(["rollback", "app"]).expect(1);

@@ -50,6 +50,7 @@ fn page(
 ) -> String {
     let is_unreadable = status.services.is_empty() && !status.problems.is_empty();
     let omission = omission.map(|omission| format!("{omission}: `renew status --all`"));
+    let (later, urgent): (Vec<_>, Vec<_>) = status.needs_human.iter().partition(|it| it.can_wait());
     let mut parts = vec![
         if is_unreadable { String::new() } else { screen.say(&headline::lines(status)) },
         table(status, rows, screen),
@@ -60,8 +61,9 @@ fn page(
         screen.say(&suspended(status)),
         screen.say(&inactive(status)),
         screen.say(&put_aside(&status.put_aside)),
-        list("Warnings:\n", Tone::Waiting, &status.warnings, screen),
-        list("Needs a human:\n", Tone::Bad, &status.needs_human, screen),
+        list("Warnings:\n", Tone::Waiting, &Vec::from_iter(&status.warnings), screen),
+        list("Can wait:\n", Tone::Waiting, &later, screen),
+        list("Needs a human:\n", Tone::Bad, &urgent, screen),
     ];
     // This is only certain if all state could be read.
     if status.needs_human.is_empty() && status.problems.is_empty() {
@@ -136,7 +138,7 @@ fn next(status: &HostStatus, service: &ServiceStatus, now: DateTime<Utc>) -> Str
     status.next_of(service).map(|next| ahead(next, now)).unwrap_or_else(|| "never".to_owned())
 }
 
-/// A table of the images of the current releases.
+/// A table of the images that the services run.
 fn images(services: &[&ServiceStatus], screen: Screen) -> String {
     let mut table = Table::new(&["RUNNING", "IMAGE", "IMAGE ID", "DATE"]);
     for service in services {
@@ -256,7 +258,7 @@ fn put_aside(all: &[SavedWorkEntry]) -> Vec<String> {
 }
 
 /// Lists problems and their resolutions under a heading. One that services share is listed once.
-fn list(heading: &str, tone: Tone, parts: &[Attention], screen: Screen) -> String {
+fn list(heading: &str, tone: Tone, parts: &[&Attention], screen: Screen) -> String {
     let mut groups: Vec<(&Attention, Vec<&str>)> = Vec::new();
     for part in parts {
         let name = part.service.as_deref().unwrap_or("renew");
@@ -276,8 +278,7 @@ fn list(heading: &str, tone: Tone, parts: &[Attention], screen: Screen) -> Strin
             text.push_str(&screen.paint(&screen.say(&[format!("    {meanwhile}")]), Tone::Good));
         }
         if !part.resolution.is_empty() {
-            let when = if part.meanwhile.is_some() { "when there is time: " } else { "" };
-            text.push_str(&screen.say(&[format!("    -> {when}{}", part.resolution)]));
+            text.push_str(&screen.say(&[format!("    -> {}", part.resolution)]));
         }
     }
     text

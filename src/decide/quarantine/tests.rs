@@ -42,6 +42,7 @@ fn failed(definition: &str) -> QuarantinedTarget {
         definition: definition.to_owned(),
         files: [("conf".to_owned(), "o1".to_owned())].into(),
         env: Some("e1".to_owned()),
+        image: "web:1".to_owned(),
         image_id: Some("i1".to_owned()),
         digests: ["web@d1".to_owned()].into(),
         absent: false,
@@ -148,6 +149,26 @@ fn only_another_target_lifts_it() {
         // Without images more may wait, never less.
         let maybe = waits(&world.failed, &world.desired, None, now());
         assert!(found.keys().all(|key| maybe.contains_key(key)), "{what}");
+    }
+}
+
+#[test]
+fn another_tag_is_tried_unless_it_is_known_to_name_the_failed_image() {
+    let on_its_registry = ImageFact { meant: Some("web@d1".to_owned()), ..ImageFact::default() };
+    let here = ImageFact { local_id: Some("i1".to_owned()), ..ImageFact::default() };
+    // The image of the new tag, the id of the failed one, and whether `web` waits.
+    for (image, failed_id, expected) in [
+        (ImageFact::default(), Some("i1"), false),
+        (on_its_registry, Some("i1"), true),
+        (here.clone(), Some("i1"), true),
+        (here, None, false),
+    ] {
+        let mut world = world();
+        world.web().image = "web:2".to_owned();
+        world.images.insert("web:2".to_owned(), image.clone());
+        world.failed.get_mut(&key("web")).unwrap()[0].target.image_id = failed_id.map(Into::into);
+        let found = waits(&world.failed, &world.desired, Some(&world.images), now());
+        assert_eq!(found.contains_key(&key("web")), expected, "{image:?} after {failed_id:?}");
     }
 }
 

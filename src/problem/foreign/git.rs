@@ -31,6 +31,8 @@ pub enum GitMessage {
     CleanFailed,
     /// An allocation exceeds `GIT_ALLOC_LIMIT` (wrapper.c).
     OverAllocationLimit,
+    /// A file does not fit on the disk (strerror(3), csum-file.c).
+    NoSpace,
 }
 
 impl GitMessage {
@@ -50,6 +52,9 @@ impl GitMessage {
                 &["' not found", "does not appear to be a git repository", "returned error: 404"]
             }
             Self::OverAllocationLimit => &["fatal: attempting to allocate"],
+            Self::NoSpace => {
+                &["No space left on device", "Disk quota exceeded", "Out of diskspace"]
+            }
             Self::NoRemoteRef => &["couldn't find remote ref"],
             Self::UntrustedHostKey => &["Host key verification failed"],
             Self::FileTransport => &["transport 'file' not allowed"],

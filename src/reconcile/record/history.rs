@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
-use super::publish;
+use super::{publish, sighting};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step, awaits_start};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
@@ -43,7 +43,9 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
     let remarks = report.remarks.as_ref();
     let unchecked = remarks.map(|remarks| unchecked_images(remarks, status.since));
+    let seen = (remarks.is_some() && report.error.is_some()).then(|| sighting::look(cx, report));
     let details = RunDetails {
+        seen: seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()),
         lock,
         status,
         release: (change.is_some() || has_adopted).then(|| release(cx, &report.name)),

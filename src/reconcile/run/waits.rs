@@ -118,6 +118,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
                         definition: stacks.comparable_hash(&key, &entry.target),
                         files: entry.target.files.clone(),
                         env: entry.target.env_sha256.clone(),
+                        image: entry.target.image.clone(),
                         image_id: Some(entry.target.image_id.clone()).filter(|id| !id.is_empty()),
                         digests: entry.target.image_digests.clone(),
                         absent: entry.absent,
