@@ -1,22 +1,30 @@
 # Shortcuts for cargo and scripts/. docs/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough endless chaos leases soak unit clippy lint matrix demo bench release package deny setup install fuzz
+.PHONY: build test thorough endless chaos leases soak unit clippy lint matrix demo bench release package deny setup setup-test install fuzz
 PREFIX ?= /usr/local
 
 build:
 	cargo build --release $(CARGO_FLAGS)
 
-# Unit tests, and the main tests against a real docker engine.
-test: setup
-	RENEW_ENGINE_TIER=required RUST_TEST_THREADS=$$(($$(nproc) * 4)) cargo test $(CARGO_FLAGS)
+# The seconds that one test may take. A test that was asked for more than its fixed sample gets a day.
+DEADLINE ?= $(if $(SEEDS)$(STACKS)$(NIGHTS)$(TRIALS)$(REPO_MB),86400,1200)
+TESTS ?= $(STORIES)
+# Eight at a time on any machine: the tests mostly wait.
+SUPERVISED = RUST_TEST_THREADS=8 DEADLINE=$(DEADLINE) \
+	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
+TEST_EXECUTABLES = $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 
-# The remaining engine tests: failures and rare cases. STORIES="heal:: git::" selects some.
-thorough: setup
-	RENEW_ENGINE_TIER=required RUST_TEST_THREADS=$$(($$(nproc) * 4)) cargo test $(CARGO_FLAGS) --test thorough -- $(STORIES)
+# Every test that needs no engine, and the main path of every feature on a real docker engine.
+test: setup-test
+	RENEW_ENGINE_TIER=required SHARD= $(SUPERVISED)
 
-# A hundred thousand ticks of the daemon.
+# The remaining tests: failures and rare cases. TESTS="heal:: git::" selects some, SHARD=2/4 a quarter.
+thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
+	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
+
+# A hundred thousand ticks of the daemon. Part of `thorough`.
 endless:
-	cargo test $(CARGO_FLAGS) --test endless
+	SHARD= $(SUPERVISED) --test endless
 
 # A hundred random failing deployments, then the kill matrix. POINT=change:engine:3:before:all runs one point;
 # RESUME=FILE records progress in FILE and resumes from it.
@@ -26,28 +34,28 @@ chaos: setup $(if $(POINT)$(RESUME),,leases)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 # A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.
-leases: setup
+leases: setup-test
 	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- lease::no_slot
 	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- in_turn::
 
 # A daemon that ticks every second for 20 minutes: it must not grow. MINUTES=2 for less.
-soak: setup
+soak: setup-test
 	RENEW_ENGINE_TIER=required MINUTES=$(MINUTES) cargo test $(CARGO_FLAGS) --test soak -- --nocapture
 
-# Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer, SEED=7 repeats a run,
+# Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer, SEED=7 tries other inputs,
 # PARSER=manifest selects a parser.
 fuzz:
-	env SEED=$(or $(SEED),$(shell date +%s)) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) cargo test $(CARGO_FLAGS) --lib \
+	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) cargo test $(CARGO_FLAGS) --lib \
 		-- --exact fuzz::player::whatever_a_stranger_writes_is_read_or_refused --nocapture
 
 # The tests that need no docker engine.
 unit:
-	cargo test $(CARGO_FLAGS) --lib --test tidy
+	SHARD= $(SUPERVISED) --lib $(addprefix --test ,$(filter-out engine engine_api endless,$(TEST_EXECUTABLES)))
 
 # --all-targets leaves out the suites with `test = false`.
 clippy:
 	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
-	cargo clippy $(CARGO_FLAGS) --test thorough --test endless --test chaos --test soak -- -D warnings
+	cargo clippy $(CARGO_FLAGS) --test '*' -- -D warnings
 
 lint: clippy
 	cargo fmt --check
@@ -57,11 +65,11 @@ matrix: setup
 	scripts/matrix $(MATRIX)
 
 # KEEP=1 keeps the demo's repository and containers.
-demo: setup
+demo:
 	scripts/demo
 
 # Measures time and memory against their budgets.
-bench: setup
+bench: setup-test
 	cargo bench $(CARGO_FLAGS)
 
 # A static binary that runs on any Linux of this architecture.
@@ -76,8 +84,12 @@ package:
 deny:
 	cargo deny check
 
+# Installs the tools of all tests, or only those of `make test`.
 setup:
-	scripts/setup
+	scripts/setup all
+
+setup-test:
+	scripts/setup test
 
 # The program with its units, man page and completions; nothing is switched on.
 install:

@@ -48,6 +48,9 @@ pub mod init;
 mod key_text;
 pub mod lease;
 mod nearest;
+#[cfg(test)]
+#[path = "../tests/support/needs.rs"]
+mod needs;
 pub mod notices;
 pub mod problem;
 pub mod push;

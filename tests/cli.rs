@@ -8,6 +8,9 @@
     reason = "a test is not the product: it drives processes and clocks, and says no by panicking"
 )]
 
+#[path = "support/needs.rs"]
+mod needs;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
@@ -66,9 +69,11 @@ impl World {
     fn new(config: &str) -> World {
         let world = World { root: tempfile::tempdir().expect("a folder") };
         let root = world.path("");
-        // What is looked for is a file; nothing here gets as far as starting it.
+        // renew looks for an executable file; nothing here gets as far as starting it.
         fs::create_dir_all(world.path("docker/cli-plugins")).expect("folders");
-        fs::write(world.path("docker/cli-plugins/docker-compose"), "").expect("a file");
+        let plugin = world.path("docker/cli-plugins/docker-compose");
+        fs::write(&plugin, "").expect("a file");
+        fs::set_permissions(plugin, fs::Permissions::from_mode(0o755)).expect("a mode");
         git(&root, &["init", "-q", "--bare", "--initial-branch=main", "remote.git"]);
         git(&root, &["clone", "-q", "remote.git", "author"]);
         world.push(&[("shop/c.yml", ""), ("blog/c.yml", ""), ("renew.json", config)]);
@@ -238,7 +243,7 @@ fn the_configuration_is_found_from_below_and_named_before_and_after() {
         assert!(said.code == 0 && said.out.contains("renew.json: 1 service"), "{said:?}");
     }
     if Path::new("/etc/renew/renew.json").exists() {
-        return;
+        return needs::left_out("this host has /etc/renew/renew.json");
     }
     for command in ["sync", "plan", "validate"] {
         let said = world.renew_in("docker", command);
@@ -540,7 +545,7 @@ fn root_refuses_a_configuration_that_others_can_write() {
     let file = world.path("host/renew.json");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).expect("a mode");
     let said = world.renew("sync");
-    if !rustix::process::geteuid().is_root() {
+    if !needs::root() {
         assert_eq!(said.code, 0, "{said:?}");
         return;
     }

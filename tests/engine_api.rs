@@ -1,15 +1,16 @@
 //! The engine's socket and registries for real: an engine, a registry, images made on the spot.
-//! Without an engine these tests pass over; with RENEW_ENGINE_TIER=required that is a failure.
+//! Without an engine these tests are left out; with RENEW_ENGINE_TIER=required that is a failure.
 
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    clippy::print_stderr,
     reason = "a test says no by panicking"
 )]
 
+#[path = "support/needs.rs"]
+mod needs;
 #[path = "support/port.rs"]
 mod port;
 
@@ -37,17 +38,13 @@ const STALL: Duration = Duration::from_secs(30);
 /// bcrypt of `hunter2`, for the user `u`.
 const HTPASSWD: &str = "u:$2y$05$abcdefghijklmnopqrstuuoXuKqgZXLiJqzfmMXDDhSFPIvxV7t8.\n";
 
-/// The engine, or a reason to pass over.
+/// The engine, unless the test is left out.
 fn engine() -> Option<Engine> {
-    match Engine::connect(env::text("DOCKER_HOST").as_deref()) {
-        Ok(engine) => Some(engine),
-        Err(error) => {
-            let required = env::text("RENEW_ENGINE_TIER").as_deref() == Some("required");
-            assert!(!required, "{error}");
-            eprintln!("passed over: {error}");
-            None
-        }
-    }
+    let engine = Engine::connect(env::text("DOCKER_HOST").as_deref());
+    let why = engine.as_ref().err().map(|error| format!(" ({error})")).unwrap_or_default();
+    let can_run = needs::has(&format!("a docker engine{why}"), engine.is_ok())
+        && needs::programs(&["docker", "docker-registry", "busybox", "openssl"]);
+    engine.ok().filter(|_| can_run)
 }
 
 fn run(job: Job) -> Done {

@@ -4,6 +4,9 @@
 #![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
 
+#[path = "support/needs.rs"]
+mod needs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
@@ -56,6 +59,9 @@ fn commands() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn man_shows_every_command_and_flag_without_a_warning() {
+    if !needs::programs(&["man"]) {
+        return;
+    }
     let show = "\"$0\" man | LC_ALL=C.UTF-8 MANWIDTH=80 man --warnings=w -l -";
     let done = Command::new("sh").args(["-c", show, RENEW]).output().expect("a shell");
     assert!(done.status.success() && done.stderr.is_empty(), "{done:?}");
@@ -107,6 +113,9 @@ const SHELLS: [(&str, &str); 3] = [
 
 #[test]
 fn real_shells_complete_every_command_and_flag_and_the_services() {
+    if !needs::programs(&["bash", "fish", "zsh"]) {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     for (file, name) in [("renew.json", "shop"), ("other.json", "blog")] {
         let config =

@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_link_of_the_owner_leads_to_nothing_of_root() {
-        if crate::sys::env::effective_uid() != 0 {
+        if !crate::needs::root() {
             return;
         }
         let root = tempfile::tempdir().unwrap();

@@ -232,8 +232,7 @@ fn want_of_memory_is_told() {
         (sandbox.the("web")["State"]["Status"] == "exited").then_some(())
     });
     if sandbox.the("web")["State"]["OOMKilled"] != true {
-        // Where docker cannot limit memory, something else ended it.
-        return;
+        return crate::support::needs::left_out("this engine cannot limit memory");
     }
     let why = sandbox.renew(["why", "app"]).expect(0);
     assert!(why.stdout.contains("Not renew: web: exit 137, OOM ("), "{why}");

@@ -163,7 +163,7 @@ fn a_rollback_does_not_read_the_label_file_again() {
     sandbox.write("labels", "old=1\n");
     sandbox.commit(&[("compose.yaml", stack)], "Labels");
     if !sandbox.is_made_alike() {
-        return;
+        return crate::support::needs::left_out("this compose has no `label_file`");
     }
     sandbox.write("labels", "new=1\n");
     let bad = format!("{stack}    command: [/bin/sh, -c, 'exit 1']\n");

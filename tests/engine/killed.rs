@@ -1,7 +1,5 @@
 //! SIGKILL in the middle of a change: renew alone, or together with everything it started.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use crate::chaos::{Call, Ended, Point, Route, Source, Victim, World};
 use crate::support::Sandbox;
 use crate::{SLOW, slow_running};
@@ -114,30 +112,28 @@ fn pick<T: Copy>(seed: &mut u64, from: &[T]) -> T {
     from[usize::try_from(*seed >> 33).expect("31 bits") % from.len()]
 }
 
-/// `make chaos` plays all points. Which few are played here is another matter each time; the message
-/// of a failure says how to play the same one again.
+/// The same few points each time, and others with another `SEED`. `make chaos` runs all of them.
 #[test]
 fn a_few_points_of_the_kill_matrix() {
+    let mut seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number in SEED"));
     for (like, count) in SAMPLES {
         let Some(world) = World::begin(like) else { return };
-        play_a_few(world, count);
+        play_a_few(world, count, &mut seed);
     }
 }
 
-fn play_a_few(mut world: World, count: usize) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970");
-    let mut seed = u64::from(now.subsec_nanos()) ^ now.as_secs();
+fn play_a_few(mut world: World, count: usize, seed: &mut u64) {
     let mut killed = 0;
     while killed < count {
-        let (route, source) = (pick(&mut seed, Route::ALL), pick(&mut seed, COMMON));
-        let (moment, victim) = pick(&mut seed, source.blows());
+        let (route, source) = (pick(seed, Route::ALL), pick(seed, COMMON));
+        let (moment, victim) = pick(seed, source.blows());
         if !source.is_on(route)
             || !world.is_for(victim)
             || victim.is_engine() && !Victim::ENDS_ON.contains(&route)
         {
             continue;
         }
-        let mut nth = pick(&mut seed, &[1, 2, 3, 4, 6, 8]);
+        let mut nth = pick(seed, &[1, 2, 3, 4, 6, 8]);
         loop {
             let point = Point { route, source, nth, moment, victim };
             let ended = world.play(point);

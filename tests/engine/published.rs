@@ -1,5 +1,5 @@
 //! Stacks in the manner of well-known projects, in `tests/stacks`, each made by hand and by renew, and changed
-//! once. Three of them, others each time; `STACKS=all` plays all, `STACK=immich,ghost` these.
+//! once. A fixed sample of them; `STACKS=all` runs all, `STACK=immich,ghost` these.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -24,8 +24,8 @@ const FOUND: &[&str] =
 const MERGED: &str = "compose.override.yml";
 /// So many are played at a time: each takes up to three networks out of docker's thirty.
 const AT_A_TIME: usize = 4;
-/// So many are played unless all are asked for: one takes up to a minute.
-const SAMPLE: usize = 1;
+/// The stacks of `make thorough`.
+const SAMPLE: [&str; 2] = ["immich", "ghost"];
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stacks")
@@ -151,7 +151,7 @@ fn compare_with_compose(name: &str) {
     sandbox.is_changed_alike();
 }
 
-/// Those that the environment names, else some others each time.
+/// Those that the environment names, else the sample.
 fn chosen() -> Vec<String> {
     let entries = fs::read_dir(folder()).expect("the stacks").flatten();
     let all: BTreeSet<String> =
@@ -164,11 +164,7 @@ fn chosen() -> Vec<String> {
     if std::env::var("STACKS").is_ok_and(|which| which == "all") {
         return all.into_iter().collect();
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970");
-    let first = now.subsec_micros() as usize % all.len();
-    let apart = all.len() / SAMPLE;
-    let all: Vec<String> = all.into_iter().collect();
-    (0..SAMPLE).map(|n| all[(first + n * apart) % all.len()].clone()).collect()
+    SAMPLE.map(str::to_owned).to_vec()
 }
 
 #[test]

@@ -164,7 +164,8 @@ struct Trust(std::process::Child);
 
 impl Trust {
     fn of(registry: &str, authority: &std::path::Path) -> Trust {
-        let script = "mkdir -p \"$1\" && cp \"$2\" \"$1/ca.crt\" && echo ready; cat >/dev/null; \
+        let script = "mkdir -p \"$1\" && cp \"$2\" \"$1/ca.crt\" && echo ready; trap '' TERM; \
+                      cat >/dev/null; \
                       rm -rf \"$1\"; rmdir /etc/docker/certs.d 2>/dev/null";
         let mut guard = Command::new("/bin/sh")
             .args(["-c", script, "guard", &format!("/etc/docker/certs.d/{registry}")])

@@ -100,9 +100,6 @@ fn nothing_unsigned_begins_on_a_fresh_host() {
 #[test]
 fn a_clone_that_somebody_else_could_change_is_read_and_not_followed() {
     let Some(sandbox) = three_running() else { return };
-    if renew::sys::env::effective_uid() != 0 {
-        return;
-    }
     let before = sandbox.ids();
     let nobody = 65534;
     std::os::unix::fs::chown(sandbox.host.join(".git"), Some(nobody), Some(nobody)).expect("chown");

@@ -134,7 +134,7 @@ fn leftovers_of_a_killed_renew_go_with_the_next_clone() {
 
 #[test]
 fn a_folder_of_somebody_gets_a_clone_of_theirs() {
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return;
     }
     let world = World::with(&[("a", "1")]);

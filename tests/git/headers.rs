@@ -104,6 +104,9 @@ fn play(world: &World, signers: &std::path::Path, all: &[Signer<'_>]) {
 
 #[test]
 fn one_ssh_signature_is_checked_and_no_other() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let [good, old, early, _unlisted, gone] =
         ["good", "old", "early", "unlisted", "gone"].map(|name| ssh_key(&world, name));
@@ -131,6 +134,9 @@ fn one_ssh_signature_is_checked_and_no_other() {
 
 #[test]
 fn one_openpgp_signature_is_checked_and_no_other() {
+    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let _agent = Agent(&world);
     let [good, unlisted, gone] = ["Good", "Unlisted", "Gone"].map(|name| gpg_key(&world, name));
@@ -184,6 +190,9 @@ fn one_openpgp_signature_is_checked_and_no_other() {
 
 #[test]
 fn what_git_takes_for_signed_is_signed() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let ada = ssh_key(&world, "ada");
     let signers = list(&world, &format!("ada@example.org {ada}"));
@@ -223,6 +232,9 @@ fn what_git_takes_for_signed_is_signed() {
 
 #[test]
 fn a_commit_cannot_be_replaced_by_a_signed_one() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let ada = ssh_key(&world, "ada");
     let signers = list(&world, &format!("ada@example.org {ada}"));

@@ -31,6 +31,9 @@ fn fingerprint(key: &Path) -> String {
 
 #[test]
 fn the_host_key_is_shown_and_pinned_and_a_wrong_one_refused() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let world = World::with(&[("compose.yaml", "services: {}\n")]);
     let [client, real, other] = ["client", "server", "other"].map(|name| key(&world, name));
     let server = Server::start(&world, "server");

@@ -33,6 +33,10 @@ fn paths(world: &World) -> [PathBuf; 3] {
 
 #[test]
 fn a_stale_lock_is_removed_and_the_work_done() {
+    // Only root can tell that no git of another user works here.
+    if !crate::needs::root() {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let id = world.publish(&[("a", "2")]);
     for path in paths(&world) {
@@ -67,6 +71,9 @@ fn a_young_lock_stops_the_work() {
 
 #[test]
 fn a_lock_that_somebody_has_open_stays() {
+    if !crate::needs::root() {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     let [path, ..] = paths(&world);
@@ -80,6 +87,9 @@ fn a_lock_that_somebody_has_open_stays() {
 
 #[test]
 fn a_lock_stays_while_a_git_works_in_the_tree() {
+    if !crate::needs::root() {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     let [path, ..] = paths(&world);
@@ -121,6 +131,9 @@ fn other_trouble_is_not_tried_twice() {
 
 #[test]
 fn what_a_killed_git_of_ours_left_goes_at_once() {
+    if !crate::needs::root() {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     let began = SystemClock::default().now().timestamp() - 10;

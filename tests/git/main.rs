@@ -20,6 +20,8 @@ mod in_the_way;
 mod init;
 mod locked;
 mod looking;
+#[path = "../support/needs.rs"]
+mod needs;
 mod owners;
 mod reduced;
 mod saving;

@@ -20,7 +20,7 @@ pub fn give_to(uid: u32, dir: &Path) {
 
 /// A world whose remote and host belong to somebody; nothing when we may not give things away.
 fn world_of_somebody() -> Option<World> {
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return None;
     }
     let world = World::with(&[("a", "1"), ("d/b", "1")]);

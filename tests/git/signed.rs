@@ -70,6 +70,9 @@ fn reason(world: &World, list: &Path, commit: &str) -> String {
 
 #[test]
 fn only_commits_of_listed_ssh_keys_pass() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let (ada, eve) = (ssh_key(&world, "ada"), ssh_key(&world, "eve"));
     let signers = list(&world, &format!("# ours\nada@example.org namespaces=\"git\" {ada}"));
@@ -87,6 +90,9 @@ fn only_commits_of_listed_ssh_keys_pass() {
 
 #[test]
 fn a_key_counts_while_it_is_valid() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let ada = ssh_key(&world, "ada");
     // Commits of these stories say that they were made in February 2024.
@@ -110,6 +116,9 @@ fn a_key_counts_while_it_is_valid() {
 
 #[test]
 fn a_commit_that_was_tampered_with_is_refused() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let ada = ssh_key(&world, "ada");
     let signers = list(&world, &format!("ada@example.org {ada}"));
@@ -126,6 +135,9 @@ fn a_commit_that_was_tampered_with_is_refused() {
 
 #[test]
 fn a_list_that_cannot_be_trusted_is_refused() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     use std::os::unix::fs::PermissionsExt;
     let world = World::with(&[("a", "1")]);
     let ada = ssh_key(&world, "ada");
@@ -205,6 +217,9 @@ impl Drop for Agent<'_> {
 
 #[test]
 fn only_commits_of_the_openpgp_keyring_pass() {
+    if !crate::needs::programs(&["ssh-keygen", "gpg", "gpg-agent"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let _agent = Agent(&world);
     let ada = gpg_key(&world, "Ada");
@@ -226,6 +241,9 @@ fn only_commits_of_the_openpgp_keyring_pass() {
 
 #[test]
 fn openpgp_keys_expire_and_are_called_back() {
+    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+        return;
+    }
     let world = World::with(&[("a", "1")]);
     let _agent = Agent(&world);
     let ada = gpg_key(&world, "Ada");

@@ -145,6 +145,9 @@ fn fetch(world: &World, access: &CredentialFiles) -> Result<(), Problem> {
 
 #[test]
 fn a_key_and_a_known_host_lead_to_the_remote() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (world, server, access) = world_with_server();
     let id = world.publish(&[("a", "2")]);
     fetch(&world, &access).unwrap();
@@ -160,6 +163,9 @@ fn a_key_and_a_known_host_lead_to_the_remote() {
 
 #[test]
 fn another_host_key_is_refused() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (world, server, access) = world_with_server();
     fetch(&world, &access).unwrap();
     let impostor = Server::start(&world, "other");
@@ -177,6 +183,9 @@ fn another_host_key_is_refused() {
 
 #[test]
 fn another_key_is_refused_by_name() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (world, _server, access) = world_with_server();
     let stranger = world.root.path().join("stranger");
     let problem =
@@ -187,6 +196,9 @@ fn another_key_is_refused_by_name() {
 
 #[test]
 fn a_key_that_others_can_read_is_refused() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (world, _server, access) = world_with_server();
     let refusal = || {
         let problem = fetch(&world, &access).unwrap_err();
@@ -204,7 +216,10 @@ fn a_key_that_others_can_read_is_refused() {
 
 #[test]
 fn a_key_has_to_belong_to_whom_git_runs_as() {
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
+    if !crate::needs::root() {
         return;
     }
     let (world, _server, access) = world_with_server();

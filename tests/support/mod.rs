@@ -14,6 +14,7 @@ pub mod http;
 pub mod image;
 mod likeness;
 mod machine;
+pub mod needs;
 mod port;
 mod process;
 mod registry;

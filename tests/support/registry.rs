@@ -15,6 +15,7 @@ use super::wait_for;
 /// Runs the registry until this shell's input ends, which it does even if the test is killed.
 const GUARD: &str = r#"
 docker-registry serve "$1" >"$2" 2>&1 &
+trap '' TERM
 cat >/dev/null
 kill $!
 wait

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::image::{self, Blob, LABEL, Machine};
+use super::needs;
 use super::process::{Output, Running, run};
 use super::registry::Registry;
 use super::wrappers::{Started, Wrappers};
@@ -25,6 +26,7 @@ use super::wrappers::{Started, Wrappers};
 /// the sandbox.
 const REAPER: &str = r#"
 id=$1 root=$2 label=$3
+trap '' TERM
 word=$(cat)
 [ "$word" != keep ] || exit 0
 # A story may have put the state or the tree on a disk of its own.
@@ -110,12 +112,12 @@ pub struct Sandbox {
 
 impl Sandbox {
     /// A sandbox with one commit (a README) and a config of one service, `app`, in `compose.yaml`.
-    /// `None` when no engine answers and none is required (`RENEW_ENGINE_TIER=required`).
+    /// `None` if the test is left out, see [`needs`].
     pub fn open() -> Option<Sandbox> {
-        if !engine_answers() {
-            let tier = std::env::var("RENEW_ENGINE_TIER").unwrap_or_default();
-            assert!(tier != "required", "no docker engine answers: run scripts/setup");
-            eprintln!("skipped: no docker engine answers (scripts/setup makes one)");
+        if !(needs::has("a docker engine", engine_answers())
+            && needs::root()
+            && needs::programs(&["docker-registry", "busybox"]))
+        {
             return None;
         }
         let turn = Turn::take();

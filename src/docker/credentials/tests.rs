@@ -167,7 +167,7 @@ fn where_the_configuration_lives() {
 
 #[test]
 fn root_runs_no_helper_that_somebody_else_owns_or_names() {
-    if crate::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return;
     }
     for name in ["docker-credential-test-1", "config.json"] {

@@ -10,7 +10,7 @@ const OTHER: u32 = 33;
 
 /// Folders, files and links of every kind that matters. Each file holds its own path.
 fn landscape() -> Option<tempfile::TempDir> {
-    if crate::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return None;
     }
     let root = tempfile::tempdir().unwrap();

@@ -95,6 +95,9 @@ fn ssh_site() -> (Site, Server) {
 
 #[test]
 fn a_key_and_pinned_host_keys_of_the_configuration_are_used() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (site, server) = ssh_site();
     let id = site.world.publish(&[("a", "2")]);
     site.synced();
@@ -112,6 +115,9 @@ fn a_key_and_pinned_host_keys_of_the_configuration_are_used() {
 
 #[test]
 fn a_host_key_that_changed_is_refused() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (site, server) = ssh_site();
     site.synced();
     known_hosts(&site.world, server.port, "other");
@@ -123,6 +129,9 @@ fn a_host_key_that_changed_is_refused() {
 
 #[test]
 fn the_owners_ssh_configuration_is_used_and_nothing_is_asked() {
+    if !crate::needs::programs(&["ssh", "sshd"]) {
+        return;
+    }
     let (site, server) = ssh_site();
     site.configure(json!({}));
     let asking = asking_programs(&site);

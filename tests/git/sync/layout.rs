@@ -121,7 +121,7 @@ fn a_state_directory_that_others_can_write_or_replace_is_refused() {
     refused("var/lib/state");
     chmod(&site.path("var/lib/state"), 0o700);
     site.synced();
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return;
     }
     for open in ["var/lib", "var"] {

@@ -62,8 +62,10 @@ impl Site {
     /// A site in a world that is there.
     pub fn of(world: World) -> Site {
         let site = Site { world };
-        // What is looked for is a file; nothing here gets as far as starting it.
-        write(&site.path("docker/cli-plugins/docker-compose"), "");
+        // renew looks for an executable file; nothing here gets as far as starting it.
+        let plugin = site.path("docker/cli-plugins/docker-compose");
+        write(&plugin, "");
+        fs::set_permissions(plugin, fs::Permissions::from_mode(0o755)).unwrap();
         site.configure(json!({}));
         site
     }

@@ -9,7 +9,7 @@ use crate::world::snapshot;
 
 /// A site whose tree and remote are somebody's; nothing when we may not give things away.
 pub fn site_of_somebody() -> Option<Site> {
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return None;
     }
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);

@@ -38,7 +38,7 @@ const NAMING: &[&str] = &[
 
 /// A site whose files ask for filters, with a program that tells that it was run.
 fn site() -> Option<Site> {
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return None;
     }
     let site = Site::with(&[

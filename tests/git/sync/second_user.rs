@@ -16,7 +16,7 @@ use crate::owners::{SOMEBODY, give_to};
 use crate::world::{Snapshot, assert_same, snapshot, write};
 
 fn site_of_root() -> Option<Site> {
-    (renew::sys::env::effective_uid() == 0).then(|| Site::with(&[("shop/c.yml", "1")]))
+    crate::needs::root().then(|| Site::with(&[("shop/c.yml", "1")]))
 }
 
 fn chmod(path: &Path, mode: u32) {

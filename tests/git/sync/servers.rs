@@ -135,6 +135,9 @@ fn a_server_that_says_nothing_or_drips_is_left_in_time() {
 
 #[test]
 fn an_ssh_server_that_says_nothing_is_left_in_time() {
+    if !crate::needs::programs(&["ssh"]) {
+        return;
+    }
     let (site, server) = (hurried(), Server::start(Does::Silence));
     let url = format!("ssh://git@127.0.0.1:{}/x.git", server.port);
     set_url(&site.world, &url);
@@ -148,7 +151,7 @@ fn a_name_server_that_says_nothing_is_left_in_time() {
     let site = hurried();
     let url = "http://git.example.org/x.git";
     set_url(&site.world, url);
-    if renew::sys::env::effective_uid() != 0 {
+    if !crate::needs::root() {
         return;
     }
     let _nameserver = UdpSocket::bind("127.0.53.7:53").unwrap();
@@ -166,6 +169,9 @@ fn a_name_server_that_says_nothing_is_left_in_time() {
 
 #[test]
 fn what_is_wrong_with_a_remote_is_said_with_its_address_and_the_way_out() {
+    if !crate::needs::programs(&["ssh"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);
     let server = Server::start(Does::Nothing);
     let nothing = format!("http://me:hunter2@127.0.0.1:{}/x.git", server.port);

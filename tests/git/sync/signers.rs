@@ -7,6 +7,9 @@ use crate::signed::{Agent, export, gpg_key, list, publish_by_gpg, publish_by_ssh
 
 #[test]
 fn only_openpgp_keys_of_the_keyring_lead_on() {
+    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1")]);
     let _agent = Agent(&site.world);
     let [ada, eve] = ["Ada", "Eve"].map(|name| gpg_key(&site.world, name));
@@ -31,6 +34,9 @@ fn only_openpgp_keys_of_the_keyring_lead_on() {
 
 #[test]
 fn what_a_person_or_a_new_clone_checks_out_is_not_vouched_for() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1")]);
     let ada = ssh_key(&site.world, "ada");
     ssh_key(&site.world, "eve");
@@ -69,6 +75,9 @@ fn what_a_person_or_a_new_clone_checks_out_is_not_vouched_for() {
 
 #[test]
 fn only_ssh_keys_of_the_list_lead_on() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1")]);
     let ada = ssh_key(&site.world, "ada");
     ssh_key(&site.world, "eve");
@@ -84,6 +93,9 @@ fn only_ssh_keys_of_the_list_lead_on() {
 
 #[test]
 fn a_signed_tag_as_the_tip_of_the_branch_vouches_for_nothing() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1")]);
     let world = &site.world;
     let ada = ssh_key(world, "ada");
@@ -114,6 +126,9 @@ fn name_a_verifier(site: &Site) {
 
 #[test]
 fn the_repository_names_neither_verifier_nor_signers_for_ssh() {
+    if !crate::needs::programs(&["ssh-keygen"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1")]);
     let world = &site.world;
     let [ada, eve] = ["ada", "eve"].map(|name| ssh_key(world, name));
@@ -132,6 +147,9 @@ fn the_repository_names_neither_verifier_nor_signers_for_ssh() {
 
 #[test]
 fn the_repository_names_no_verifier_for_openpgp() {
+    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+        return;
+    }
     let site = Site::with(&[("shop/c.yml", "1")]);
     let _agent = Agent(&site.world);
     let [ada, eve] = ["Ada", "Eve"].map(|name| gpg_key(&site.world, name));

@@ -25,6 +25,10 @@ const LOCKS: [&str; 3] = ["index.lock", "refs/heads/main.lock", "refs/remotes/or
 
 #[test]
 fn stale_locks_are_removed_and_the_sync_goes_on() {
+    // Only root can tell that no git of another user works here.
+    if !crate::needs::root() {
+        return;
+    }
     let site = site();
     let id = site.world.publish(&[("a", "2")]);
     for name in LOCKS {
@@ -46,6 +50,9 @@ fn stale_locks_are_removed_and_the_sync_goes_on() {
 
 #[test]
 fn a_lock_that_may_be_in_use_is_waited_for() {
+    if !crate::needs::root() {
+        return;
+    }
     for name in LOCKS {
         let site = site();
         site.world.publish(&[("a", "2")]);

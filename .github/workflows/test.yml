@@ -1,0 +1,68 @@
+# The checks of every change. docs/testing.md describes the make targets.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+defaults:
+  run:
+    shell: bash
+
+env:
+  RUST: 1.95.0 # fixed, since a newer clippy finds more in the same commit
+
+jobs:
+  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUST" --profile minimal --component clippy,rustfmt
+      - run: RUSTUP_TOOLCHAIN=$RUST make lint CARGO_FLAGS=--locked
+
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Build with the rust-version of Cargo.toml
+        run: |
+          oldest=$(sed -n 's/^rust-version = "\([0-9.]*\)".*/\1/p' Cargo.toml)
+          rustup toolchain install "$oldest" --profile minimal
+          cargo "+$oldest" build --locked
+
+  tests:
+    name: make ${{ matrix.goal }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        goal: [test, thorough SHARD=1/4, thorough SHARD=2/4, thorough SHARD=3/4, thorough SHARD=4/4]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      # The tests need Debian's packages, root, and an engine that sees their files. A job's own
+      # `container:` would be given the runner's engine.
+      - name: Run in a Debian container
+        env:
+          GOAL: ${{ matrix.goal }}
+        run: |
+          docker run --rm --init --privileged --cgroupns host --env CI \
+            --volume "$PWD:/checkout:ro" --volume /var/lib/docker --volume /tmp "rust:$RUST-bookworm" \
+            sh -c "chmod 1777 /tmp && cp -r /checkout /renew && make -C /renew $GOAL CARGO_FLAGS=--locked"

@@ -1,0 +1,41 @@
+//! `scripts/supervise-tests` fails a test that hangs, and a selection without a test.
+
+#![allow(clippy::disallowed_methods, reason = "a test is not the product: it starts processes")]
+#![allow(clippy::expect_used, reason = "a test says no by panicking")]
+
+use std::process::{Command, Output};
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/supervise-tests");
+
+/// Supervises a shell that prints the harness's lines: the real harness would take a minute.
+fn supervise(script: &str, deadline: &str) -> Output {
+    let script = format!("[ \"$0\" != --list ] || {{ echo 'a: test'; exit; }}; {script}");
+    let mut command = Command::new(SCRIPT);
+    command.args(["/bin/sh", "-c", &script]);
+    command.env("DEADLINE", deadline).env_remove("SHARD").output().expect("bash")
+}
+
+#[test]
+fn a_test_that_hangs_fails_by_name_although_others_pass() {
+    let slow = "echo 'test a has been running for over 60 seconds'";
+    let hung = supervise(&format!("{slow}; while sleep 1; do echo 'test ab ... ok'; done"), "62");
+    let complaint = String::from_utf8_lossy(&hung.stderr);
+    assert!(!hung.status.success() && complaint.contains("test a ... FAILED"), "{hung:?}");
+    let late = supervise(&format!("{slow}; echo 'test a ... ok'; sleep 4; exit 7"), "63");
+    assert_eq!(late.status.code(), Some(7), "{late:?}");
+}
+
+#[test]
+fn a_shard_runs_its_share_and_an_empty_selection_fails() {
+    let run = |shard: &str, filter: &str| {
+        let mut command = Command::new(SCRIPT);
+        command.arg(std::env::current_exe().expect("these tests")).arg(filter);
+        command.env("SHARD", shard).output().expect("bash")
+    };
+    let others = "a_test_that_hangs";
+    let first = run("1/2", others);
+    assert!(String::from_utf8_lossy(&first.stdout).contains("ok. 1 passed"), "{first:?}");
+    for (shard, filter) in [("2/2", others), ("3/2", others), ("x", others), ("", "nothing")] {
+        assert!(!run(shard, filter).status.success(), "{shard} {filter}");
+    }
+}

@@ -1,0 +1,47 @@
+//! The prerequisites of a test. One that lacks any says that it is left out, and with
+//! `RENEW_ENGINE_TIER=required` it fails: it never passes in silence.
+
+#![allow(dead_code, reason = "each test executable needs another part of it")]
+#![allow(clippy::disallowed_methods, reason = "a test is not the product")]
+
+use std::io::Write;
+use std::path::PathBuf;
+
+/// Returns `is_there`, after reporting the test as left out if `what` is not.
+#[must_use]
+#[track_caller]
+pub fn has(what: &str, is_there: bool) -> bool {
+    if !is_there {
+        let is_required = std::env::var("RENEW_ENGINE_TIER").is_ok_and(|tier| tier == "required");
+        assert!(!is_required, "this test needs {what}: see docs/testing.md and scripts/setup");
+        left_out(&format!("it needs {what}"));
+    }
+    is_there
+}
+
+/// Returns true if the test runs as root.
+#[must_use]
+#[track_caller]
+pub fn root() -> bool {
+    has("root", rustix::process::geteuid().is_root())
+}
+
+/// Returns true if all these programs are installed.
+#[must_use]
+#[track_caller]
+pub fn programs(names: &[&str]) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let dirs: Vec<PathBuf> = std::env::split_paths(&path).chain(["/usr/sbin".into()]).collect();
+    let mut missing = names.to_vec();
+    missing.retain(|name| !dirs.iter().any(|dir| dir.join(name).is_file()));
+    has(&missing.join(", "), missing.is_empty())
+}
+
+/// Says that the rest of this test does not run. Called directly only for a trait of the host that
+/// no set-up can change.
+pub fn left_out(why: &str) {
+    let thread = std::thread::current();
+    let line = format!("left out: {}: {why}\n", thread.name().unwrap_or("a part of a test"));
+    // The harness captures the print macros, and drops their output if the test passes.
+    let _ = std::io::stderr().write_all(line.as_bytes());
+}
