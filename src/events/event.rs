@@ -116,7 +116,7 @@ pub struct RunDetails<'a> {
     /// The compose services whose profile is off, and the warnings about mounts of renew's own
     /// folders; `None` if the run ended before it observed.
     pub remarks: Option<(&'a BTreeSet<ServiceKey>, &'a [String])>,
-    /// The containers that the run left, if it had an error and the engine answered.
+    /// The containers that the run left, if it had an error or no verdict.
     pub seen: Option<Sighting>,
 }
 

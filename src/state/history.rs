@@ -35,7 +35,7 @@ pub struct History {
     /// The result of the latest failed runs.
     #[serde(default)]
     pub last_failure: Option<RunStatus>,
-    /// The containers as the latest run left them, if it had an error.
+    /// The containers as the latest run left them, if it had an error or no verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<Sighting>,
     /// Images whose tags could not be checked in several consecutive passes.

@@ -43,7 +43,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
     let remarks = report.remarks.as_ref();
     let unchecked = remarks.map(|remarks| unchecked_images(remarks, status.since));
-    let seen = (remarks.is_some() && report.error.is_some()).then(|| sighting::look(cx, report));
+    let is_open = report.error.is_some() || !report.undecided.is_empty();
+    let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
     let details = RunDetails {
         seen: seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()),
         lock,

@@ -1,4 +1,4 @@
-//! Asks the engine what a run with an error has left running, for the status. Changes nothing.
+//! Asks the engine what a failed or undecided run has left, for the status. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
     for action in report.actions.iter().filter(|action| action.reason != Reason::Orphan) {
         let key = action.key();
         let failed = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
-        let is_culprit = failed.into_iter().flatten().any(|entry| entry.with.is_none());
+        let is_culprit = failed.into_iter().flatten().any(|one| one.holds() && one.with.is_none());
         if is_culprit || record.attempt(&key).is_some() {
             members.insert(key);
         }
