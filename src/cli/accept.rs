@@ -28,10 +28,11 @@ const HELP: &str = "Usage: renew [--config PATH] accept NAME [--json]
 
 Lets the next run make a change of service NAME that renew refuses to make by
 itself (`refused` in `renew plan`): a mount that would point elsewhere, a
-project that belongs to another directory, a changed network or volume. It
-lists what it accepts, and changes nothing itself. It covers exactly what is
-refused now, until that change is made or git declares something else. Volumes
-are never removed: a changed one is kept as it is.
+project that belongs to another directory, a changed network or volume, a first
+start with a blank password or mount path. It lists what it accepts, and changes
+nothing itself. It covers exactly what is refused now, until that change is made
+or git declares something else. Volumes are never removed: a changed one is kept
+as it is.
 
 A writable mount of the git directory or the state directory (such as .:/app)
 lets that container take over this host. Once accepted, it stays accepted for

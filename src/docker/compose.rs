@@ -130,6 +130,13 @@ impl<'a> Compose<'a> {
         Ok((done.stdout, warnings))
     }
 
+    /// The model without interpolation, as JSON.
+    pub(crate) fn as_written(&self, scope: &Scope, deadline: Duration) -> Result<Vec<u8>, Problem> {
+        let job = self.scoped(scope, deadline);
+        let job = job.args(["config", "--no-interpolate", "--format", "json"]);
+        Ok(self.run_config(&job, scope)?.stdout)
+    }
+
     /// Returns true if this compose omits `create_host_path: false` from a model, so that a missing
     /// key means false.
     ///

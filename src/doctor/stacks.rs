@@ -49,7 +49,10 @@ fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Ve
     findings
 }
 
-fn resolved(StackFacts { project, unset, .. }: &StackFacts) -> Finding {
+fn resolved(StackFacts { project, unset, encrypted, .. }: &StackFacts) -> Finding {
+    if let Some(problem) = encrypted {
+        return Finding::fail("stack", problem.clone());
+    }
     if unset.is_empty() {
         return Finding::ok("stack", format!("project {project} resolves"));
     }

@@ -9,6 +9,7 @@ use crate::config::value::name::normalised_project;
 use crate::docker::dotenv::assignments;
 use crate::git::{self, Git};
 use crate::problem::Problem;
+use crate::problem::foreign::decrypt::is_encrypted;
 use crate::sys::fs::{real, text_or_empty};
 use crate::sys::path::normal;
 
@@ -64,7 +65,27 @@ pub fn add_services(git: &Git<'_>, draft: &mut Draft) -> Result<(), Problem> {
                 .to_owned(),
         );
     }
+    note_encrypted(git, draft)?;
     note_idle(git, draft)
+}
+
+/// Notes the encrypted env files: those that are named like one, or by a compose file.
+fn note_encrypted(git: &Git<'_>, draft: &mut Draft) -> Result<(), Problem> {
+    let tracked = tracked_files(git)?;
+    let named = named_by(git, tracked.iter().filter(|file| is_compose_file(file)));
+    let mut encrypted = tracked;
+    encrypted.retain(|file| {
+        (file_name(file).contains("env") || named.contains(file))
+            && assignments(&text_of(git, file)).iter().any(|one| is_encrypted(&one.value))
+    });
+    if !encrypted.is_empty() {
+        draft.notes.push(format!(
+            "encrypted with sops: {}. No container is created with such values: have env_command \
+             decrypt them",
+            listed(&encrypted)
+        ));
+    }
+    Ok(())
 }
 
 /// Notes the compose files of the repository that are in no service.
@@ -77,28 +98,43 @@ pub fn note_idle(git: &Git<'_>, draft: &mut Draft) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The YAML files with `compose` in their name that no other of them names. Hidden folders, such as
-/// `.devcontainer`, do not count.
+/// The compose files that no other of them names.
 fn independent_files(git: &Git<'_>) -> Result<BTreeSet<PathBuf>, Problem> {
+    let mut files = tracked_files(git)?;
+    files.retain(|file| is_compose_file(file));
+    Ok(&files - &named_by(git, files.iter()))
+}
+
+fn tracked_files(git: &Git<'_>) -> Result<BTreeSet<PathBuf>, Problem> {
     let Some(head) = git.commit("HEAD")? else { return Ok(BTreeSet::new()) };
-    let (mut files, mut named) = (BTreeSet::new(), BTreeSet::new());
-    for entry in git::tree::list(git, &head.tree)?.entries() {
-        let name = entry.path.rsplit('/').next().unwrap_or_default();
-        let is_compose =
-            name.contains("compose") && (name.ends_with(".yml") || name.ends_with(".yaml"));
-        if !is_compose || entry.path.split('/').any(|part| part.starts_with('.')) {
-            continue;
-        }
-        let file = PathBuf::from(entry.path);
-        for line in text_of(git, &file).lines() {
+    Ok(git::tree::list(git, &head.tree)?.entries().map(|entry| entry.path.into()).collect())
+}
+
+/// Returns true for a YAML file with `compose` in its name. Hidden folders, such as `.devcontainer`,
+/// do not count.
+fn is_compose_file(file: &Path) -> bool {
+    let name = file_name(file);
+    name.contains("compose")
+        && (name.ends_with(".yml") || name.ends_with(".yaml"))
+        && !file.iter().any(|part| part.as_encoded_bytes().starts_with(b"."))
+}
+
+fn file_name(file: &Path) -> &str {
+    file.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+/// The other paths that the words of `files` may mean.
+fn named_by<'f>(git: &Git<'_>, files: impl Iterator<Item = &'f PathBuf>) -> BTreeSet<PathBuf> {
+    let mut named = BTreeSet::new();
+    for file in files {
+        for line in text_of(git, file).lines() {
             let code = line.split('#').next().unwrap_or_default();
             let words = code.split(|c: char| c.is_whitespace() || "'\",[]{}".contains(c));
             let paths = words.map(|word| normal(&file.with_file_name(word)));
-            named.extend(paths.filter(|path| *path != file));
+            named.extend(paths.filter(|path| path != file));
         }
-        files.insert(file);
     }
-    Ok(&files - &named)
+    named
 }
 
 /// The text of a file of the tree; empty behind a link that leaves it.

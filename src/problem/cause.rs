@@ -98,7 +98,7 @@ causes! {
         ComposeConfig = "compose_config", ComposeAnswer = "compose_answer",
         RemoteInclude = "remote_include", ComposeEnvFile = "compose_env_file",
         UnsetVariable = "unset_variable", PrivatePath = "private_path",
-        UnsupportedProvider = "unsupported_provider",
+        UnsupportedProvider = "unsupported_provider", EncryptedValue = "encrypted_value",
         DeclaredTwice = "declared_twice", ComposeFailed = "compose_failed",
         ComposeTimeout = "compose_timeout", PreScript = "pre_script",
         ScriptMissing = "script_missing", ScriptUnusable = "script_unusable",

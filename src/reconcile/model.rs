@@ -9,6 +9,7 @@ pub mod ports;
 pub mod private_paths;
 pub mod privileges;
 pub mod providers;
+pub mod values;
 pub mod variables;
 
 mod narrow;

@@ -155,7 +155,7 @@ pub fn observe(
     let mut images = BTreeMap::new();
     for desired in fallback.into_iter().chain([desired]) {
         images.extend(image_facts(clients, service, desired, &containers, &record)?);
-        mounts::add_image_volumes(clients, desired, &facts, &mut images)?;
+        mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     }
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
@@ -264,7 +264,8 @@ fn image_facts(
         };
         let digests = image.map(|image| image.repo_digests.iter().cloned().collect());
         let digests = digests.unwrap_or_default();
-        let fact = ImageFact { local_id, aliases, digests, registry, meant, volumes: None };
+        let fact =
+            ImageFact { local_id, aliases, digests, registry, meant, ..ImageFact::default() };
         facts.insert(name.to_owned(), fact);
     }
     Ok(facts)

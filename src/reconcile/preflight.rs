@@ -1,12 +1,14 @@
 //! Checks, before any container stops, that the name, image, networks, volumes, paths and ports of
-//! each new container are available. Runs only if a container is to be created. Changes nothing.
+//! each new container are available. Runs only if one is to be created or started.
+//! Changes nothing.
 
 pub mod accepted;
 pub mod exposure;
 pub mod obstacles;
 pub mod quorum_gate;
 pub mod turns;
-pub mod unset;
+pub mod values;
+pub mod vanished;
 pub mod window;
 
 mod addresses;
@@ -31,7 +33,8 @@ pub use lookup::{Blocked, Preflight};
 pub use networks::is_own;
 
 impl Preflight<'_> {
-    /// Checks every compose service that gets new containers, and returns the blocked ones.
+    /// Checks every compose service that gets new containers, and the mounts of those that are
+    /// started again. Returns the blocked ones.
     ///
     /// # Errors
     /// When the engine does not answer.
@@ -41,6 +44,9 @@ impl Preflight<'_> {
             if let Some(problem) = self.first_obstacle(&candidate)? {
                 blocked.insert(candidate.key, problem);
             }
+        }
+        for action in self.actions.iter().filter(|action| action.starts_again()) {
+            blocked.extend(vanished::check_start(self, action)?.map(|found| (action.key(), found)));
         }
         // A service that needs the container of a blocked service is blocked too.
         loop {
@@ -60,7 +66,8 @@ impl Preflight<'_> {
 
     /// Runs the checks, the cheapest first, until one fails.
     fn first_obstacle(&self, candidate: &Candidate<'_>) -> Result<Option<Problem>, Problem> {
-        let obstacle = paths::check(self, candidate)
+        let obstacle = vanished::check(self, candidate)?
+            .or_else(|| paths::check(self, candidate))
             .or_else(|| drivers::check(self.clients, candidate))
             .or_else(|| images::check_presence(self.observation, candidate));
         if obstacle.is_some() {

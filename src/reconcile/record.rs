@@ -403,6 +403,7 @@ pub fn declared_record(
         whole: stack.resolved.behind.is_some()
             && (unmoved.0.is_empty() || past.is_none_or(|past| past.whole)),
         env_sha256: declared.env.clone(),
+        unset: stack.unset_in(name).iter().map(|variable| variable.id.clone()).collect(),
         replicas: declared.replicas,
         inputs: stack.inputs_to_record(),
         compose_version: stack.resolved.compose_version.clone(),

@@ -2,6 +2,7 @@
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
 mod detour;
+pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
@@ -13,6 +14,7 @@ pub mod referenced_files;
 pub mod secrets;
 pub mod spec;
 pub mod survey;
+mod unset_uses;
 pub mod unset_variables;
 
 use std::cell::{OnceCell, RefCell};
@@ -35,7 +37,7 @@ use crate::reconcile::model::providers::refuse_providers;
 use crate::reconcile::model::{Model, parse, variables};
 use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
-use crate::state::{Resolved, StateDir};
+use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::mutex::locked;
 use crate::sys::overlap::overlap;
 use crate::sys::sha256::sha256;
@@ -46,10 +48,11 @@ use export::{Export, Opened};
 use mounted::MountedPaths;
 use profiles::may_hide_services;
 use spec::{DEADLINE, StackSpec};
+use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 5;
+const FORMAT: u32 = 6;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -192,8 +195,7 @@ impl<'a> Resolver<'a> {
         let (text, warnings) = output.map_err(|problem| {
             explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
-        let (model, more) = self.read_model(export, &detour, &text)?;
-        let warnings = format!("{warnings}\n{more}");
+        let (model, more) = self.read_model(export, &detour, &detour.scope, &text)?;
         let view = Model::new(&model);
         refuse_providers(view)?;
         let active = view.services().map(|(name, _)| name.as_str());
@@ -202,6 +204,8 @@ impl<'a> Resolver<'a> {
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let services = self.services(&detour.scope, &model)?;
+        let all_texts = [self.compose_texts(export, spec), texts.clone()].concat();
+        let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
         Ok(Resolved {
             key,
             spec: spec.key_text(),
@@ -222,10 +226,32 @@ impl<'a> Resolver<'a> {
             is_redirected: detour.is_taken(),
             hides_label_files: hides_label_files(&export.compose_text(&opened), view),
             secrets: secrets::in_model(&model, &texts),
-            warnings: unset_variables(&warnings, &texts),
+            unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
+            warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
+            encrypted: encrypted::by_service(view, &all_texts),
             env_sha256: env.sha256().map(str::to_owned),
             model,
         })
+    }
+
+    /// Traces the `unset` variables to the compose services of `model`.
+    fn unset_uses(
+        &self,
+        spec: &StackSpec,
+        detour: &Detour,
+        model: Model<'_>,
+        texts: &[(PathBuf, String)],
+        unset: &BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, Vec<UnsetVariable>>, Problem> {
+        let export = self.export()?;
+        let resolve = &|scope: &Scope| {
+            // Other values may lead compose to other files.
+            self.checked_files(export, spec, scope)?;
+            let (text, _) = self.compose.config(scope, DEADLINE)?;
+            Ok(self.read_model(export, detour, scope, &text)?.0)
+        };
+        let (compose, scope, temp) = (self.compose, &detour.scope, &*self.temp);
+        UnsetSearch { compose, scope, temp, resolve, model, texts }.uses(unset)
     }
 
     /// Parses compose's output and adds the values of variables, both with the paths of the host.
@@ -234,12 +260,12 @@ impl<'a> Resolver<'a> {
         &self,
         export: &Export,
         detour: &Detour,
+        scope: &Scope,
         text: &[u8],
     ) -> Result<(Value, String), Problem> {
         let to_host = |text: &str| export.surroundings().to_host_in_model(text);
         let mut model = parse::read(text, to_host)?;
-        let warnings =
-            variables::learn(self.compose, &detour.scope, &mut model, &self.temp, DEADLINE)?;
+        let warnings = variables::learn(self.compose, scope, &mut model, &self.temp, DEADLINE)?;
         if detour.is_taken() {
             model = parse::read(model.to_string().as_bytes(), to_host)?;
         }
@@ -371,6 +397,11 @@ fn explain_failure(
 ) -> Problem {
     if let Some(unsupported) = export.unsupported_in(&problem.message) {
         return export.explain(&unsupported);
+    }
+    // Ciphertext is no port and no path.
+    let files = encrypted::origins(&problem.message, texts);
+    if !files.is_empty() {
+        return encrypted::encrypted_values("the stack", &files);
     }
     let message = export.surroundings().to_host(&problem.message);
     let resolution = export.surroundings().to_host(&problem.resolution);

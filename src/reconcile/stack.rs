@@ -17,9 +17,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::decide::plan::ServiceKey;
+use crate::problem::Problem;
 use crate::reconcile::model::Model;
+use crate::reconcile::resolve::encrypted::encrypted_values;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
-use crate::state::{Resolved, ServiceRecord};
+use crate::state::{Resolved, ServiceRecord, UnsetVariable};
 use crate::sys::fs::Stamp;
 
 pub use stacks::Stacks;
@@ -92,6 +94,20 @@ impl Stack {
     #[must_use]
     pub fn project(&self) -> &str {
         self.model().project()
+    }
+
+    /// The unset variables that git's definition of a compose service uses.
+    #[must_use]
+    pub fn unset_in(&self, name: &str) -> &[UnsetVariable] {
+        self.resolved.unset.get(name).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// The problem of the stack, if it has values that are still encrypted.
+    #[must_use]
+    pub fn encrypted(&self) -> Option<Problem> {
+        let by_service = Some(&self.resolved.encrypted).filter(|found| !found.is_empty())?;
+        let files = by_service.values().flatten().cloned().collect();
+        Some(encrypted_values(&format!("new containers of project {}", self.project()), &files))
     }
 
     /// A key of a compose service because of which `config --hash` differs from the hash of `up`.

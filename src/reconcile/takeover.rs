@@ -25,7 +25,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord, Unlike, commits};
 use crate::sys::sha256::sha256;
-use likeness::{describe_origin, resembles, visible_difference};
+use likeness::{as_decrypted, describe_origin, resembles, visible_difference};
 use origin::{Origin, Unrecorded, definition_from_labels};
 
 /// The number of commits to a stack that are searched for the definition of its containers.
@@ -299,6 +299,7 @@ impl StackTakeover<'_> {
         };
         let how = describe_origin(&self.target, unrecorded, &keys, self.cx.git.top());
         let unlike = Unlike { how, declared_sha256: record.definition_sha256.clone() };
+        let definition = definition.or_else(|| as_decrypted(&record.definition, &unrecorded.first));
         let definition = definition.unwrap_or_else(|| record.definition.clone());
         let declared = self.target.declared.services.get(&unrecorded.name);
         let files = declared.map(|declared| declared.files.clone());

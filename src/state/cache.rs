@@ -74,9 +74,28 @@ pub struct Resolved {
     pub hides_label_files: bool,
     /// The warnings that compose printed.
     pub warnings: Vec<String>,
+    /// The unset variables that each compose service uses.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unset: BTreeMap<String, Vec<UnsetVariable>>,
+    /// The files from which each compose service takes values that are still encrypted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub encrypted: BTreeMap<String, BTreeSet<String>>,
     /// Values in the model that must not appear in output.
     #[serde(default)]
     pub secrets: BTreeSet<String>,
+}
+
+/// A variable without a value or a default, as one compose service uses it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnsetVariable {
+    /// SHA-256 of its name, which may be a part of a password.
+    pub id: String,
+    /// Its name, or its place in an env file, for messages.
+    pub label: String,
+    /// The values that it is a part of, as JSON pointers into the definition.
+    pub places: BTreeSet<String>,
+    /// True if it is a part of a mount path, a password or a secret.
+    pub is_vital: bool,
 }
 
 impl Resolved {

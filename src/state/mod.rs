@@ -45,7 +45,7 @@ mod stored_key;
 mod unchecked_images;
 
 pub use attempt::Attempt;
-pub use cache::Resolved;
+pub use cache::{Resolved, UnsetVariable};
 pub use delays::{Awaited, Delay, DelayKey, Delays};
 pub use dir::{STACKS_MAX, StateDir};
 pub use history::History;

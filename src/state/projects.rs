@@ -51,6 +51,9 @@ pub struct ServiceRecord {
     /// SHA-256 of the secret env file that its containers were made with, or first seen with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub env_sha256: Option<String>,
+    /// The variables that were unset in the definition, by [`super::UnsetVariable::id`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unset: BTreeSet<String>,
     /// Number of declared containers.
     pub replicas: u32,
     /// True for a one-shot that had finished when this was written.

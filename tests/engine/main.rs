@@ -35,6 +35,7 @@ mod heal;
 mod image;
 mod in_turn;
 mod killed;
+mod moved_volume;
 mod oneshot;
 mod order;
 mod push;

@@ -77,6 +77,16 @@ impl Image {
         self.manifest = manifest.to_string().into_bytes().into();
     }
 
+    /// Declares a `VOLUME`.
+    pub fn declare_volume(&mut self, path: &str) {
+        let config = self.blobs.pop().expect("a configuration");
+        let mut config: Value = serde_json::from_slice(&config.bytes).expect("JSON of ours");
+        config["config"]["Volumes"] = json!({ path: {} });
+        let config: Blob = config.to_string().into_bytes().into();
+        self.manifest = manifest(&config, &self.blobs);
+        self.blobs.push(config);
+    }
+
     /// Adds a layer with a file of so many bytes.
     pub fn grow(&mut self, bytes: usize) {
         let mut large = Tar::default();

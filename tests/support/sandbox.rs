@@ -213,6 +213,11 @@ impl Sandbox {
         self.push(name_and_tag, |image| image.grow(mebibytes << 20))
     }
 
+    /// The same, with a `VOLUME`.
+    pub fn publish_with_volume(&self, name_and_tag: &str, path: &str) -> String {
+        self.push(name_and_tag, |image| image.declare_volume(path))
+    }
+
     fn push(&self, name_and_tag: &str, change: impl FnOnce(&mut image::Image)) -> String {
         let (name, tag) = name_and_tag.split_once(':').expect("name:tag");
         self.pushes.set(self.pushes.get() + 1);

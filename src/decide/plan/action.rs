@@ -51,7 +51,7 @@ impl Action {
         }
     }
 
-    /// Returns true if it only starts existing containers, which no obstacle prevents.
+    /// Returns true if it only starts existing containers.
     #[must_use]
     pub fn starts_again(&self) -> bool {
         self.step == Step::Start && !self.containers.is_empty()

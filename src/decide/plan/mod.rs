@@ -38,8 +38,9 @@ pub use sharing::{Join, Joined, Parent, Shared, Tie};
 pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
-    ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack, ImageFact,
-    Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed, ServiceMemory,
+    Blanks, ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack,
+    ImageFact, Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed,
+    ServiceMemory,
 };
 pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};
 

@@ -74,3 +74,18 @@ pub fn moved(
     let to = declared.map_or_else(|| "nothing".to_owned(), MountSource::to_string);
     Some((mount.source.to_string(), to))
 }
+
+/// Describes the mounted `VOLUME` paths that a new image drops, and the unmounted ones that it adds,
+/// if it does both. Docker puts an empty volume at such a path, even below another mount.
+pub(super) fn moved_volumes(
+    mounts: &Mounts,
+    old: &BTreeSet<String>,
+    new: &BTreeSet<String>,
+) -> Option<(String, String)> {
+    let dropped = old.difference(new).filter(|path| {
+        mounts.declared.get(*path).is_some_and(|source| !matches!(source, MountSource::Other(_)))
+    });
+    let added = new.difference(old).filter(|path| !mounts.declared.contains_key(*path));
+    let (from, to): (Vec<_>, Vec<_>) = (dropped.cloned().collect(), added.cloned().collect());
+    (!from.is_empty() && !to.is_empty()).then(|| (from.join(", "), to.join(", ")))
+}

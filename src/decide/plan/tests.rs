@@ -48,6 +48,7 @@ pub(super) fn world() -> World {
         takes: BTreeSet::new(),
         makes: BTreeSet::new(),
         directory: "/srv/p".into(),
+        blanks: BTreeMap::new(),
     };
     let past = ServiceMemory {
         definition: "d".into(),

@@ -71,6 +71,13 @@ impl Desired {
         }
     }
 
+    /// The key that a compose service had before its project was renamed.
+    pub(crate) fn former_key(&self, key: &ServiceKey) -> Option<ServiceKey> {
+        let mut renames = self.renamed.iter().filter(|renamed| renamed.to == key.project);
+        let renamed = renames.find(|renamed| renamed.services.contains(&key.service))?;
+        Some(ServiceKey::new(&renamed.from, &key.service))
+    }
+
     /// One compose service.
     #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
@@ -107,6 +114,17 @@ pub struct DesiredStack {
     pub makes: BTreeSet<String>,
     /// The directory that its containers belong to.
     pub directory: String,
+    /// The compose services in which an unset variable leaves a mount path or a password blank.
+    pub blanks: BTreeMap<String, Blanks>,
+}
+
+/// The unset variables for which the first start of a compose service waits.
+#[derive(Debug, Clone, Default)]
+pub struct Blanks {
+    /// The variables as messages name them.
+    pub variables: Vec<String>,
+    /// The compose services that depend on it, directly or not.
+    pub dependents: BTreeSet<String>,
 }
 
 impl DesiredStack {
@@ -349,6 +367,8 @@ pub struct ImageFact {
     pub meant: Option<String>,
     /// The `VOLUME` paths of the image; `None` unless they were looked up.
     pub volumes: Option<BTreeSet<String>>,
+    /// The `VOLUME` paths of the other images that it is to replace, by compose service.
+    pub replaced_volumes: BTreeMap<ServiceKey, BTreeSet<String>>,
 }
 
 /// The result of comparing a tag in the registry with the local image.

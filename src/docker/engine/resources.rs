@@ -2,7 +2,7 @@
 //! or disconnects a network, or changes a volume.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -214,6 +214,15 @@ impl Engine {
     ) -> Result<Option<BTreeMap<String, String>>, EngineError> {
         let found = self.read_optional::<wire::Volume>(&format!("/volumes/{}", escape(name)))?;
         Ok(found.map(|volume| volume.labels))
+    }
+
+    /// The path of the host that a volume binds; `None` for any other volume, and a missing one.
+    pub(crate) fn bound_path(&self, name: &str) -> Result<Option<PathBuf>, EngineError> {
+        let found = self.read_optional::<wire::Volume>(&format!("/volumes/{}", escape(name)))?;
+        let options = found.map(|volume| volume.options).unwrap_or_default();
+        let mut flags = options.get("o").into_iter().flat_map(|flags| flags.split(','));
+        let binds = flags.any(|flag| ["bind", "rbind"].contains(&flag.trim()));
+        Ok(options.get("device").filter(|_| binds).map(|device| Path::new("/").join(device)))
     }
 
     /// The volumes of compose projects that have a `device`, read as a path of the host.

@@ -37,6 +37,11 @@ const CAUSES: &[(&[&str], Cause, &str)] = &[
     (&["is marked for removal"], Cause::Vanished, VANISHED),
     (&["exec format error"], Cause::ImagePlatform, PLATFORM),
     (&["no space left on device"], Cause::DiskFull, DISK),
+    (&["error while mounting volume"], Cause::MountMissing, SHARE),
+    (&["failed to mount local volume"], Cause::MountMissing, SHARE),
+    (&["resolving passed in network volume address"], Cause::MountMissing, SHARE),
+    (&["VolumeDriver.Mount"], Cause::MountMissing, SHARE),
+    (&["error while creating mount source path"], Cause::MountMissing, SHARE),
 ];
 
 const PORT: &str = "see who has the port with `ss -lntup`, or publish another one";
@@ -56,6 +61,8 @@ const DRIVER: &str = "install the driver of the device (for a GPU its container 
 const NAME: &str = "rename or remove the container that has the name, or choose another";
 const DEVICE: &str = "attach the device, or take it out of `devices:`";
 const MOUNT: &str = "make the path on this host, or correct `volumes:`";
+const SHARE: &str = "bring back the disk or share behind the mount, or correct its definition; renew \
+                     tries again by itself";
 const PARENT: &str = "start the container that it shares something with, see `docker ps -a`";
 const VANISHED: &str = "somebody else works on this stack; the next run takes it up";
 const PLATFORM: &str = "the program is for another processor: push an image for this one";
@@ -112,6 +119,14 @@ mod tests {
             ("The container name \"/x\" is already in use by container \"1\"", "name_taken"),
             ("error gathering device information while adding", "device_missing"),
             ("bind source path does not exist: /x", "mount_missing"),
+            (
+                "error while mounting volume '/v/_data': failed to mount local volume: mount \
+                 :/photos:/v/_data, data: addr=192.0.2.1: connection refused",
+                "mount_missing: bring back",
+            ),
+            ("failed to mount local volume: mount /nas:/v: no such file", "mount_missing: bring"),
+            ("VolumeDriver.Mount: the server is away", "mount_missing: bring back"),
+            ("error while creating mount source path '/n': mkdir /n: file exists", "mount_missing"),
             ("exec /bin/sh: exec format error", "image_platform"),
             ("write /var/lib/docker/x: no space left on device", "disk_full"),
             ("Error response from daemon: No such container: 88b0", "vanished: somebody else"),

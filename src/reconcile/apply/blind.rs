@@ -7,6 +7,7 @@ use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::condition::suspended_by;
+use crate::reconcile::preflight::vanished;
 
 /// Starts the stopped containers whose ids the record mentions. One that ended well and has no
 /// health check may be a one-shot, and stays as it is. So does one that a tool has stopped.
@@ -20,6 +21,7 @@ pub fn start_stopped(cx: &Context<'_>, service: &Service) -> Result<(), Problem>
             && let Some(stopped) = engine.inspect(&container.id)?
             && (!stopped.has_succeeded() || stopped.healthcheck.is_some())
             && suspended_by(cx.clients, &stopped, &BTreeMap::new())?.is_none()
+            && vanished::of_container(engine, &container)?.is_empty()
         {
             log::info!("{}: start {} (stopped)", service.name, container.compose_service);
             engine.start(&container.id)?;

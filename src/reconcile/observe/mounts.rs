@@ -1,17 +1,20 @@
 //! Input for the data guard: the mounts of containers and the directories of our stacks. Looks at
 //! paths of this host; reads no content and changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
-use crate::decide::plan::{ContainerFact, Desired, ImageFact, Mount, MountSource};
+use crate::decide::plan::{
+    ContainerFact, ContainerState, Desired, ImageFact, Mount, MountSource, ServiceKey,
+};
 use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::mounts::clean;
+use crate::state::Record;
 use crate::sys::fs::real;
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked
@@ -57,8 +60,9 @@ fn holds_no_data(path: &Path, top: &Path, files: &BTreeMap<String, String>) -> b
     }
 }
 
-/// Adds the `VOLUME` paths to the images of containers that have an undeclared anonymous volume.
-/// The paths decide whether a recreated container keeps that volume.
+/// Adds the `VOLUME` paths to the images for which they decide whether a new container keeps its
+/// data: where the container has an undeclared anonymous volume, or mounts something and gets
+/// another image.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -66,26 +70,41 @@ pub fn add_image_volumes(
     clients: &Clients<'_>,
     desired: &Desired,
     containers: &[ContainerFact],
+    record: &Record,
     images: &mut BTreeMap<String, ImageFact>,
 ) -> Result<(), Problem> {
     for stack in &desired.stacks {
-        for container in containers.iter().filter(|c| c.project == stack.project) {
-            let Some(service) = stack.services.get(&container.compose_service) else { continue };
-            let has_undeclared = container.mounts.iter().any(|mount| {
+        for (name, service) in &stack.services {
+            let key = ServiceKey::new(&stack.project, name);
+            let Some(fact) = images.get_mut(&service.image) else { continue };
+            let Some(new_id) = &fact.local_id else { continue };
+            let own = containers.iter().filter(|container| container.belongs_to(&key));
+            let has_undeclared = own.clone().flat_map(|c| &c.mounts).any(|mount| {
                 matches!(mount.source, MountSource::Anonymous(_))
                     && !service.mounts.declared.contains_key(&mount.target)
             });
-            let Some(fact) = images.get_mut(&service.image) else { continue };
-            if fact.volumes.is_some() || !has_undeclared {
-                continue;
+            // The data outlasts a container that was removed.
+            let ran = own.filter(|c| c.state != ContainerState::Absent).map(|c| &c.image_id).next();
+            let old_id = ran.or(record.service(&key).map(|past| &past.image_id));
+            let old_id = old_id.filter(|id| *id != new_id && !fact.aliases.contains(*id));
+            if let Some(old_id) = old_id.filter(|_| !service.mounts.declared.is_empty())
+                && let Some(volumes) = volumes_of(clients, old_id)?
+            {
+                fact.replaced_volumes.insert(key, volumes);
             }
-            if let Ok(reference) = Reference::parse(&service.image) {
-                let image = clients.observed_image(&reference)?;
-                fact.volumes = image.map(|image| image.volumes);
+            if fact.volumes.is_none() && (has_undeclared || !fact.replaced_volumes.is_empty()) {
+                fact.volumes = volumes_of(clients, &service.image)?;
             }
         }
     }
     Ok(())
+}
+
+/// The `VOLUME` paths of a local image.
+fn volumes_of(clients: &Clients<'_>, image: &str) -> Result<Option<BTreeSet<String>>, Problem> {
+    let Ok(reference) = Reference::parse(image) else { return Ok(None) };
+    let image = clients.observed_image(&reference)?;
+    Ok(image.map(|image| image.volumes.iter().map(|path| clean(path)).collect()))
 }
 
 #[cfg(test)]

@@ -91,6 +91,9 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         Some(problem) => log::warn!("{problem}"),
         None => {}
     }
+    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
+        log::warn!("this cannot be accepted: {problem}");
+    }
     let (before, now): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));

@@ -44,6 +44,8 @@ pub struct StackFacts {
     pub services: BTreeSet<String>,
     /// The variables that nothing sets.
     pub unset: Vec<String>,
+    /// The problem of values that are still encrypted.
+    pub encrypted: Option<Problem>,
 }
 
 /// Inspects the services of this host. Their secrets stay registered, for the caller to hide.
@@ -70,6 +72,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         files: stack.files(cx.git.top()),
         services: stack.resolved.services.clone(),
         unset: stack.resolved.warnings.clone(),
+        encrypted: stack.encrypted(),
     });
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
     Ok(ServiceFacts { stacks: facts.collect(), exposures })

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Blocked;
-use super::unset::Unset;
 use crate::decide::plan::{
     Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits, together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
+use crate::problem::Cause;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
@@ -21,8 +21,6 @@ pub struct Obstacles<'a> {
     pub blocked: &'a Blocked,
     /// Compose services that failed earlier and wait for their back-off.
     pub delayed: &'a Blocked,
-    /// Changes with a variable that nothing sets.
-    pub unset: Option<&'a Unset>,
     /// Files that did not move.
     pub unmoved: &'a Unmoved,
     /// The state that the stacks declare.
@@ -44,12 +42,15 @@ impl Obstacles<'_> {
         match action.step {
             Step::Nothing => false,
             Step::Start | Step::Recreate if self.delayed.contains_key(&action.key()) => false,
-            _ if action.starts_again() => true,
+            // Docker would make an empty folder in place of the missing one.
+            _ if action.starts_again() => {
+                let obstacle = self.blocked.get(&action.key());
+                obstacle.is_none_or(|problem| problem.cause != Cause::MountMissing)
+            }
             Step::Signal => !self.waits_for_files(action),
             Step::Recreate | Step::Start | Step::Remove => {
                 let blocked = self.blocked.contains_key(&action.key());
-                let unset = self.unset.is_some_and(|unset| unset.refused.contains(&action.key()));
-                !lost && !blocked && !unset && !self.waits_for_files(action)
+                !lost && !blocked && !self.waits_for_files(action)
             }
         }
     }
@@ -224,7 +225,9 @@ pub fn replanned(
         } else if action.step != Step::Nothing {
             // The image was pulled for this action, so report it as it was first planned.
             action.pull = true;
-            action.detail.clone_from(&before.detail);
+            if !action.starts_again() {
+                action.detail.clone_from(&before.detail);
+            }
         }
     }
     fresh

@@ -29,7 +29,10 @@ pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Opt
     Some(Problem::engine(
         Cause::MountMissing,
         format!("{name} mounts {missing}, which does not exist"),
-        format!("make {missing} on this host, or push it to the repository if it belongs there"),
+        format!(
+            "make {missing} on this host, or push it to the repository if it belongs there; if it \
+             is on a disk or share, mount that instead"
+        ),
     ))
 }
 

@@ -91,6 +91,17 @@ impl Resolver<'_> {
         paths
     }
 
+    /// The path and text of each compose file that the configuration lists for a stack.
+    pub(super) fn compose_texts(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+    ) -> Vec<(PathBuf, String)> {
+        let (top, root) = (self.git.top(), export.root());
+        let files = spec.files.iter();
+        files.map(|file| (top.join(file), text_or_empty(&root.join(file), BYTES_MAX))).collect()
+    }
+
     /// The path and text of each env file that compose may have read. Its errors quote them.
     pub(super) fn env_texts(
         &self,

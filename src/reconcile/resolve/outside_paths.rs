@@ -93,7 +93,7 @@ impl Resolver<'_> {
     }
 
     /// As [`Survey::checked_files`].
-    fn checked_files(
+    pub(super) fn checked_files(
         &self,
         export: &Export,
         spec: &StackSpec,

@@ -1,27 +1,45 @@
-//! Reads the names of unset variables from compose's warnings. A variable in an env file is never
-//! named: a `$` in a password makes a variable of the rest of it.
+//! Reads the names of unset variables from compose's warnings. A variable that only an env file uses
+//! is never named: a `$` in a password makes a variable of the rest of it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::problem::foreign::compose::unset_variable;
 
-/// The variables that compose left blank: by name, or by file and line if used in an env file.
+/// Maps the variables that compose left blank to the words for them: their name, or a file and
+/// line. `texts` are the files that compose may have read.
 #[must_use]
-pub fn unset_variables(warnings: &str, env_files: &[(PathBuf, String)]) -> Vec<String> {
+pub fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> BTreeMap<String, String> {
     let named = warnings.lines().filter_map(unset_variable).map(|name| (name, None));
-    let mut places: BTreeMap<&str, Option<String>> = named.collect();
+    let mut labels: BTreeMap<&str, Option<String>> = named.collect();
+    let (compose_files, env_files): (Vec<_>, Vec<_>) =
+        texts.iter().partition(|(_, text)| is_compose_file(text));
+    for name in compose_files.iter().flat_map(|(_, text)| references(text)) {
+        if let Some(label) = labels.get_mut(name) {
+            *label = Some(name.to_owned());
+        }
+    }
     for (path, text) in env_files {
         for (number, line) in (1..).zip(text.lines()) {
             for name in references(line) {
-                if let Some(place @ None) = places.get_mut(name) {
-                    *place = Some(format!("a variable in line {number} of {}", path.display()));
+                if let Some(label @ None) = labels.get_mut(name) {
+                    *label = Some(format!("a variable in line {number} of {}", path.display()));
                 }
             }
         }
     }
-    let labels = places.into_iter().map(|(name, place)| place.unwrap_or_else(|| name.to_owned()));
-    labels.collect::<BTreeSet<String>>().into_iter().collect()
+    let labels = labels.into_iter();
+    labels
+        .map(|(name, label)| (name.to_owned(), label.unwrap_or_else(|| name.to_owned())))
+        .collect()
+}
+
+/// Judges by a section that compose files have, since either kind of file may have any name.
+fn is_compose_file(text: &str) -> bool {
+    let keys = text.lines().filter_map(|line| line.split_once(':'));
+    keys.map(|(key, _)| key.trim_matches(['\u{feff}', '{', ' ', '"', '\''])).any(|key| {
+        ["services", "include", "volumes", "networks", "secrets", "configs"].contains(&key)
+    })
 }
 
 /// The names after `$` and `${`, even in quotes: a missed one could reveal part of a password.
@@ -35,7 +53,11 @@ fn references(line: &str) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::unset_variables;
+    use std::path::PathBuf;
+
+    fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> Vec<String> {
+        super::unset_variables(warnings, texts).into_values().collect()
+    }
 
     #[test]
     fn unset_variables_are_named_once() {
@@ -53,5 +75,14 @@ mod tests {
                     not set.\"";
         let env = [("/app.env".into(), "A=1\nPASSWORD=correct$horse\n".to_owned())];
         assert_eq!(unset_variables(text, &env), ["TAG", "a variable in line 2 of /app.env"]);
+    }
+
+    #[test]
+    fn a_variable_of_an_included_file_is_named() {
+        let texts = [
+            ("/a.env".into(), "# $TAG is the version\n".to_owned()),
+            ("/part".into(), "services:\n  web: {image: 'web:${TAG}'}\n".to_owned()),
+        ];
+        assert_eq!(unset_variables("The \"TAG\" variable is not set.", &texts), ["TAG"]);
     }
 }

@@ -7,7 +7,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::target::Target;
 use super::{backoff, denied};
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::order::blocked_by_unhealthy;
@@ -15,8 +15,7 @@ use crate::reconcile::preflight::accepted::refuses;
 use crate::reconcile::preflight::exposure::not_accepted;
 use crate::reconcile::preflight::obstacles::Obstacles;
 use crate::reconcile::preflight::turns::{self, Turn};
-use crate::reconcile::preflight::unset::{Unset, refuse};
-use crate::reconcile::preflight::{Blocked, Preflight};
+use crate::reconcile::preflight::{Blocked, Preflight, values};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
@@ -27,8 +26,6 @@ use crate::state::Record;
 /// The findings of the preflight.
 #[derive(Default)]
 pub(super) struct Checks {
-    /// Changes that use a variable which nothing sets.
-    pub unset: Option<Unset>,
     /// Compose services that are known to fail if they are created now.
     pub impossible: Blocked,
     /// Compose services that are in back-off, or that keep something for one that waits.
@@ -56,11 +53,9 @@ impl Checks {
     ) -> Checks {
         let Plan { target, observation, .. } = plan;
         let remaining = plan.remaining(tried);
-        let unset = unset_variables(target, record, &plan.actions);
         let mut blocked: BTreeSet<ServiceKey> = impossible.keys().cloned().collect();
         blocked
             .extend(remaining.iter().filter(|a| plan.image_problem(a).is_some()).map(Action::key));
-        blocked.extend(unset.iter().flat_map(|unset| unset.refused.iter().cloned()));
 
         let mut delayed = backoff::delayed_services(scope, plan, record, &remaining, &blocked);
         if scope.is_preview() {
@@ -84,7 +79,6 @@ impl Checks {
         }
 
         report.notes.extend(backoff::notes(scope, record, &plan.not_requested, &delayed));
-        report.add_error(unset.as_ref().map(|unset| unset.problem.clone()));
         if !scope.is_preview() {
             report.add_error(missing_rollback_image(plan));
         }
@@ -96,7 +90,7 @@ impl Checks {
         if may_move && !scope.is_rollback {
             report.add_error(denied::first(scope, plan));
         }
-        Checks { unset, impossible, delayed, turns, refused, moving, may_move }
+        Checks { impossible, delayed, turns, refused, moving, may_move }
     }
 
     /// Predicts the files that are still unmoved after the move step.
@@ -114,7 +108,6 @@ impl Checks {
             failed: &plan.unavailable,
             blocked: &self.impossible,
             delayed: &self.delayed,
-            unset: self.unset.as_ref(),
             unmoved,
             desired: plan.target.effective(),
             record: &plan.observation.record,
@@ -148,21 +141,22 @@ pub(super) fn impossible(
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
     }
+    impossible.extend(bad_values(scope, plan, actions)?);
     Ok(impossible)
 }
 
-/// Finds the `actions` that use a variable which nothing sets. A fallback has no variables.
-pub(super) fn unset_variables(
-    target: &Target,
-    record: &Record,
+/// Finds the `actions` whose containers would get ciphertext, or a blank that is new to them.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn bad_values(
+    scope: RunScope<'_>,
+    plan: &Plan,
     actions: &[Action],
-) -> Option<Unset> {
-    if target.stacks.unset_variables().is_empty() {
-        return None;
-    }
-    let following: Vec<Action> =
-        actions.iter().filter(|a| target.follows_git(&a.key())).cloned().collect();
-    refuse(&target.stacks, &target.desired, &target.stacks.memory(record), &following)
+) -> Result<Blocked, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let (stacks, desired) = (target.effective_stacks(), target.effective());
+    values::blocked(scope.cx.clients, stacks, desired, observation, actions)
 }
 
 /// The problem of `actions` that were refused for privileges which are neither allowed nor
@@ -195,20 +189,13 @@ pub(super) fn fall_back_where_down(
     if down.is_empty() || scope.is_rollback {
         return Ok(());
     }
-    let unset = unset_variables(&plan.target, record, &down);
     let impossible = impossible(scope, plan, &down, &[])?;
     for action in &down {
         let key = action.key();
-        let unset = unset.as_ref().filter(|unset| unset.refused.contains(&key));
         let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
-        let obstacles = [
-            plan.image_problem(action),
-            unset.map(|unset| &unset.problem),
-            impossible.get(&key),
-            denied.as_ref(),
-        ];
+        let obstacles = [plan.image_problem(action), impossible.get(&key), denied.as_ref()];
         let obstacle = obstacles.into_iter().flatten().next().cloned();
-        if obstacle.is_some() {
+        if obstacle.is_some() || is_refused_its_image(plan, action) {
             report.add_error(obstacle);
             plan.target.down_and_blocked.insert(key);
         }
@@ -239,11 +226,25 @@ pub(super) fn fall_back_where_down(
 fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     let is_wanted = action.makes()
+        || is_refused_its_image(plan, action)
         || denied_privileges(&plan.target, record, std::slice::from_ref(action)).is_some();
     is_wanted
         && record.service(&key).is_some()
         && plan.target.follows_git(&key)
         && !plan.is_running(&key)
+}
+
+/// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`.
+fn is_refused_its_image(plan: &Plan, action: &Action) -> bool {
+    let Plan { target, observation, .. } = plan;
+    action.reason == Reason::Refused
+        && dangers(&target.desired, &Memory::default(), &observation.observed).iter().any(
+            |danger| {
+                danger.kind == DangerKind::VolumeMoved
+                    && danger.project == action.project
+                    && danger.services.contains(&action.compose_service)
+            },
+        )
 }
 
 /// The problem of a compose service that cannot be rolled back because its old image is

@@ -35,7 +35,9 @@ impl Fallback {
         if self.waits.by_service.values().any(Wait::restores) {
             // Data that the failed target wrote elsewhere stays there, so going back loses nothing.
             let found = dangers(&desired, &remembered, &observed).into_iter();
-            let moved = found.filter(|danger| danger.kind == DangerKind::MountMoved);
+            let moved = found.filter(|danger| {
+                matches!(danger.kind, DangerKind::MountMoved | DangerKind::VolumeMoved)
+            });
             remembered.accepted.extend(moved.map(|danger| danger.fingerprint));
         }
         let healed = plan(&desired, &remembered, &observed);

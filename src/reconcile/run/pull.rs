@@ -1,14 +1,12 @@
 //! The pull step of a run. It stops no container.
 
-use std::collections::BTreeSet;
-
 use super::applied::Applied;
 use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
 use super::{backoff, checks, slot};
-use crate::decide::plan::{Action, Fetch, ServiceKey};
+use crate::decide::plan::{Action, Fetch};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::apply::networks;
@@ -79,15 +77,14 @@ impl Pulling {
     }
 
     fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Pulling, Problem> {
-        let unset = checks::unset_variables(&plan.target, record, &plan.actions);
-        let refused = unset.map(|unset| unset.refused).unwrap_or_default();
-        let wanted = plan.actions.iter().filter(|a| a.pull && !refused.contains(&a.key()));
-        let wanted: Vec<Action> = wanted.cloned().collect();
+        let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.pull).cloned().collect();
+        let blocked = checks::bad_values(scope, plan, &wanted)?;
+        wanted.retain(|action| !blocked.contains_key(&action.key()));
         if wanted.is_empty() {
             return Ok(Pulling::default());
         }
         let unmoved = plan.target.unmoved(scope)?;
-        let actions = early_starts(scope, plan, record, &unmoved, &refused)?;
+        let actions = early_starts(scope, plan, record, &unmoved)?;
         let todo = Todo { actions, unmoved, turns: Vec::new() };
         let early = (!todo.actions.is_empty()).then(|| Applying::new(todo));
         Ok(Pulling { wanted, early, pulls: None })
@@ -126,11 +123,9 @@ fn early_starts(
     plan: &Plan,
     record: &Record,
     unmoved: &Unmoved,
-    refused: &BTreeSet<ServiceKey>,
 ) -> Result<Vec<Action>, Problem> {
     let depends_on = plan.target.stacks.depends_on();
     let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
-    early.retain(|action| !refused.contains(&action.key()));
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
     if scope.service.lease.is_some() {
         early.retain(|action| !slot::concerns_fleet(plan, record, action));

@@ -151,7 +151,7 @@ fn conclude(
             record.release
         ));
     }
-    if let Some(error) = &mut report.error {
+    if let Some(error) = report.error.as_mut().filter(|error| error.cause != Cause::MountMissing) {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(

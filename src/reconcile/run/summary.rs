@@ -26,6 +26,9 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
     for (project, names) in target.stacks.unset_variables() {
         report.notes.push(format!("{project}: nothing sets {}", names.join(", ")));
     }
+    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
+        report.notes.push(problem.to_string());
+    }
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
     }

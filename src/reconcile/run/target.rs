@@ -202,7 +202,10 @@ impl Target {
         } else if *self.waits() != waits {
             let stacks = self.stacks.with_recorded(record, &waits, |past, wait| {
                 // A run pulls before it is refused a slot, so the tag may name a bad image by now.
-                if wait.restores() || scope.service.lease.is_some() {
+                // The same holds for an image that is refused once it is here.
+                let may_have_pulled =
+                    scope.service.lease.is_some() || !self.down_and_blocked.is_empty();
+                if wait.restores() || may_have_pulled {
                     return recorded_image(scope.cx.clients, past);
                 }
                 Ok(past.image.clone())

@@ -117,13 +117,8 @@ pub(super) fn mark_blocked(actions: &mut [Action], blocked: &Blocked) {
 /// The obstacle of an action itself, or else a note that it waits for something else.
 fn obstacle_of(plan: &Plan, obstacles: &Obstacles<'_>, action: &Action) -> Problem {
     let key = action.key();
-    let unset = obstacles.unset.filter(|unset| unset.refused.contains(&key));
-    let own = [
-        plan.image_problem(action),
-        obstacles.blocked.get(&key),
-        obstacles.delayed.get(&key),
-        unset.map(|unset| &unset.problem),
-    ];
+    let own =
+        [plan.image_problem(action), obstacles.blocked.get(&key), obstacles.delayed.get(&key)];
     if let Some(problem) = own.into_iter().flatten().next() {
         return problem.clone();
     }

@@ -1,14 +1,17 @@
 //! The planner's desired state, built from resolved stacks and the paths of this host. Changes
 //! nothing.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::providers::{made_by, taken_by};
 use super::{Stack, Stacks, policy};
 use crate::config::Service;
 use crate::decide::plan::{
-    Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans, Policy,
+    Blanks, Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans,
+    Policy,
 };
+use crate::decide::waves::reachable;
 use crate::reconcile::model::inside;
 use crate::sys::fs::real;
 
@@ -48,6 +51,7 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
         real_names: model.real_names(),
         takes: taken_by(stack),
         makes: made_by(stack),
+        blanks: blanks(stack),
         ..DesiredStack::default()
     };
     for (name, value) in model.services() {
@@ -65,6 +69,27 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
         desired.services.insert(name.clone(), declared);
     }
     desired
+}
+
+/// Finds the compose services whose first start has to wait for unset variables.
+fn blanks(stack: &Stack) -> BTreeMap<String, Blanks> {
+    let mut found: BTreeMap<String, Blanks> = BTreeMap::new();
+    for (name, variables) in &stack.resolved.unset {
+        for variable in variables.iter().filter(|variable| variable.is_vital) {
+            found.entry(name.clone()).or_default().variables.push(variable.label.clone());
+        }
+    }
+    if found.is_empty() {
+        return found;
+    }
+    let depends_on = stack.model().depends_on();
+    for dependent in depends_on.keys() {
+        let needed = reachable(dependent, &depends_on);
+        for (_, blanks) in found.iter_mut().filter(|(name, _)| needed.contains(name.as_str())) {
+            blanks.dependents.insert(dependent.clone());
+        }
+    }
+    found
 }
 
 /// Resolves the symbolic links in bind sources, and finds the mounts that are single files.

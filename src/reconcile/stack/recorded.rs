@@ -54,6 +54,8 @@ impl Stacks {
                 let image = image(past, wait)?;
                 let differs = !declared
                     || wait.restores()
+                    // Containers that were taken over may have had the plain values.
+                    || stack.resolved.encrypted.contains_key(name)
                     || differs(stack, name, past, &remembered.definition, &image);
                 if differs && placed.insert(key) {
                     overlay(&mut stack.resolved.model, name, past, &image);

@@ -133,6 +133,8 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
         named: None,
         reached: None,
         warnings: Vec::new(),
+        unset: BTreeMap::new(),
+        encrypted: BTreeMap::new(),
         ..successor.resolved.clone()
     };
     Stack::with_hashed_inputs(spec, resolved)

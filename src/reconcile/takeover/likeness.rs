@@ -8,7 +8,9 @@ use serde_json::Value;
 
 use super::origin::{Origin, Unrecorded};
 use crate::docker::engine::Inspected;
+use crate::problem::foreign::decrypt::{ciphertexts, is_metadata};
 use crate::reconcile::model::ports::published;
+use crate::reconcile::model::values;
 use crate::reconcile::model::variables::plain;
 
 /// Returns true if `origin` declares the compose service, and neither the containers' environment,
@@ -53,4 +55,21 @@ pub fn visible_difference(declared: &Value, container: &Inspected) -> String {
         keys.insert("ports".to_owned());
     }
     keys.into_iter().collect::<Vec<_>>().join(", ")
+}
+
+/// The `declared` definition with the container's plain values in place of ciphertext, if it shows
+/// no other difference. Another tool decrypted them, and without them it could not be healed.
+pub fn as_decrypted(declared: &Value, container: &Inspected) -> Option<Value> {
+    values::encrypted(declared).first()?;
+    let mut definition = declared.clone();
+    let environment = definition.pointer_mut("/service/environment")?.as_object_mut()?;
+    environment.retain(|name, value| {
+        if !is_metadata(name) && value.as_str().and_then(|it| ciphertexts(it).next()).is_none() {
+            return true;
+        }
+        let mut set = container.env.0.iter().filter_map(|one| one.split_once('='));
+        let found = set.find(|(key, _)| key == name);
+        found.map(|(_, had)| *value = had.replace('$', "$$").into()).is_some()
+    });
+    visible_difference(&definition["service"], container).is_empty().then_some(definition)
 }

@@ -46,6 +46,10 @@ pub enum DangerKind {
     /// A compose service could write the git or the state directory. An acceptance lasts as long as
     /// the exposure.
     ExposesRepository,
+    /// A new image keeps its data in another `VOLUME` than the mounted one.
+    VolumeMoved,
+    /// A compose service would first start with a blank mount path or password.
+    UnsetVariable,
 }
 
 impl DangerKind {
@@ -53,13 +57,14 @@ impl DangerKind {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            DangerKind::MountMoved => "mount_moved",
+            DangerKind::MountMoved | DangerKind::VolumeMoved => "mount_moved",
             DangerKind::ProjectMismatch => "project_mismatch",
             DangerKind::ProjectRenamed | DangerKind::ProjectLeft => "project_renamed",
             DangerKind::Network | DangerKind::Volume => "topology",
             DangerKind::MadeOtherwise => "made_otherwise",
             DangerKind::NotAllowed => "not_allowed",
             DangerKind::ExposesRepository => "exposes_repository",
+            DangerKind::UnsetVariable => "unset_variable",
         }
     }
 }
@@ -73,6 +78,8 @@ impl Danger {
             DangerKind::ProjectLeft => action.step == Step::Remove,
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
+            // A pull brings another image, which is judged by the plan after it.
+            DangerKind::VolumeMoved => action.makes() && !action.pull,
             // Otherwise the plan would advise the operator to build it.
             DangerKind::NotAllowed if action.step == Step::Nothing => {
                 action.reason == Reason::NeedsBuild
@@ -81,6 +88,7 @@ impl Danger {
             | DangerKind::ProjectRenamed
             | DangerKind::Network
             | DangerKind::Volume
+            | DangerKind::UnsetVariable
             | DangerKind::ExposesRepository => action.makes(),
         };
         self.project == action.project && named && causes

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::danger::{Danger, DangerKind};
 use super::renamed::renamed_project;
 use crate::decide::plan::key::ServiceKey;
-use crate::decide::plan::mounts::{Mount, moved};
+use crate::decide::plan::mounts::{Mount, moved, moved_volumes};
 use crate::decide::plan::types::{
     ContainerState, Definition, Desired, DesiredStack, Memory, Observed,
 };
@@ -19,6 +19,8 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
     }
     for stack in &desired.stacks {
         found.extend(moved_mounts(stack, observed));
+        found.extend(moved_by_images(stack, observed));
+        found.extend(blank_first_starts(stack, desired, memory, observed));
         found.extend(made_otherwise(stack, memory, observed));
         found.extend(changed_topology(stack, memory));
         found.extend(not_allowed(stack));
@@ -53,6 +55,59 @@ fn moved_mounts(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
                 fingerprint,
             });
         }
+    }
+    found
+}
+
+/// Finds the new images that would start empty beside the mounted data.
+fn moved_by_images(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
+    let found = stack.services.iter().filter_map(|(name, service)| {
+        let image = observed.images.get(&service.image)?;
+        let old = image.replaced_volumes.get(&ServiceKey::new(&stack.project, name))?;
+        let (from, to) = moved_volumes(&service.mounts, old, image.volumes.as_ref()?)?;
+        Some(Danger {
+            kind: DangerKind::VolumeMoved,
+            project: stack.project.clone(),
+            services: BTreeSet::from([name.clone()]),
+            topology: String::new(),
+            description: format!(
+                "the data is mounted at {from}, and the new image has its VOLUME at {to} instead, \
+                 which would begin empty"
+            ),
+            way_out: "see the image's notes on upgrading, and move the data and its mount"
+                .to_owned(),
+            fingerprint: format!("mount_moved {}/{name} VOLUME {from} -> {to}", stack.project),
+        })
+    });
+    found.collect()
+}
+
+/// Finds the compose services that never ran and would get a blank mount path or password, which
+/// many programs keep for good. New ones that depend on them wait with them.
+fn blank_first_starts(
+    stack: &DesiredStack,
+    desired: &Desired,
+    memory: &Memory,
+    observed: &Observed,
+) -> Vec<Danger> {
+    let is_new = |name: &String| {
+        let key = ServiceKey::new(&stack.project, name);
+        let mut keys = [Some(key.clone()), desired.former_key(&key)].into_iter().flatten();
+        keys.all(|key| memory.service(&key).is_none()) && observed.present(&key).is_empty()
+    };
+    let mut found = Vec::new();
+    for (name, blanks) in stack.blanks.iter().filter(|(name, _)| is_new(name)) {
+        let variables = blanks.variables.join(", ");
+        let dependents = blanks.dependents.iter().filter(|name| is_new(name));
+        found.push(Danger {
+            kind: DangerKind::UnsetVariable,
+            project: stack.project.clone(),
+            services: dependents.chain([name]).cloned().collect(),
+            topology: String::new(),
+            description: format!("the first start of {name} needs {variables}, which nothing sets"),
+            way_out: "set it in `.env` or env_file; or if it may be blank".to_owned(),
+            fingerprint: format!("unset_variable {}/{name}: {variables}", stack.project),
+        });
     }
     found
 }

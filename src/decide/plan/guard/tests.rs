@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::super::tests::{World, container, decide, world};
 use super::super::{
-    ContainerState, Definition, DesiredService, ImageFact, Mount, MountSource, Orphans, dangers,
-    plan, wanted, withholds,
+    ContainerState, Definition, DesiredService, ImageFact, Mount, MountSource, Orphans, Registry,
+    ServiceKey, dangers, plan, wanted, withholds,
 };
 
 use ContainerState::{Absent, Exited, Paused, Running};
@@ -69,6 +69,33 @@ fn a_volume_of_the_image_stays_while_the_image_has_it() {
             has(w, nameless());
         });
         assert_eq!(found, expected, "{path}");
+    }
+}
+
+#[test]
+fn an_image_may_not_move_its_volume_away_from_the_mount() {
+    let paths = |text: &str| text.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>();
+    for (old, new, registry, expected) in [
+        ("/data", "/other", Registry::Same, "none refused"),
+        ("/data", "/", Registry::Same, "none refused"),
+        ("/data", "/data/18", Registry::Same, "none refused"),
+        ("/data", "/other", Registry::Newer, "recreate+pull image"),
+        ("/data", "/data /other", Registry::Same, "recreate image"),
+        ("/data", "/mounted", Registry::Same, "recreate image"),
+        ("/data /logs", "/logs", Registry::Same, "recreate image"),
+        ("/data", "", Registry::Same, "recreate image"),
+        ("", "/other", Registry::Same, "recreate image"),
+    ] {
+        let found = decide(|w| {
+            w.only(Running, "old");
+            has(w, volume("a"));
+            declares(w, volume("a"));
+            w.service().mounts.declared.insert("/mounted".into(), volume("b"));
+            w.image().replaced_volumes.insert(ServiceKey::new("p", "s"), paths(old));
+            w.image().volumes = Some(paths(new));
+            w.image().registry = registry;
+        });
+        assert_eq!(found, expected, "{old} to {new}");
     }
 }
 

@@ -11,7 +11,6 @@ use crate::decide::waves::{Condition, Dependencies};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::unset::Unset;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::{ProjectRecord, Record, ServiceRecord};
 
@@ -77,7 +76,6 @@ fn names(actions: &[Action]) -> String {
 fn what_is_possible() {
     let desired = desired(&["a", "b"]);
     let problem = Problem::setup(Cause::UnsetVariable, "X", "");
-    let unset = Unset { problem: problem.clone(), refused: [ServiceKey::new("p", "b")].into() };
     let files = BTreeMap::from([("b".to_owned(), "1".to_owned())]);
     let past = ServiceRecord { files, ..ServiceRecord::default() };
     let project = ProjectRecord {
@@ -87,52 +85,48 @@ fn what_is_possible() {
     let projects = BTreeMap::from([("p".to_owned(), project)]);
     let record = Record { projects, ..Record::default() };
     let (none, lost) = (UnavailableImages::new(), failed("a"));
-    let blocked = Blocked::from([(ServiceKey::new("p", "blocked"), problem.clone())]);
+    let blocked = Blocked::from([
+        (ServiceKey::new("p", "blocked"), problem.clone()),
+        (ServiceKey::new("p", "vanished"), Problem::engine(Cause::MountMissing, "", "")),
+    ]);
     let delayed = Blocked::from([(ServiceKey::new("p", "delayed"), problem)]);
     let (free, both) = (unmoved(&[]), unmoved(&["a", "b"]));
     let (recreate, start) = (action("b", Step::Recreate), action("b", Step::Start));
     let cases = [
-        (recreate.clone(), &none, None, &free, true),
-        (action("a", Step::Nothing), &none, None, &free, false),
-        (pulling("a", Step::Recreate), &lost, None, &free, false),
-        (action("a", Step::Recreate), &lost, None, &free, true),
-        (recreate.clone(), &none, Some(&unset), &free, false),
-        (action("a", Step::Recreate), &none, Some(&unset), &free, true),
-        (again("a"), &lost, Some(&unset), &both, true),
-        (action("blocked", Step::Recreate), &none, None, &free, false),
-        (again("blocked"), &none, None, &free, true),
-        (again("delayed"), &none, None, &free, false),
-        (action("delayed", Step::Recreate), &none, None, &free, false),
-        (action("delayed", Step::Remove), &none, None, &free, true),
-        (recreate, &none, None, &both, false),
-        (start, &none, None, &both, true),
-        (action("a", Step::Start), &none, None, &both, false),
-        (action("b", Step::Remove), &none, None, &both, true),
-        (action("b", Step::Signal), &none, Some(&unset), &free, true),
-        (action("b", Step::Signal), &none, None, &both, false),
-        (unhealthy("b"), &none, None, &both, true),
-        (unhealthy("a"), &none, None, &both, false),
+        (recreate.clone(), &none, &free, true),
+        (action("a", Step::Nothing), &none, &free, false),
+        (pulling("a", Step::Recreate), &lost, &free, false),
+        (action("a", Step::Recreate), &lost, &free, true),
+        (again("a"), &lost, &both, true),
+        (action("blocked", Step::Recreate), &none, &free, false),
+        (again("blocked"), &none, &free, true),
+        (again("delayed"), &none, &free, false),
+        (action("delayed", Step::Recreate), &none, &free, false),
+        (action("delayed", Step::Remove), &none, &free, true),
+        (recreate, &none, &both, false),
+        (start, &none, &both, true),
+        (action("a", Step::Start), &none, &both, false),
+        (action("b", Step::Remove), &none, &both, true),
+        (action("b", Step::Signal), &none, &free, true),
+        (again("vanished"), &none, &free, false),
+        (action("b", Step::Signal), &none, &both, false),
+        (unhealthy("b"), &none, &both, true),
+        (unhealthy("a"), &none, &both, false),
     ];
-    for (action, failed, unset, unmoved, expected) in cases {
+    for (action, failed, unmoved, expected) in cases {
         let (desired, record, blocked, delayed) = (&desired, &record, &blocked, &delayed);
         let depends_on = BTreeMap::new();
         let obstacles = Obstacles {
             failed,
             blocked,
             delayed,
-            unset,
             unmoved,
             desired,
             record,
             depends_on,
             restored: None,
         };
-        assert_eq!(
-            obstacles.allow(&action),
-            expected,
-            "{action:?} {} {unmoved:?}",
-            unset.is_some()
-        );
+        assert_eq!(obstacles.allow(&action), expected, "{action:?} {unmoved:?}");
     }
 }
 
@@ -150,14 +144,13 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     let blocked =
         Blocked::from([(ServiceKey::new("p", "job"), Problem::engine(Cause::PortTaken, "", ""))]);
     let after = |planned: &[Action], blocked: &Blocked, tried: &[Action]| {
-        let (failed, unset, unmoved, delayed) = (&none, None, &free, &Blocked::new());
+        let (failed, unmoved, delayed) = (&none, &free, &Blocked::new());
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);
         let (desired, record) = (&desired, &record);
         let obstacles = Obstacles {
             failed,
             blocked,
             delayed,
-            unset,
             unmoved,
             desired,
             record,

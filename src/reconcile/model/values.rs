@@ -1,0 +1,76 @@
+//! The values that a container gets from its definition, and the encrypted ones among them.
+
+use serde_json::Value;
+
+use super::Model;
+use crate::problem::foreign::decrypt::{ciphertexts, is_document};
+
+/// The pointer to the environment in a definition, up to the name of a variable.
+pub const ENVIRONMENT: &str = "/service/environment/";
+
+/// The definition of a compose service together with its image. Null if the model lacks it.
+#[must_use]
+pub fn of_service(model: Model<'_>, name: &str) -> Value {
+    let Some(service) = model.service(name) else { return Value::Null };
+    with_image(model.definition(service), &model.image(name, service))
+}
+
+/// Adds the image to a definition.
+#[must_use]
+pub fn with_image(mut definition: Value, image: &str) -> Value {
+    definition.as_object_mut().map(|whole| whole.insert("image".to_owned(), image.into()));
+    definition
+}
+
+/// The JSON pointer to the member `key` of the value at `pointer` (RFC 6901).
+#[must_use]
+pub fn below(pointer: &str, key: &str) -> String {
+    format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"))
+}
+
+/// Lists the strings of a definition that hold ciphertext of sops, with their pointers. A whole file
+/// of sops in a config or a label is left to its reader.
+#[must_use]
+pub fn encrypted(definition: &Value) -> Vec<(String, &str)> {
+    let (mut found, mut open) = (Vec::new(), vec![(String::new(), definition)]);
+    while let Some((pointer, value)) = open.pop() {
+        match value {
+            Value::Object(all) => open.extend(all.iter().map(|(k, v)| (below(&pointer, k), v))),
+            Value::Array(all) => open.extend(all.iter().map(|item| (pointer.clone(), item))),
+            Value::String(text)
+                if ciphertexts(text).next().is_some()
+                    && (pointer.starts_with(ENVIRONMENT) || !is_document(text)) =>
+            {
+                found.push((pointer, text.as_str()));
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::encrypted;
+
+    #[test]
+    fn ciphertext_is_found_in_any_value_but_a_whole_file() {
+        let value = "ENC[AES256_GCM,data:eA==,type:str]";
+        let file = format!("key: {value}\nsops:\n  lastmodified: then\n");
+        let definition = json!({
+            "service": {
+                "environment": { "URL": format!("db://u:{value}@db"), "PLAIN": "ENC", "NONE": null },
+                "command": ["run", value],
+            },
+            "configs": { "a": { "content": file }, "b/c": { "content": format!("key={value}") } },
+        });
+        let mut found: Vec<String> = encrypted(&definition).into_iter().map(|it| it.0).collect();
+        found.sort();
+        assert_eq!(
+            found,
+            ["/configs/b~1c/content", "/service/command", "/service/environment/URL"]
+        );
+    }
+}

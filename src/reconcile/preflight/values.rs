@@ -1,0 +1,117 @@
+//! Checks the values that new containers would get: none may be encrypted, and no variable may be
+//! newly missing. A container may always come back as it ran.
+
+use serde_json::Value;
+
+use super::Blocked;
+use crate::decide::plan::{Action, Desired, is_change};
+use crate::docker::engine::{Inspected, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::values::{self, ENVIRONMENT};
+use crate::reconcile::model::variables::plain;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::resolve::encrypted::encrypted_values;
+use crate::reconcile::stack::{Stacks, declared};
+use crate::state::{ServiceRecord, UnsetVariable};
+
+/// Finds the `actions` whose containers may not be created from `stacks` because of their values.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn blocked(
+    clients: &Clients<'_>,
+    stacks: &Stacks,
+    desired: &Desired,
+    observation: &Observation,
+    actions: &[Action],
+) -> Result<Blocked, Problem> {
+    let (mut blocked, mut memory) = (Blocked::new(), None);
+    for action in actions.iter().filter(|action| action.makes()) {
+        let (key, name) = (action.key(), &action.compose_service);
+        let (Some((stack, _)), Some(service)) =
+            (declared(&stacks.list, &key), desired.service(&key))
+        else {
+            continue;
+        };
+        let memory = memory.get_or_insert_with(|| stacks.memory(&observation.record));
+        let past = observation.record.service(&key);
+        let repeats = stack.recorded.contains(name)
+            || !is_change(action, desired, memory)
+                && past.is_some_and(|past| past.image == service.image)
+                && memory.service(&key).is_some_and(|it| it.definition == service.definition);
+        let now = values::of_service(stack.model(), name);
+        if brings_ciphertext(&now, past.filter(|_| repeats)) {
+            let files = stack.resolved.encrypted.get(name).cloned().unwrap_or_default();
+            blocked.insert(key, encrypted_values(name, &files));
+            continue;
+        }
+        let former = desired.former_key(&key).filter(|_| past.is_none()).unwrap_or(key.clone());
+        let (unset, past) = (stack.unset_in(name), observation.record.service(&former));
+        let Some(past) = past.filter(|_| !repeats && !unset.is_empty()) else { continue };
+        let container = match observation.containers_of(&former).find(|c| c.state != State::Created)
+        {
+            Some(container) => clients.engine()?.inspect(&container.id)?,
+            None => None,
+        };
+        let new = unset.iter().filter(|it| !was_missing(it, &now, past, container.as_ref()));
+        let labels: Vec<&str> = new.map(|variable| variable.label.as_str()).collect();
+        if !labels.is_empty() {
+            blocked.insert(key, newly_missing(name, &labels));
+        }
+    }
+    Ok(blocked)
+}
+
+/// Returns true if a definition has ciphertext, unless it is known that the container which it
+/// `repeats` had the very same in its environment.
+fn brings_ciphertext(definition: &Value, repeats: Option<&ServiceRecord>) -> bool {
+    let known = repeats.filter(|past| past.is_known());
+    values::encrypted(definition).iter().any(|(place, _)| {
+        !place.starts_with(ENVIRONMENT)
+            || known.is_none_or(|past| past.definition.pointer(place) != definition.pointer(place))
+    })
+}
+
+/// Returns true if the compose service already did without the variable. The container is asked
+/// first: somebody may have created it with a variable of their shell.
+fn was_missing(
+    variable: &UnsetVariable,
+    now: &Value,
+    past: &ServiceRecord,
+    container: Option<&Inspected>,
+) -> bool {
+    let before = values::with_image(past.definition.clone(), &past.image);
+    let is_recorded = past.unlike.is_none() && past.unset.contains(&variable.id);
+    variable.places.iter().all(|place| {
+        let [as_now, as_before] = [now, &before].map(|it| has_value(container?, it, place));
+        as_now == Some(true)
+            || as_before.unwrap_or(past.is_known())
+                && (is_recorded || before.pointer(place) == now.pointer(place))
+    })
+}
+
+/// Tells if a container has the value that a definition has at `place`, where the engine shows it.
+fn has_value(container: &Inspected, definition: &Value, place: &str) -> Option<bool> {
+    let value = plain(definition.pointer(place)?.as_str()?);
+    let (section, key) = place.strip_prefix("/service/")?.split_once('/')?;
+    let key = key.replace("~1", "/").replace("~0", "~");
+    match section {
+        "environment" => Some(container.env.0.contains(&format!("{key}={value}"))),
+        "labels" => Some(container.labels.get(&key) == Some(&value)),
+        "volumes" if value.starts_with('/') => {
+            let mut ends = container.mounts.iter().flat_map(|it| [&it.source, &it.destination]);
+            Some(ends.any(|end| end.trim_end_matches('/') == value.trim_end_matches('/')))
+        }
+        _ => None,
+    }
+}
+
+fn newly_missing(name: &str, labels: &[&str]) -> Problem {
+    Problem::setup(
+        Cause::UnsetVariable,
+        format!("{name} would get a blank for {}, which nothing sets", labels.join(", ")),
+        "set it in `.env` or env_file, or give it a default (`${NAME:-value}`); for a literal `$`, \
+         put the value in single quotes in an env file",
+    )
+}

@@ -1,0 +1,133 @@
+//! Finds the sources of mounts that have vanished since a container got them, as when a disk or a
+//! share is away. Docker would make an empty folder there, or fail once the old container is gone.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::lookup::{Candidate, Preflight};
+use crate::decide::plan::{Action, MountSource};
+use crate::docker::engine::{Container, ContainerMount, Engine, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::model::{Model, inside};
+use crate::sys::fs::{is_gone, real};
+
+/// Reports a vanished source that the compose service had, and that its new containers would mount.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn check(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    let had = earlier_sources(preflight, candidate);
+    let resolved = &candidate.stack.resolved;
+    for source in candidate.model().mounts(candidate.declared).declared.values() {
+        if !had.contains(&without_links(source)) {
+            continue;
+        }
+        let Some(path) = host_path(preflight.clients.engine()?, source)? else { continue };
+        // A link of the commit comes with it, but not the place that it leads to.
+        let path = path.to_string_lossy().into_owned();
+        let end = resolved.linked.get(&path).unwrap_or(&path);
+        let comes = inside(end, preflight.top).is_some_and(|it| resolved.sources.contains_key(&it));
+        if !comes && is_gone(Path::new(end)) {
+            return Ok(Some(problem(candidate.name(), Path::new(end))));
+        }
+    }
+    Ok(None)
+}
+
+/// Reports a vanished source of the containers that an action starts again. Tracked files do not
+/// count: the run restores them.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn check_start(
+    preflight: &Preflight<'_>,
+    action: &Action,
+) -> Result<Option<Problem>, Problem> {
+    let key = action.key();
+    let started = preflight.observation.containers_of(&key);
+    for container in started.filter(|container| action.containers.contains(&container.id.0)) {
+        for path in of_container(preflight.clients.engine()?, container)? {
+            let tracked = inside(&path.to_string_lossy(), preflight.top);
+            let comes = tracked.is_some_and(|tracked| {
+                preflight.stacks.list.iter().any(|it| it.resolved.sources.contains_key(&tracked))
+            });
+            // A link that is there and leads nowhere is not restored by any commit.
+            if !comes || path.is_symlink() {
+                return Ok(Some(problem(&key.service, &path)));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Lists the vanished sources of a container's mounts.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn of_container(engine: &Engine, container: &Container) -> Result<Vec<PathBuf>, Problem> {
+    let mut gone = Vec::new();
+    for source in container.mounts.iter().filter_map(source_of) {
+        gone.extend(host_path(engine, &source)?.filter(|path| is_gone(path)));
+    }
+    Ok(gone)
+}
+
+/// The sources that the containers of a compose service mount. Without any, those of its record
+/// outside the working tree: removing a container and its folder in there is a fresh start.
+fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<MountSource> {
+    let containers = preflight.observation.containers_of(&candidate.key);
+    let mut containers = containers.filter(|c| c.state != State::Created).peekable();
+    if containers.peek().is_some() {
+        let sources = containers.flat_map(|container| &container.mounts).filter_map(source_of);
+        return sources.map(|source| without_links(&source)).collect();
+    }
+    // An attempt whose container never started has mounted nothing.
+    let is_proven = !preflight.observation.unproven.contains(&candidate.key);
+    let past = preflight.observation.record.service(&candidate.key).filter(|_| is_proven);
+    let definition = past.map_or(&Value::Null, |past| &past.definition);
+    let recorded = Model::new(definition).mounts(&definition["service"]).declared;
+    let mut sources: Vec<MountSource> = recorded.values().map(without_links).collect();
+    sources.retain(
+        |source| !matches!(source, MountSource::Bind(path) if inside(path, preflight.top).is_some()),
+    );
+    sources
+}
+
+fn source_of(mount: &ContainerMount) -> Option<MountSource> {
+    match mount.kind.as_str() {
+        "bind" => Some(MountSource::Bind(mount.source.clone())),
+        "volume" => Some(MountSource::Volume(mount.name.clone())),
+        _ => None,
+    }
+}
+
+fn without_links(source: &MountSource) -> MountSource {
+    match source {
+        MountSource::Bind(path) => {
+            MountSource::Bind(real(Path::new(path)).to_string_lossy().into_owned())
+        }
+        other => other.clone(),
+    }
+}
+
+/// The path of the host behind a bind, or behind an existing volume that binds one.
+fn host_path(engine: &Engine, source: &MountSource) -> Result<Option<PathBuf>, Problem> {
+    Ok(match source {
+        MountSource::Bind(path) => Some(path.into()),
+        MountSource::Volume(name) => engine.bound_path(name)?,
+        MountSource::Anonymous(_) | MountSource::Other(_) => None,
+    })
+}
+
+fn problem(name: &str, path: &Path) -> Problem {
+    Problem::engine(
+        Cause::MountMissing,
+        format!("{name} mounts {}, which has vanished from this host", path.display()),
+        "if its disk or share is away, mount it again: renew then goes on by itself; if it was \
+         deleted on purpose, make it anew or take it out of `volumes:`",
+    )
+}

@@ -1,0 +1,170 @@
+//! A disk or share that is away: nothing stops for a change, no empty folder takes its place, and
+//! the change arrives once it is back.
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::support::{Sandbox, text};
+
+/// A folder outside the repository that can be taken away.
+struct Share(PathBuf);
+
+impl Share {
+    fn new(sandbox: &Sandbox) -> Share {
+        let share = Share(sandbox.root().join("photos"));
+        fs::create_dir(&share.0).expect("a folder");
+        share
+    }
+
+    fn leave(&self) {
+        fs::rename(&self.0, self.0.with_extension("away")).expect("to take it away");
+    }
+
+    fn come_back(&self) {
+        assert!(!self.0.exists(), "an empty folder has taken its place");
+        fs::rename(self.0.with_extension("away"), &self.0).expect("to bring it back");
+    }
+
+    fn volume(&self) -> String {
+        let options = format!("type: none, o: bind, device: {}", self.0.display());
+        format!("volumes: {{photos: {{driver_opts: {{{options}}}}}}}\n")
+    }
+}
+
+fn web(tag: u32, mount: &str, rest: &str) -> String {
+    format!(
+        "services:\n  web: {{image: 'IMAGES/web:{tag}', restart: always, volumes: [{mount}]}}\n{rest}"
+    )
+}
+
+fn published() -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:1");
+    sandbox.publish("web:2");
+    Some(sandbox)
+}
+
+fn waits_for_its_share(sandbox: &Sandbox, share: &Share, mount: &str, rest: &str) {
+    sandbox.commit(&[("compose.yaml", &web(1, mount, rest))], "Begin");
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    share.leave();
+    sandbox.settled();
+    sandbox.commit(&[("compose.yaml", &web(2, mount, rest))], "Update");
+    let run = sandbox.plan_then_sync(2);
+    run.did("web none blocked").trouble().says("mount_missing", &["photos"], "disk or share");
+    sandbox.only_changed(&before, &[]);
+    sandbox.runs(&["web"]);
+    for down in [&["stop"][..], &["rm", "-f"]] {
+        sandbox.docker([down, &[&before["web"][0]]].concat());
+        let run = sandbox.plan_then_sync(2);
+        run.did("web none blocked").trouble().says("mount_missing", &["photos"], "disk or share");
+    }
+    share.come_back();
+    sandbox.plan_then_sync(0);
+    assert!(sandbox.version("web").starts_with("web:2 "));
+    sandbox.settled();
+}
+
+#[test]
+fn a_vanished_bind_blocks_the_change() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    waits_for_its_share(&sandbox, &share, &format!("'{}:/photos:ro'", share.0.display()), "");
+}
+
+#[test]
+fn a_vanished_folder_behind_a_volume_blocks_the_change() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    waits_for_its_share(&sandbox, &share, "'photos:/photos'", &share.volume());
+}
+
+#[test]
+fn a_vanished_folder_behind_a_tracked_link_blocks_the_change() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    std::os::unix::fs::symlink(&share.0, sandbox.root().join("author/media")).expect("a link");
+    sandbox.commit(&[("compose.yaml", &web(1, "'./media:/photos'", ""))], "Begin");
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    share.leave();
+    sandbox.commit(&[("compose.yaml", &web(2, "'./media:/photos'", ""))], "Update");
+    sandbox.plan_then_sync(2).trouble().says("mount_missing", &["vanished"], "disk or share");
+    sandbox.only_changed(&before, &[]);
+}
+
+#[test]
+fn a_stopped_container_is_started_once_its_share_is_back() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    let mount = format!("'{}:/photos:ro'", share.0.display());
+    sandbox.commit(&[("compose.yaml", &web(1, &mount, ""))], "Begin");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.docker(["stop", &sandbox.ids()["web"][0]]);
+    share.leave();
+    for _ in 0..2 {
+        sandbox.plan_then_sync(2).did("web none blocked");
+    }
+    share.come_back();
+    sandbox.plan_then_sync(0).did("web start stopped");
+    // A target that no longer mounts it does not wait for it.
+    share.leave();
+    sandbox.commit(&[("compose.yaml", &web(1, "", ""))], "No photos");
+    sandbox.plan_then_sync(0).did("web recreate config");
+}
+
+#[test]
+fn folders_that_are_new_or_come_with_the_commit_block_nothing() {
+    let Some(sandbox) = published() else { return };
+    let mounts = "'./conf:/conf:ro', './data:/data'";
+    sandbox.commit(&[("compose.yaml", &web(1, mounts, "")), ("conf/a", "1")], "Begin");
+    sandbox.renew(["sync"]).expect(0);
+    fs::remove_dir_all(sandbox.host.join("conf")).expect("to delete it");
+    let more = format!("{mounts}, '{}/new:/new'", sandbox.root().display());
+    sandbox.commit(&[("compose.yaml", &web(2, &more, "")), ("conf/a", "2")], "Update");
+    sandbox.plan_then_sync(0).did("web recreate image");
+    // A fresh start.
+    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    fs::remove_dir_all(sandbox.host.join("data")).expect("to delete it");
+    sandbox.plan_then_sync(0).did("web start missing");
+}
+
+#[test]
+fn a_volume_that_fails_to_mount_is_tried_again() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    sandbox.commit(&[("compose.yaml", &web(1, "", ""))], "Begin");
+    sandbox.renew(["sync"]).expect(0);
+    share.leave();
+    sandbox.commit(&[("compose.yaml", &web(2, "'photos:/photos'", &share.volume()))], "Photos");
+    for reason in ["mount_missing", "retried_later"] {
+        let run = sandbox.renew(["sync", "--json"]).expect(2).json();
+        assert_eq!(text(&run, "/services/0/error/reason"), reason, "{run:#}");
+        assert!(!text(&run, "/services/0/error/resolution").contains("push a fix"), "{run:#}");
+        assert!(sandbox.version("web").starts_with("web:1 "));
+        sandbox.runs(&["web"]);
+    }
+    share.come_back();
+    sandbox.renew(["sync", "--now"]).expect(0);
+    assert!(sandbox.version("web").starts_with("web:2 "));
+}
+
+/// An overlay stands for a network file system: only mounting it shows that it is away.
+#[test]
+fn a_volume_that_neither_version_can_mount_quarantines_nothing() {
+    let Some(sandbox) = published() else { return };
+    let (share, other) = (Share::new(&sandbox), sandbox.root().join("home"));
+    let layers = format!("lowerdir={}:{}", share.0.display(), other.display());
+    let options = format!("type: overlay, device: overlay, o: '{layers}'");
+    let volume = format!("volumes: {{photos: {{driver_opts: {{{options}}}}}}}\n");
+    sandbox.commit(&[("compose.yaml", &web(1, "'photos:/photos:ro'", &volume))], "Begin");
+    sandbox.renew(["sync"]).expect(0);
+    share.leave();
+    sandbox.commit(&[("compose.yaml", &web(2, "'photos:/photos:ro'", &volume))], "Update");
+    let run = sandbox.renew(["sync", "--json"]).expect(2).json();
+    assert!(text(&run, "/services/0/error/resolution").contains("disk or share"), "{run:#}");
+    share.come_back();
+    sandbox.renew(["sync", "--now"]).expect(0);
+    assert!(sandbox.version("web").starts_with("web:2 "));
+}
