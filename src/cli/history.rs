@@ -149,7 +149,7 @@ fn table(services: &[ServicePart], screen: Screen) -> String {
     let mut table = Table::new(&["WHEN", "SERVICE", "RESULT", "COMMIT", "RELEASE"]);
     for (name, entry) in &rows {
         let (result, id) = (entry.result.to_string(), entry.id.to_string());
-        table.row(&[&minute(entry.at), *name, &result, short(&entry.commit), &id]);
+        table.row(&[minute(entry.at).as_str(), *name, &result, short(&entry.commit), &id]);
     }
     let mut blocks = table.blocks(screen.width);
     for (block, (_, entry)) in blocks.iter_mut().skip(1).zip(rows) {

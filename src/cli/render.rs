@@ -133,7 +133,7 @@ fn table(
     for service in &report.services {
         for action in service.actions.iter().filter(|action| shown(action)) {
             table.row(&[
-                &service.name,
+                service.name.as_str(),
                 &action.compose_service,
                 &step(service, action),
                 action.reason.name(),
