@@ -7,25 +7,12 @@ use std::sync::Mutex;
 
 use serde_json::{Map, Value, json};
 
-use crate::support::Sandbox;
+use crate::support::{Chance, Sandbox};
 
 /// The number of seeds of `make thorough`.
 const SEEDS: u64 = 6;
 /// The number of seeds that are played at a time.
 const AT_ONCE: usize = 6;
-
-/// Numbers that look drawn by chance (Steele and others, SplitMix64).
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((mixed ^ (mixed >> 31)) % n as u64).expect("small")
-    }
-}
 
 /// What a service may say, each for itself.
 fn keys() -> Value {

@@ -36,6 +36,7 @@ mod image;
 mod in_turn;
 mod killed;
 mod moved_volume;
+mod no_harm;
 mod oneshot;
 mod order;
 mod push;
@@ -45,6 +46,8 @@ mod stage;
 mod start;
 mod status_after_failure;
 mod trust;
+#[allow(dead_code, reason = "as above")]
+mod twice;
 mod undo;
 mod unsaid;
 mod upgrade;

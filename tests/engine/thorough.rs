@@ -64,6 +64,7 @@ mod memory;
 mod monitoring;
 mod networks;
 mod nights;
+mod no_harm_more;
 mod overdue;
 mod overlap;
 mod package;
@@ -97,6 +98,8 @@ mod stage;
 mod status;
 mod stopped;
 mod traces;
+#[allow(dead_code, reason = "as above")]
+mod twice;
 mod unmade;
 mod unresolved;
 mod unsaid_more;

@@ -26,10 +26,7 @@ impl Sandbox {
 
     /// The same, however it ends.
     #[track_caller]
-    pub(super) fn tries_docker<S: AsRef<OsStr>>(
-        &self,
-        args: impl IntoIterator<Item = S>,
-    ) -> Output {
+    pub fn tries_docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Output {
         let mut docker = Command::new(&self.wrappers.docker);
         docker
             .current_dir(self.root())

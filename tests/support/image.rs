@@ -91,8 +91,13 @@ impl Image {
     pub fn grow(&mut self, bytes: usize) {
         let mut large = Tar::default();
         large.file("LARGE", 0o644, &vec![b'x'; bytes]);
+        self.insert(self.blobs.len() - 1, large.finish().into());
+    }
+
+    /// Adds a layer above so many others.
+    pub fn insert(&mut self, above: usize, layer: Blob) {
         let config = self.blobs.pop().expect("a configuration");
-        self.blobs.push(large.finish().into());
+        self.blobs.insert(above, layer);
         let mut config: Value = serde_json::from_slice(&config.bytes).expect("JSON of ours");
         let layers = self.blobs.iter().map(|layer| layer.digest.clone());
         config["rootfs"]["diff_ids"] = layers.collect();
@@ -188,20 +193,24 @@ fn manifest(config: &Blob, layers: &[Blob]) -> Blob {
 
 /// A tar archive in the ustar format, always the same bytes for the same content.
 #[derive(Default)]
-struct Tar(Vec<u8>);
+pub(super) struct Tar(Vec<u8>);
 
 impl Tar {
-    fn file(&mut self, name: &str, mode: u32, content: &[u8]) {
+    pub(super) fn file(&mut self, name: &str, mode: u32, content: &[u8]) {
         self.header(name, mode, content.len(), b'0', "");
         self.0.extend_from_slice(content);
         self.0.resize(self.0.len().next_multiple_of(512), 0);
     }
 
-    fn link(&mut self, name: &str, target: &str) {
+    pub(super) fn folder(&mut self, name: &str) {
+        self.header(name, 0o755, 0, b'5', "");
+    }
+
+    pub(super) fn link(&mut self, name: &str, target: &str) {
         self.header(name, 0o777, 0, b'2', target);
     }
 
-    fn finish(mut self) -> Vec<u8> {
+    pub(super) fn finish(mut self) -> Vec<u8> {
         self.0.resize(self.0.len() + 1024, 0);
         self.0
     }

@@ -3,6 +3,7 @@
 //! touches a container, image, network or volume that a sandbox did not make.
 
 mod certificates;
+mod chance;
 mod clearing;
 mod daemon;
 mod endpoint;
@@ -17,6 +18,7 @@ mod machine;
 pub mod needs;
 mod port;
 mod process;
+mod programs;
 mod registry;
 mod report;
 mod sandbox;
@@ -30,6 +32,7 @@ mod wrappers;
 use std::time::{Duration, Instant};
 
 pub use certificates::certificates;
+pub use chance::Chance;
 pub use endpoint::Endpoint;
 pub use engine::{label, text};
 pub use etcd::EtcdCluster;
@@ -37,6 +40,7 @@ pub use front::{Front, Turn};
 pub use image::LABEL;
 pub use machine::Machine;
 pub use process::{Output, Running, run};
+pub use programs::Program;
 pub use registry::Registry;
 pub use sandbox::{Form, Sandbox};
 pub use small_engine::{Freeze, OwnEngine};

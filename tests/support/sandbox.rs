@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use super::image::{self, Blob, LABEL, Machine};
 use super::needs;
 use super::process::{Output, Running, run};
+use super::programs::Program;
 use super::registry::Registry;
 use super::wrappers::{Started, Wrappers};
 
@@ -216,6 +217,14 @@ impl Sandbox {
     /// The same, with a `VOLUME`.
     pub fn publish_with_volume(&self, name_and_tag: &str, path: &str) -> String {
         self.push(name_and_tag, |image| image.declare_volume(path))
+    }
+
+    /// A build machine pushes images with a program in them, which share its layer.
+    pub fn publish_program(&self, program: Program, names_and_tags: &[&str]) {
+        let layer = program.layer();
+        for name_and_tag in names_and_tags {
+            self.push(name_and_tag, |image| image.insert(1, layer.clone()));
+        }
     }
 
     fn push(&self, name_and_tag: &str, change: impl FnOnce(&mut image::Image)) -> String {
