@@ -41,6 +41,8 @@ struct ServicePart<'r> {
     actions: Vec<ActionPart<'r>>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     evidence: &'r [ContainerEvidence],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    notes: &'r [String],
 }
 
 #[derive(Serialize)]
@@ -81,6 +83,7 @@ fn service_part(service: &ServiceReport) -> ServicePart<'_> {
         error: service.error.as_ref().map(history::StoredProblem::from),
         actions: service.actions.iter().map(action_part).collect(),
         evidence: &service.evidence,
+        notes: &service.notes,
     }
 }
 
@@ -202,7 +205,8 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
             line += &format!(" in part; done without a failure: {}", names.join(", "));
         }
         write_line(out, &line)?;
-        if service.result == Some(Outcome::Paused) || service.actions.iter().any(is_news) {
+        let is_explained = [Outcome::Paused, Outcome::Unverified, Outcome::Failed].map(Some);
+        if is_explained.contains(&service.result) || service.actions.iter().any(is_news) {
             for note in &service.notes {
                 write_line(out, &format!("  -> {note}"))?;
             }

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 pub struct HealthUrl {
     url: String,
     host: String,
+    port: Option<u16>,
     shown: String,
     authorization: Option<String>,
 }
@@ -33,6 +34,11 @@ impl HealthUrl {
         HealthUrl {
             url: format!("{scheme}://{place}{tail}"),
             host: host_of(place).trim_end_matches('.').to_ascii_lowercase(),
+            port: match place.rsplit_once(':').filter(|_| !place.ends_with(']')) {
+                Some((_, port)) => port.parse().ok(),
+                None if scheme.eq_ignore_ascii_case("https") => Some(443),
+                None => Some(80),
+            },
             shown,
             authorization: user.map(|user| format!("Basic {}", STANDARD.encode(unescape(user)))),
         }
@@ -48,6 +54,11 @@ impl HealthUrl {
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
+    }
+
+    /// The port, unless it is no number.
+    pub(crate) fn port(&self) -> Option<u16> {
+        self.port
     }
 
     /// The value of the `Authorization` header, if there is one to send.

@@ -84,6 +84,8 @@ fn reopen_attempts(record: &mut Record) {
                 cut_off: 0,
                 ended: false,
                 excused: true,
+                began: None,
+                well_since: None,
                 left_because: None,
                 begun_now: false,
             };
@@ -114,7 +116,9 @@ pub fn rollback(
     let (state, lock) = lock_service(config, service)?;
     let mut record = state.record(service)?;
     let releases = releases::load(&state, service);
-    if to.is_none() && (record.went_back || record.hold.is_some()) {
+    if to.is_none()
+        && (record.went_back && !has_unreleased_attempt(&record) || record.hold.is_some())
+    {
         return Err(back_already(service, &record, &releases));
     }
     // If the last change failed and was left running, the release to return to is the current one.
@@ -315,6 +319,8 @@ mod tests {
                     cut_off: 2,
                     ended,
                     excused: false,
+                    began: None,
+                    well_since: None,
                     left_because: None,
                     begun_now: false,
                 };

@@ -255,6 +255,7 @@ fn definition_change(
             | Reason::Deferred
             | Reason::Paused
             | Reason::Quarantined
+            | Reason::Unverified
             | Reason::Blocked => return None,
         },
     })

@@ -37,6 +37,7 @@ mod ties;
 mod todo;
 mod verifying;
 mod waits;
+mod withheld;
 
 use std::time::Duration;
 

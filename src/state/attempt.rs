@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::file::is_zero;
@@ -25,6 +26,12 @@ pub struct Attempt {
     /// asked for a retry since.
     #[serde(default, skip_serializing_if = "is_zero", rename = "engine_gone")]
     pub excused: bool,
+    /// The time at which the change began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began: Option<DateTime<Utc>>,
+    /// The start of the container that ran well until then, if one did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub well_since: Option<DateTime<Utc>>,
     /// The reason why the change was left in place without being good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_because: Option<String>,

@@ -41,7 +41,7 @@ pub struct Quarantine {
     /// True if the cause can be checked on this host. That check then replaces the back-off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not", rename = "told_here")]
     pub checked_locally: bool,
-    /// Set if the target ran, and so is better than an old version that does not.
+    /// Set if the target may work, and so is better than an old version that does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forward: Option<Forward>,
 }

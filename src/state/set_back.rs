@@ -32,6 +32,6 @@ impl Record {
             self.newest_release = self.newest_release.max(self.release) + 1;
             self.release = self.newest_release;
         }
-        (self.probation, self.went_back) = (None, true);
+        (self.probation, self.went_back) = (None, is_whole);
     }
 }

@@ -77,3 +77,32 @@ fn a_proxy_that_keeps_the_old_address_is_named_and_restarted_once() {
     sandbox.only_changed(&before, &["api"]);
     sandbox.settled();
 }
+
+#[test]
+fn silence_counts_only_against_the_compose_services_behind_the_url() {
+    let Some((sandbox, ports)) = guarded(&json!({})) else { return };
+    let wiki = |version| service("wiki", &format!(": {version}; {IDLE}"), &["volumes: [/data]"]);
+    push(&sandbox, &[&service("web", &format!("{SERVE}; {IDLE}"), &[&ports]), &wiki(1)]);
+    sync(&sandbox, 0, "changed");
+    push(&sandbox, &[&service("web", IDLE, &[&ports]), &wiki(2)]);
+    sync(&sandbox, 2, "rolled_back");
+    assert!(script_of(&sandbox, "wiki").starts_with(": 2;"));
+}
+
+#[test]
+fn silence_does_not_cut_off_a_migration_or_its_database() {
+    let Some((sandbox, ports)) = guarded(&json!({})) else { return };
+    let of_db =
+        ["volumes: [\"../data:/data\"]", "healthcheck: {test: [CMD, \"true\"], interval: 1s}"];
+    let of_web = [&ports, "depends_on: [db]"];
+    push(
+        &sandbox,
+        &[&service("db", IDLE, &of_db), &service("web", &format!("{SERVE}; {IDLE}"), &of_web)],
+    );
+    sync(&sandbox, 0, "changed");
+    let busy = service("db", "trap 'exit 0' TERM; while :; do :; done", &of_db);
+    push(&sandbox, &[&busy, &service("web", IDLE, &of_web)]);
+    sync(&sandbox, 0, "unverified");
+    assert_eq!(script_of(&sandbox, "web"), IDLE);
+    assert_ne!(script_of(&sandbox, "db"), IDLE);
+}

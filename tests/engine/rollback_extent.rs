@@ -34,7 +34,7 @@ fn a_good_service_with_data_and_no_tie_keeps_its_version() {
     sync(&sandbox, 0, "changed");
     push(&sandbox, &[&web(2, &[]), &service("exporter", "exit 2", &[]), &plain("cache", 2, &[])]);
     let notes = sync(&sandbox, 2, "rolled_back")["notes"].to_string();
-    assert!(notes.contains("holds data") && notes.contains("renew rollback app --to 1"), "{notes}");
+    assert!(notes.contains("holds data") && notes.contains("renew rollback app`"), "{notes}");
     assert!(!notes.contains("forward"), "{notes}");
     assert_eq!(["web", "exporter", "cache"].map(|name| version(&sandbox, name)), ["2", "1", "1"]);
     let after = sandbox.ids();
@@ -214,4 +214,36 @@ fn a_shared_file_goes_back_with_a_service_that_had_taken_it() {
 #[test]
 fn a_shared_file_stays_back_for_a_service_that_mounts_its_folder() {
     share_a_file(["app", "good"], "../shared:/s");
+}
+
+#[test]
+fn a_version_that_went_forward_in_probation_does_not_go_back_again() {
+    let Some(sandbox) = host(&quick()) else { return };
+    push(&sandbox, &[&web(1, &[])]);
+    sync(&sandbox, 0, "changed");
+    let dies = ": 2; echo >/data/new; until [ -e /dead ]; do sleep 0.2; done; exit 7";
+    push(&sandbox, &[&service("web", dies, &[OWN_DATA])]);
+    sync(&sandbox, 0, "changed");
+    for says in ["went forward again", "its old version has failed"] {
+        sandbox.trigger(&sandbox.ids()["web"][0], "echo >/dead");
+        wait_for("a crash loop", 300, || {
+            (sandbox.the("web")["RestartCount"].as_u64() >= Some(4)).then_some(())
+        });
+        sandbox.renew(["sync", "--json"]).shows(&[says]);
+        assert_eq!(version(&sandbox, "web"), "2");
+    }
+}
+
+#[test]
+fn the_command_that_a_kept_failure_names_works_after_an_earlier_rollback() {
+    let Some(sandbox) = host(&quick()) else { return };
+    push(&sandbox, &[&plain("web", 1, &[])]);
+    sync(&sandbox, 0, "changed");
+    push(&sandbox, &[&service("web", "exit 2", &[])]);
+    sync(&sandbox, 2, "rolled_back");
+    sandbox.rolls_forward();
+    push(&sandbox, &[&service("web", "exit 3", &[])]);
+    assert!(sync(&sandbox, 2, "failed")["error"].to_string().contains("`renew rollback app`"));
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert_eq!(version(&sandbox, "web"), "1");
 }

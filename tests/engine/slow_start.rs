@@ -41,14 +41,13 @@ pub fn host(settings: &Value) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// Syncs, and returns the report of `app` with all notes, after checking the exit code and the result.
+/// Syncs, and returns the report of `app` after checking the exit code and the result.
 #[track_caller]
 pub fn sync(sandbox: &Sandbox, code: i32, result: &str) -> Value {
     let run = sandbox.renew(["sync", "--json"]).expect(code);
     let mut services = run.json()["services"].as_array().cloned().expect("services").into_iter();
-    let mut report = services.find(|service| service["name"] == "app").expect("app");
+    let report = services.find(|service| service["name"] == "app").expect("app");
     assert_eq!(report["result"], result, "{run}");
-    report["notes"] = run.json()["notes"].clone();
     report
 }
 
@@ -86,6 +85,10 @@ fn a_container_at_work_stays_until_it_is_idle_and_then_goes_back_with_its_change
     let helper = |version| service("helper", &format!(": {version}; {IDLE}"), &[]);
     let web = service("web", IDLE, &[DATA]);
     let Some(sandbox) = running(&verify("3s", "0s"), &[&web, &helper(1)]) else { return };
+    // A neighbour with data that was stopped before the change excuses nothing in later runs.
+    let (image, network) = (sandbox.fill("IMAGES/base:1"), sandbox.fill("SANDBOX_default"));
+    let unused = sandbox.docker(["run", "-d", "-v", "/data", "--network", &network, &image]);
+    sandbox.docker(["stop", &unused]);
     push(&sandbox, &[&service("web", &format!("{WORK}; {IDLE}"), &[DATA, CHECK]), &helper(2)]);
     let report = sync(&sandbox, 0, "unverified");
     assert!(report["notes"].to_string().contains("is at work"), "{report}");
@@ -93,7 +96,8 @@ fn a_container_at_work_stays_until_it_is_idle_and_then_goes_back_with_its_change
     sync(&sandbox, 0, "unverified");
     sandbox.only_changed(&at_work, &[]);
     sandbox.renew(["status"]).shows(&["unverified", "renew rollback app"]);
-    sandbox.renew(["events", "--json"]).shows(&["\"reason\":\"unverified\""]);
+    let events = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
+    assert_eq!(events.matches("\"reason\":\"unverified\"").count(), 1, "{events}");
 
     sandbox.write("data/enough", "");
     let message = sync(&sandbox, 2, "rolled_back")["error"]["message"].to_string();

@@ -122,6 +122,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "push/host/keys.rs",
             "push/sender/fleet.rs",
             "sys/dns.rs",
+            "sys/processes.rs",
             "sys/zone.rs",
         ],
     ),

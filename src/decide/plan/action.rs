@@ -160,6 +160,8 @@ named_enum! {
         Quarantined = "quarantined",
         /// Planned, but impossible now.
         Blocked = "blocked",
+        /// Done, and left running without a verdict.
+        Unverified = "unverified",
     }
 }
 
@@ -231,7 +233,7 @@ impl Reason {
     #[must_use]
     pub fn keeps_commit(self) -> bool {
         match self {
-            Reason::Refused | Reason::Deferred | Reason::Held => true,
+            Reason::Refused | Reason::Deferred | Reason::Held | Reason::Unverified => true,
             Reason::Image
             | Reason::Env
             | Reason::Config
@@ -275,7 +277,7 @@ impl Reason {
             Reason::Completed => Group::Completed,
             Reason::Refused | Reason::NeedsBuild | Reason::Blocked => Group::NeedsOperator,
             Reason::Quarantined | Reason::Held => Group::Fallback,
-            Reason::Deferred => Group::Deferred,
+            Reason::Deferred | Reason::Unverified => Group::Deferred,
             Reason::Observed => Group::Observed,
             Reason::Paused => Group::Paused,
         }

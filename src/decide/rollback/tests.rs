@@ -1,3 +1,5 @@
+//! The extent of a rollback, as tables.
+
 use super::{ChangedServices, kept, mentions};
 use crate::decide::plan::ServiceKey;
 

@@ -10,7 +10,7 @@ const DISK_BYTES_PER_S_MIN: f64 = 16_384.0;
 
 /// The counters of a container since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Usage {
+pub(crate) struct WorkCounters {
     /// Processor time.
     pub processor: Duration,
     /// Bytes read from disks and written to them.
@@ -19,7 +19,12 @@ pub(crate) struct Usage {
 
 /// Returns true if the counters rose enough within `window`. Up to `probes` of the processor time
 /// may have gone into health checks, which are no work.
-pub(crate) fn is_at_work(first: Usage, last: Usage, window: Duration, probes: Duration) -> bool {
+pub(crate) fn is_at_work(
+    first: WorkCounters,
+    last: WorkCounters,
+    window: Duration,
+    probes: Duration,
+) -> bool {
     let processor = last.processor.saturating_sub(first.processor).saturating_sub(probes);
     let disk_bytes = last.disk_bytes.saturating_sub(first.disk_bytes);
     let disk_bytes = f64::from(u32::try_from(disk_bytes).unwrap_or(u32::MAX));

@@ -46,8 +46,8 @@ pub(crate) enum NeighbourState {
         since: DateTime<Utc>,
         /// The time of its creation if this is its first start, else of that start.
         begun: DateTime<Utc>,
-        /// True if it has a health check that does not pass.
-        lacks_health: bool,
+        /// The time since which its health check fails, if it does.
+        sick_since: Option<DateTime<Utc>>,
     },
     /// It ended by itself at this time.
     Crashed(DateTime<Utc>),
@@ -72,33 +72,37 @@ pub(crate) struct ChangeTimes {
 
 /// Returns the excuse that a neighbour gives for a failure `at` that time.
 pub(crate) fn excuse(of: &Neighbour, times: &ChangeTimes, at: DateTime<Utc>) -> Option<Excuse> {
-    let is_declared = of.relation == Relation::Dependency;
     match of.state {
         _ if of.relation == Relation::Dependent => None,
         NeighbourState::Completed | NeighbourState::Looping => None,
-        NeighbourState::Running { since, begun, lacks_health } => {
-            // A version that came up beside it has shown that it is ready.
-            let is_proven = times.well_since.is_some_and(|well| begun <= well);
-            let is_new = !is_proven && at - since <= times.timeout;
-            (is_new || is_declared && lacks_health).then_some(Excuse::Unready)
-        }
-        NeighbourState::Crashed(since) | NeighbourState::Stopped(since)
-            if times.well_since.is_some() && since < times.changed =>
+        // A version that came up beside it has shown that it is ready.
+        NeighbourState::Running { since, begun, .. }
+            if times.well_since.is_none_or(|well| begun > well) && at - since <= times.timeout =>
         {
-            None
+            Some(Excuse::Unready)
         }
-        NeighbourState::Stopped(_) if is_declared || of.holds_data => {
+        NeighbourState::Running { sick_since: None, .. } => None,
+        NeighbourState::Running { sick_since: Some(since), .. }
+        | NeighbourState::Crashed(since) => {
+            // Two that fail of the same change would excuse each other.
+            let counts = of.relation != Relation::ChangedToo && is_recent(since, times, at);
+            counts.then_some(Excuse::Unready)
+        }
+        NeighbourState::Stopped(since) if since < times.changed => {
+            let is_needed = of.relation == Relation::Dependency && times.well_since.is_none();
+            let passing = is_recent(since, times, at).then_some(Excuse::Unready);
+            is_needed.then_some(Excuse::NeededAndStopped).or(passing)
+        }
+        NeighbourState::Stopped(_) if of.relation == Relation::Dependency || of.holds_data => {
             Some(Excuse::NeededAndStopped)
         }
-        NeighbourState::Crashed(since) | NeighbourState::Stopped(since)
-            if at - since.max(times.changed) > times.timeout =>
-        {
-            None
-        }
-        NeighbourState::Stopped(_) => Some(Excuse::Stopped),
-        // Two that fail of the same change would excuse each other.
-        NeighbourState::Crashed(_) => {
-            (of.relation != Relation::ChangedToo).then_some(Excuse::Unready)
-        }
+        NeighbourState::Stopped(since) => is_recent(since, times, at).then_some(Excuse::Stopped),
     }
+}
+
+/// Returns true if an outage `since` that time still counts `at` the other. It never does if the
+/// old version ran well in spite of it.
+fn is_recent(since: DateTime<Utc>, times: &ChangeTimes, at: DateTime<Utc>) -> bool {
+    (since >= times.changed || times.well_since.is_none())
+        && at - since.max(times.changed) <= times.timeout
 }

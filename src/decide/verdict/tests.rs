@@ -1,3 +1,5 @@
+//! The verdict, the excuses and the measure of work, as tables.
+
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
@@ -5,7 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::Period::{Probation, Soak, Verification};
 use super::Ruling::{Fail, Forgive, Good, LastTry, Leave, Wait};
 use super::Time::{Left, Up};
-use super::activity::{Usage, is_at_work};
+use super::activity::{WorkCounters, is_at_work};
 use super::excuse::Excuse::{NeededAndStopped, Stopped, Unready};
 use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Relation, excuse};
 use super::{Sign, judge};
@@ -68,7 +70,7 @@ fn at(seconds: i64) -> DateTime<Utc> {
 }
 
 fn running(since: i64, begun: i64) -> NeighbourState {
-    NeighbourState::Running { since: at(since), begun: at(begun), lacks_health: false }
+    NeighbourState::Running { since: at(since), begun: at(begun), sick_since: None }
 }
 
 /// The old version started at 900, the change came at 1,000, and the timeout is 120 seconds.
@@ -77,7 +79,8 @@ fn only_a_neighbour_that_the_old_version_did_not_do_without_excuses() {
     use NeighbourState::{Completed, Crashed, Looping};
     use Relation::{ChangedToo, Dependency, Dependent, Other};
     let stopped = |seconds| NeighbourState::Stopped(at(seconds));
-    let sick = NeighbourState::Running { since: at(0), begun: at(0), lacks_health: true };
+    let sick =
+        |from| NeighbourState::Running { since: at(0), begun: at(0), sick_since: Some(at(from)) };
     let (well, unwell) = (Some(at(900)), None);
     for (relation, state, holds_data, well_since, failed, expected) in [
         (Other, running(1001, 1001), false, well, 1010, Some(Unready)),
@@ -88,15 +91,19 @@ fn only_a_neighbour_that_the_old_version_did_not_do_without_excuses() {
         (Other, running(901, 898), false, well, 1010, None),
         (Other, running(899, 899), false, unwell, 1010, Some(Unready)),
         (Dependent, running(1001, 1001), false, well, 1010, None),
-        (Dependency, sick, false, well, 1010, Some(Unready)),
-        (Other, sick, false, well, 1010, None),
+        (Dependency, sick(1005), false, well, 1010, Some(Unready)),
+        (Dependency, sick(1005), false, well, 1126, None),
+        (Dependency, sick(500), false, well, 1010, None),
         (Other, Completed, false, unwell, 1010, None),
         (Dependency, Looping, true, unwell, 1010, None),
         (Other, Crashed(at(1005)), false, well, 1010, Some(Unready)),
         (Other, Crashed(at(1005)), false, well, 1126, None),
         (ChangedToo, Crashed(at(1005)), false, well, 1010, None),
         (Dependency, stopped(950), true, well, 1010, None),
-        (Other, stopped(10), false, unwell, 1010, Some(Stopped)),
+        (Other, stopped(10), true, unwell, 1010, Some(Unready)),
+        (Other, stopped(10), true, unwell, 1121, None),
+        (Dependency, stopped(10), false, unwell, 5000, Some(NeededAndStopped)),
+        (Other, stopped(1005), false, well, 1010, Some(Stopped)),
         (Other, stopped(1005), false, well, 1126, None),
         (Other, stopped(1005), true, well, 5000, Some(NeededAndStopped)),
         (Dependency, stopped(1005), false, well, 5000, Some(NeededAndStopped)),
@@ -110,7 +117,7 @@ fn only_a_neighbour_that_the_old_version_did_not_do_without_excuses() {
 #[test]
 fn health_checks_and_heartbeats_are_no_work() {
     let millis = Duration::from_millis;
-    let first = Usage { processor: millis(7000), disk_bytes: 1 << 30 };
+    let first = WorkCounters { processor: millis(7000), disk_bytes: 1 << 30 };
     for (processor, disk_bytes, probes, expected) in [
         (150, 0, 0, false),
         (900, 0, 0, true),
@@ -121,8 +128,8 @@ fn health_checks_and_heartbeats_are_no_work() {
         (0, 1 << 40, 0, true),
     ] {
         let processor = first.processor + millis(processor);
-        let last = Usage { processor, disk_bytes: first.disk_bytes + disk_bytes };
+        let last = WorkCounters { processor, disk_bytes: first.disk_bytes + disk_bytes };
         assert_eq!(is_at_work(first, last, millis(10_000), millis(probes)), expected, "{last:?}");
     }
-    assert!(!is_at_work(first, Usage::default(), millis(10_000), Duration::ZERO));
+    assert!(!is_at_work(first, WorkCounters::default(), millis(10_000), Duration::ZERO));
 }

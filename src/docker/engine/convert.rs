@@ -101,6 +101,7 @@ impl From<Inspected> for types::Inspected {
     fn from(raw: Inspected) -> types::Inspected {
         let probes = raw.state.health.iter().flat_map(|health| &health.log);
         types::Inspected {
+            failed_probes: raw.state.health.as_ref().map_or(0, |health| health.failing_streak),
             probes: probes.filter_map(|one| Some(time(&one.start)?..time(&one.end)?)).collect(),
             id: ContainerId(raw.id),
             name: raw.name.trim_start_matches('/').to_owned(),

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::client::Engine;
 use super::error::EngineError;
 use super::types::ContainerId;
-use crate::decide::verdict::activity::Usage;
+use crate::decide::verdict::activity::WorkCounters;
 use crate::sys::http::escape;
 
 #[derive(Default, Deserialize)]
@@ -44,7 +44,7 @@ struct BlkioEntry {
 
 /// Returns the counters of a container, health checks included. Before version 25 the engine takes
 /// up to a second for this.
-pub(crate) fn usage(engine: &Engine, id: &ContainerId) -> Result<Usage, EngineError> {
+pub(crate) fn usage(engine: &Engine, id: &ContainerId) -> Result<WorkCounters, EngineError> {
     let path = format!("/containers/{}/stats?stream=false&one-shot=true", escape(id.as_str()));
     let stats: Stats = engine.read(&path)?;
     let mut disk_bytes = 0_u64;
@@ -54,5 +54,8 @@ pub(crate) fn usage(engine: &Engine, id: &ContainerId) -> Result<Usage, EngineEr
             disk_bytes = disk_bytes.saturating_add(entry.value);
         }
     }
-    Ok(Usage { processor: Duration::from_nanos(stats.cpu_stats.cpu_usage.total_usage), disk_bytes })
+    Ok(WorkCounters {
+        processor: Duration::from_nanos(stats.cpu_stats.cpu_usage.total_usage),
+        disk_bytes,
+    })
 }

@@ -307,6 +307,8 @@ pub struct Inspected {
     pub healthcheck: Option<Healthcheck>,
     /// The times of its last health checks.
     pub probes: Vec<Range<DateTime<Utc>>>,
+    /// The number of its last health checks that failed in a row.
+    pub failed_probes: u32,
     /// The restart policy.
     pub restart_policy: RestartPolicy,
     /// Its environment.

@@ -153,7 +153,7 @@ wire!(State {
     health: Option<Health>,
 });
 
-wire!(Health { status: String, log: Vec<Probe> });
+wire!(Health { status: String, failing_streak: u32, log: Vec<Probe> });
 wire!(Probe { start: String, end: String });
 
 wire!(Config {

@@ -67,6 +67,7 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
         | Reason::Deferred
         | Reason::Paused
         | Reason::Quarantined
+        | Reason::Unverified
         | Reason::Blocked => Existing::Replace,
     }
 }

@@ -103,6 +103,10 @@ impl OneByOne {
             self.phase = match verdict {
                 _ if self.outdated.is_empty() && self.surplus.is_empty() => return Ok(verdict),
                 Verdict::Bad(_) | Verdict::Undecided(_) => return Ok(verdict),
+                Verdict::Starting if matches!(self.phase, Phase::Soak(_)) => {
+                    let why = "a new replica was stopped or started again in its soak";
+                    return Ok(Verdict::Undecided(why.to_owned()));
+                }
                 // The run would record a change that is still starting as carried out.
                 Verdict::Starting => {
                     return Ok(Verdict::Bad(stalled(&self.action.compose_service)));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::docker::engine::Container;
+use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::verify::Watch;
@@ -27,10 +27,20 @@ pub fn watching(
     result
 }
 
-/// Restarts a running dependent, so that it looks up the addresses of others again.
+/// Restarts a dependent, so that it looks up the addresses of others again. Returns false if it
+/// does not run any more: a restart would end a stop on purpose.
 ///
 /// # Errors
 /// Fails if the engine refuses or does not answer.
-pub fn dependent(clients: &Clients<'_>, which: &Container, grace: Duration) -> Result<(), Problem> {
-    Ok(clients.engine()?.restart(&which.id, grace)?)
+pub fn dependent(
+    clients: &Clients<'_>,
+    which: &Container,
+    grace: Duration,
+) -> Result<bool, Problem> {
+    let engine = clients.engine()?;
+    let runs = engine.inspect(&which.id)?.is_some_and(|seen| seen.state == State::Running);
+    if runs {
+        engine.restart(&which.id, grace)?;
+    }
+    Ok(runs)
 }

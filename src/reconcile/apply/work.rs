@@ -15,7 +15,7 @@ use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::reconcile::verify::subject::{Origin, Outset, Subject};
+use crate::reconcile::verify::subject::{Outset, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::StateDir;
 
@@ -165,9 +165,9 @@ pub(super) fn subject(
             && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
     });
     let origin = match action {
-        Some(action) if action.step == Step::Signal => Origin::Signal,
-        None if work.apply.observation.unproven.contains(&key) => Origin::EarlierRun,
-        Some(_) | None => Origin::ThisRun,
+        Some(action) if action.step == Step::Signal => Watched::Signal,
+        None if work.apply.observation.unproven.contains(&key) => Watched::EarlierRun,
+        Some(_) | None => Watched::ThisRun,
     };
     let timeout = work.apply.service.verify.timeout;
     Some(Subject {

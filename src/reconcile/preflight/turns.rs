@@ -144,6 +144,7 @@ fn resolution(reason: Reason) -> &'static str {
     match reason {
         Reason::Orphan => "remove the container that nobody declares, or set `remove_orphans`",
         Reason::Blocked
+        | Reason::Unverified
         | Reason::Deferred
         | Reason::Held
         | Reason::NeedsBuild

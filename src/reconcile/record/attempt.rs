@@ -6,6 +6,7 @@ use crate::docker::engine::State;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
+use crate::reconcile::verify::subject::Outset;
 use crate::state::{Attempt, Record, ServiceRecord};
 
 /// Returns the record with an attempt for each action that creates containers. A service that
@@ -18,6 +19,7 @@ pub fn begin(
     desired: &Desired,
     observation: &Observation,
     unmoved: &Unmoved,
+    outset: &Outset,
 ) -> Record {
     let mut begun = record.clone();
     for action in todo.iter().filter(|action| action.makes()) {
@@ -37,12 +39,15 @@ pub fn begin(
         let earlier = attempts.get(&action.compose_service);
         let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
         let cut_off = same.map_or(0, Attempt::cuts);
+        let (began, well_since) = outset.times(&action.key());
         let attempt = Attempt {
             goal,
             before,
             cut_off,
             ended: false,
             excused: false,
+            began: Some(began),
+            well_since,
             left_because: None,
             begun_now: true,
         };

@@ -89,6 +89,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         | Reason::Deferred
         | Reason::Paused
         | Reason::Quarantined
+        | Reason::Unverified
         | Reason::Blocked => None,
     }
 }

@@ -123,7 +123,7 @@ fn undecided(report: &ServiceReport) -> impl Iterator<Item = PendingService> {
     report.undecided.iter().map(|(key, why)| PendingService {
         project: key.project.clone(),
         compose_service: key.service.clone(),
-        reason: Known(Reason::Deferred),
+        reason: Known(Reason::Unverified),
         detail: why.clone(),
     })
 }

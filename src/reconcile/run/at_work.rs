@@ -109,7 +109,9 @@ impl WorkCheck {
             let Some(seen) = seen else { continue };
             is_over &= self.has_fresh_health(&seen, elapsed);
             if seen.is_healthy()
-                || is_over && is_blamed_for_url(applied, container) && plan.gate(scope).answers()?
+                || is_over
+                    && is_blamed_for_url(applied, &container.key())
+                    && plan.gate(scope).answers()?
             {
                 undecided.insert(container.key(), "it came up only after its timeout".to_owned());
             }
@@ -122,9 +124,15 @@ impl WorkCheck {
                 undecided.insert(key, format!("{name} is at work, and may be migrating data"));
             }
         }
-        applied
-            .verdicts
-            .extend(undecided.into_iter().map(|(key, why)| (key, Verdict::Undecided(why))));
+        // The silence of the URL has one cause, whichever compose services it was held against.
+        let of_url = undecided.iter().find(|(key, _)| is_blamed_for_url(applied, key));
+        if let Some(why) = of_url.map(|(_, why)| why.clone()) {
+            let blamed = applied.verdicts.keys().filter(|key| is_blamed_for_url(applied, key));
+            undecided.extend(blamed.map(|key| (key.clone(), why.clone())));
+        }
+        for (key, why) in undecided {
+            applied.verdicts.insert(key, Verdict::Undecided(why));
+        }
         Ok(())
     }
 
@@ -139,8 +147,8 @@ impl WorkCheck {
     }
 }
 
-fn is_blamed_for_url(applied: &Applied, container: &Container) -> bool {
-    let verdict = applied.verdicts.get(&container.key());
+fn is_blamed_for_url(applied: &Applied, key: &ServiceKey) -> bool {
+    let verdict = applied.verdicts.get(key);
     matches!(verdict, Some(Verdict::Bad(problem)) if problem.cause == Cause::LocalUrl)
 }
 

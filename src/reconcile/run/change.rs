@@ -69,7 +69,14 @@ impl Applying {
         let postponed = if self.remaining.is_some() {
             self.run_waves(scope, plan, applied)?
         } else {
-            let outgoing = store_attempt(scope, plan, record, &mut self.todo, report);
+            let (observation, actions) = (&plan.observation, &self.todo.actions);
+            if !actions.is_empty() || !observation.unproven.is_empty() {
+                let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
+                applied.outset =
+                    Outset::observe(scope.cx.clients, observation, actions, dependencies)?;
+            }
+            let outgoing =
+                store_attempt(scope, plan, record, &mut self.todo, &applied.outset, report);
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }
@@ -81,10 +88,7 @@ impl Applying {
             if !scope.is_rollback {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
-            let (observation, actions) = (&plan.observation, &self.todo.actions);
-            let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
-            applied.outset = Outset::observe(scope.cx.clients, observation, actions, dependencies)?;
-            applied.remember_addresses(observation, actions);
+            applied.remember_addresses(&plan.observation, &self.todo.actions);
             while_retaining(scope, record, &outgoing, |record| {
                 if let Err(problem) = remove_networks(scope, plan, record, &self.todo) {
                     self.todo.actions.retain(|action| !action.makes());
@@ -153,12 +157,13 @@ fn store_attempt(
     plan: &Plan,
     record: &mut LockedRecord<'_>,
     todo: &mut Todo,
+    outset: &Outset,
     report: &mut ServiceReport,
 ) -> Retainers {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
     let mut begun =
-        attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved);
+        attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved, outset);
     begun.local_url_answered = plan.gate(scope).answered();
     let mut outgoing = Retainers::new();
     if !scope.is_rollback {

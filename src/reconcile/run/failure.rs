@@ -7,6 +7,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::ties::{self, Versions};
+use super::withheld::{KEPT, Withheld, hindrance};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::rollback::{ChangedServices, kept, tied_to, with_bound};
@@ -25,12 +26,7 @@ pub(super) struct Failure {
     pub culprits: BTreeMap<ServiceKey, Problem>,
     /// The compose services that go back with them.
     pub companions: BTreeSet<ServiceKey>,
-    /// The good compose services that keep their new version for the sake of their data.
-    pub kept: BTreeSet<ServiceKey>,
 }
-
-/// The compose services that are not good and are not rolled back, each with the reason.
-pub(super) type Withheld = BTreeMap<ServiceKey, String>;
 
 /// The consequences of the verdicts of a run.
 #[derive(Default)]
@@ -84,7 +80,8 @@ pub(super) fn find(
         let parts = changed.into_keys().filter(|key| plan.observation.unproven.contains(key));
         open.extend(parts.filter(|key| is_fresh || applied.action(key).is_none()));
     }
-    let failure = (!failed.is_empty()).then(|| extent(plan, &failed, &reversible, &all, turns));
+    let failure = (!failed.is_empty())
+        .then(|| extent(plan, &failed, &reversible, &all, turns, &mut withheld));
     Consequences { failure, withheld, open }
 }
 
@@ -135,6 +132,7 @@ fn extent(
     reversible: &BTreeSet<ServiceKey>,
     all: &ChangedServices,
     turns: &[Turn],
+    withheld: &mut Withheld,
 ) -> Failure {
     let Plan { target, observation, .. } = plan;
     let mut culprits = failed.clone();
@@ -157,7 +155,8 @@ fn extent(
     }
     companions.retain(|key| !culprits.contains_key(key));
     kept.retain(|key| has_run && reversible.contains(key));
-    Failure { culprits, companions, kept }
+    withheld.extend(kept.into_iter().map(|key| (key, KEPT.to_owned())));
+    Failure { culprits, companions }
 }
 
 /// Finds the changes among `actions` that were cut off too often to be tried again.
@@ -185,31 +184,7 @@ pub(super) fn cut_off_too_often(
             culprits.insert(action.key(), problem);
         }
     }
-    (!culprits.is_empty()).then(|| Failure {
-        culprits,
-        companions: BTreeSet::new(),
-        kept: BTreeSet::new(),
-    })
-}
-
-/// The reason why a compose service may not go back, if there is one. By default it stays if a
-/// `one_shot` has completed in the change: the old release might not read what that has migrated.
-pub(super) fn hindrance(
-    scope: RunScope<'_>,
-    record: &Record,
-    key: &ServiceKey,
-    one_shot: Option<&ServiceKey>,
-) -> Option<String> {
-    let on_failure = scope.service.for_compose_service(&key.service).on_failure;
-    Some(match (record.service(key), on_failure, one_shot) {
-        (None, ..) if !record.is_release() => "there is no earlier release".to_owned(),
-        (_, Some(OnFailure::Keep), _) => "on_failure is \"keep\"".to_owned(),
-        (Some(old), ..) if !old.is_known() => {
-            "it is unknown how the old version was made".to_owned()
-        }
-        (_, None, Some(ran)) => format!("{} ran, and may have migrated data", ran.service),
-        (_, Some(OnFailure::Rollback) | None, _) => return None,
-    })
+    (!culprits.is_empty()).then(|| Failure { culprits, companions: BTreeSet::new() })
 }
 
 /// A one-shot among the `changed` compose services that was created and has completed.

@@ -5,6 +5,7 @@ use super::checks::{self, Checks};
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::target::Target;
+use super::withheld::{command, not_rolled_back};
 use super::{evidence, soak, waits};
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
@@ -46,35 +47,21 @@ fn explain_withheld(
     report: &mut ServiceReport,
 ) {
     let mut withheld = applied.withheld.clone();
-    let command = |key: &ServiceKey| match record.service(key) {
-        Some(old) if !old.is_known() => {
-            "push a fix, or create the old container by hand".to_owned()
-        }
-        _ if !record.is_release() || record.release <= 1 && record.attempt(key).is_none() => {
-            "push a fix, or `git revert` the change".to_owned()
-        }
-        _ => format!("`renew rollback {}` goes back all the same", scope.name()),
-    };
     if let Some((key, mut problem)) = root {
         let earlier = record.attempt(&key).and_then(|attempt| attempt.left_because.clone());
         if let Some(why) = withheld.remove(&key).or(earlier) {
             problem.message = format!("{}; not rolled back, because {why}", problem.message);
-            problem.resolution = format!("{}; {}", problem.resolution, command(&key));
+            problem.resolution =
+                format!("{}; {}", problem.resolution, command(scope.name(), record, &key));
         }
         report.error = Some(problem);
     }
     for (key, why) in withheld {
-        let name = &key.service;
+        let note = not_rolled_back(scope.name(), record, &key, &why);
         if matches!(applied.verdicts.get(&key), Some(Verdict::Undecided(_))) {
-            let text =
-                format!("{name} is not verified and is left as it is: {why}; {}", command(&key));
-            report.notes.push(text.clone());
-            report.undecided.insert(key, text);
-        } else {
-            report
-                .notes
-                .push(format!("{name} is not rolled back, because {why}; {}", command(&key)));
+            report.undecided.insert(key, note.clone());
         }
+        report.notes.push(note);
     }
 }
 

@@ -11,12 +11,14 @@ use super::scope::RunScope;
 use super::ties::calls;
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, State};
+use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::restart;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::stack::declared;
 use crate::reconcile::verify::Verdict;
+use crate::reconcile::verify::neighbours::Neighbours;
 use crate::reconcile::wait::Resumable;
 use crate::state::Record;
 
@@ -83,11 +85,9 @@ impl UrlCheck {
             match plan.gate(scope).own_url(self.since, patience)? {
                 OwnUrl::Answers | OwnUrl::Unknown => break,
                 OwnUrl::Silent(message) if is_last => {
-                    let resolution = "look at the logs of the service";
-                    let bad = Verdict::Bad(Problem::engine(Cause::LocalUrl, message, resolution));
-                    applied
-                        .verdicts
-                        .extend(self.changed.iter().map(|key| (key.clone(), bad.clone())));
+                    let verdict = self.judge_silence(scope, plan, applied, message)?;
+                    let blamed = behind_url(scope, plan, &self.changed);
+                    applied.verdicts.extend(blamed.into_iter().map(|key| (key, verdict.clone())));
                     break;
                 }
                 OwnUrl::Silent(_) => self.restart_stale(scope, plan, applied),
@@ -95,6 +95,32 @@ impl UrlCheck {
         }
         self.changed.clear();
         Ok(())
+    }
+
+    /// The silence speaks against the change, unless somebody has stopped a container since.
+    fn judge_silence(
+        &self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &Applied,
+        message: String,
+    ) -> Result<Verdict, Problem> {
+        let clients = scope.cx.clients;
+        for key in &self.changed {
+            if let Some(container) = plan.observation.containers_of(key).next()
+                && let Some(seen) = clients.engine()?.inspect(&container.id)?
+                && let Some(name) =
+                    Neighbours::of(clients, &seen, &applied.outset.setting(key, self.patience))?
+                        .stopped()
+            {
+                return Ok(Verdict::Undecided(format!("{name} was stopped on purpose")));
+            }
+        }
+        Ok(Verdict::Bad(Problem::engine(
+            Cause::LocalUrl,
+            message,
+            "look at the logs of the service",
+        )))
     }
 
     fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
@@ -111,12 +137,39 @@ impl UrlCheck {
                 &container,
                 stack.model().longest_stop(&[name]),
             ) {
-                Ok(()) => drop(applied.restarted.insert(key)),
+                Ok(has_restarted) => applied.restarted.extend(has_restarted.then_some(key)),
                 Err(problem) => log::warn!("{}: cannot restart {name}: {problem}", scope.name()),
             }
         }
         self.since = scope.cx.clients.clock.monotonic();
     }
+}
+
+/// Selects the `changed` compose services that publish the port of the URL, or that its publisher
+/// needs. Selects all if none is known to.
+fn behind_url(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    changed: &BTreeSet<ServiceKey>,
+) -> BTreeSet<ServiceKey> {
+    let url = scope.service.health.local_url.as_ref();
+    let port = url.and_then(|url| HealthUrl::new(url.as_str()).port());
+    let containers = &plan.observation.containers;
+    let mut open: Vec<ServiceKey> = containers
+        .iter()
+        .filter(|container| container.ports.iter().any(|own| Some(own.number) == port))
+        .map(Container::key)
+        .collect();
+    let mut behind = BTreeSet::new();
+    while let Some(key) = open.pop() {
+        if behind.insert(key.clone())
+            && let Some((_, definition)) = declared(&plan.target.stacks.list, &key)
+        {
+            open.extend(plan.target.dependencies_of(&key));
+            open.extend(containers.iter().filter(|it| calls(definition, it)).map(Container::key));
+        }
+    }
+    if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
 }
 
 /// Names the dependents under which a replaced container got another address.

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta};
 
-use super::failure::{Withheld, hindrance};
 use super::scope::RunScope;
 use super::ties::{self, AllDependencies, Versions};
+use super::withheld::{KEPT, Withheld, hindrance};
 use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::kept;
 use crate::decide::verdict::excuse::{ChangeTimes, Relation};
@@ -56,15 +56,17 @@ pub(super) fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withhel
     // Read even without a fault, so that a broken file is logged before it is needed.
     let releases = releases::load(&scope.cx.state, scope.name());
     let earlier = releases.iter().rev().find(|release| release.id < record.release);
-    faults.retain(|key, _| {
+    faults.retain(|key, (_, message)| {
         let why = review
             .hindrance(key)
             .or_else(|| earlier.is_none().then(|| "there is no earlier release".to_owned()));
-        withheld.extend(why.clone().map(|why| (key.clone(), why)));
-        why.is_none()
+        let Some(why) = why else { return true };
+        log::warn!("{}: {message}; not rolled back, because {why}", scope.name());
+        withheld.insert(key.clone(), why);
+        false
     });
     let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else { return Ok(withheld) };
-    *record = review.go_back(&faults, earlier)?;
+    *record = review.go_back(&faults, earlier, &mut withheld)?;
     for (_, message) in faults.values() {
         log::warn!("{}: within its probation: {message}", scope.name());
     }
@@ -165,10 +167,17 @@ impl Review<'_> {
     fn neighbours(&self, key: &ServiceKey, seen: &Inspected) -> Result<Neighbours, Problem> {
         let RunScope { cx, .. } = self.scope;
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
-        let setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
+        let definition = self.record.service(key).map(|own| &own.definition["service"]);
+        let mut setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
+        // The container may have waited for one that changed with it, and give up only now.
+        for other in changed {
+            let is_named = definition.is_some_and(|own| ties::names(own, &other.service));
+            if is_named || setting.relation(&other) == Relation::Dependency {
+                setting.unproven.insert(other);
+            }
+        }
         let mut neighbours = Neighbours::of(cx.clients, seen, &setting)?;
         let existing = cx.clients.engine()?.all_compose_containers()?;
-        let definition = self.record.service(key).map(|own| &own.definition["service"]);
         for service in cx.config.here() {
             for (other, known) in
                 cx.state.record(service.name.as_str()).unwrap_or_default().services()
@@ -202,12 +211,21 @@ impl Review<'_> {
     fn hindrance(&self, key: &ServiceKey) -> Option<String> {
         let mut changed = self.probation.keys();
         let one_shot = changed.find(|key| self.record.service(key).is_some_and(|it| it.completed));
+        let versions = self.record.last_quarantine(key).zip(self.record.service(key));
+        if versions.is_some_and(|(entry, now)| !entry.holds() && entry.target.runs_as(now)) {
+            return Some("its old version has failed in a rollback".to_owned());
+        }
         hindrance(self.scope, self.record, key, one_shot.as_ref())
     }
 
     /// Returns the record in which the failed compose services are as in `earlier`, with all that
     /// go back along.
-    fn go_back(&self, faults: &Faults, earlier: &Release) -> Result<Record, Problem> {
+    fn go_back(
+        &self,
+        faults: &Faults,
+        earlier: &Release,
+        withheld: &mut Withheld,
+    ) -> Result<Record, Problem> {
         let containers = self.scope.cx.clients.engine()?.all_compose_containers()?;
         let keys = self.record.services().chain(earlier.services()).map(|(key, _)| key);
         let mut versions = Vec::new();
@@ -226,6 +244,7 @@ impl Review<'_> {
         let failed = faults.keys().cloned().collect();
         let all = ties::describe(self.scope, &versions, &self.dependencies(), &failed);
         let (kept, mut record) = (kept(&failed, &all), self.record.clone());
+        withheld.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
         for Versions { key, new, .. } in versions {
             let fault = faults.get_key_value(&key).or(faults.first_key_value());
             let goes = !kept.contains(&key) && self.hindrance(&key).is_none();

@@ -3,7 +3,7 @@
 use super::applied::Applied;
 use super::change::{self, Applying};
 use super::checks::Checks;
-use super::failure::{self, Consequences, Failure, Withheld};
+use super::failure::{self, Consequences, Failure};
 use super::handover::{self, TakerWait};
 use super::plan::Plan;
 use super::pull::Pulling;
@@ -11,6 +11,7 @@ use super::rollback::{self, Reversal};
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
 use super::verifying::Verifying;
+use super::withheld::Withheld;
 use super::{evidence, files, forward, preview, soak};
 use crate::decide::plan::Action;
 use crate::problem::Problem;

@@ -9,6 +9,7 @@ use super::forward::{self, Returning};
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::target::Target;
+use super::withheld::not_rolled_back;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
@@ -30,13 +31,17 @@ pub(super) fn quarantine(
     applied: &Applied,
     failure: &Failure,
 ) -> Record {
-    let Failure { culprits, companions, .. } = failure;
+    let Failure { culprits, companions } = failure;
     let (mut record, now) = (Record::clone(current), scope.now());
     for key in culprits.keys().chain(companions) {
         let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
         let tried = applied.action(key);
         let target = Comparison::new(plan, current).goal(key, tried).unwrap_or_default();
-        let has_run = match applied.verdicts.get(key) {
+        let may_work = match applied.verdicts.get(key) {
+            // It may have migrated its data, and come up after a few more restarts.
+            Some(Verdict::Bad(own)) if own.cause == Cause::Restarting => {
+                plan.observation.facts_of(key).any(|fact| !fact.mounts.is_empty())
+            }
             Some(Verdict::Bad(own)) => matches!(own.cause, Cause::Unhealthy | Cause::LocalUrl),
             _ => applied.verified.contains(key),
         };
@@ -44,7 +49,7 @@ pub(super) fn quarantine(
         let mut entry = Quarantine {
             absent: plan.target.desired.service(key).is_none(),
             with: (culprit != key).then(|| culprit.clone()),
-            forward: has_run.then_some(Forward::Possible),
+            forward: may_work.then_some(Forward::Possible),
             ..Quarantine::new(target, &scope.cx.target.id, now, &problem.cause, &message)
         };
         let may_pass = culprit == key
@@ -105,7 +110,13 @@ impl Reversal {
         report.evidence.append(&mut inner.evidence);
         report.undecided.append(&mut inner.undecided);
         match self {
-            Reversal::Back(failure) => conclude(failure, inner, record, report),
+            Reversal::Back(failure) => {
+                applied.withheld.retain(|key, _| !report.undecided.contains_key(key));
+                for (key, why) in &applied.withheld {
+                    report.notes.push(not_rolled_back(&report.name, record, key, why));
+                }
+                conclude(failure, inner, record, report)
+            }
             Reversal::Forward(returning) => forward::conclude(returning, inner, applied, report),
         }
     }
@@ -142,15 +153,6 @@ fn conclude(
     restored
         .retain(|key| rollback.tried.iter().any(|action| action.compose_service == key.service));
     report.notes.push(format!("went back: {}", names(restored.into_iter())));
-    if !failure.kept.is_empty() {
-        report.notes.push(format!(
-            "not rolled back, because it is good, holds data and has no tie to what failed: {}; \
-             `renew rollback {} --to {}` takes all back",
-            names(failure.kept.iter()),
-            report.name,
-            record.release
-        ));
-    }
     if let Some(error) = report.error.as_mut().filter(|error| error.cause != Cause::MountMissing) {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::failure::hindrance;
 use super::scope::RunScope;
+use super::withheld::hindrance;
 use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey, Wait};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::source::path_owners::{FailedFile, failed_files, overlaps};

@@ -13,7 +13,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::restart::watching;
 use crate::reconcile::observe::crash_loop::looping;
 use crate::reconcile::observe::engine_outage::is_unreachable;
-use crate::reconcile::verify::subject::{Origin, Subject};
+use crate::reconcile::verify::subject::{Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts, Watch, restarting};
 use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
@@ -43,7 +43,7 @@ impl Soak {
                 let subject = subject(scope, plan, applied, &key);
                 let must_end = subject.lifetime == Lifetime::OneShot;
                 crashed.extend(
-                    (!must_end).then_some(Subject { origin: Origin::EarlierRun, ..subject }),
+                    (!must_end).then_some(Subject { origin: Watched::EarlierRun, ..subject }),
                 );
             }
         }
@@ -164,7 +164,7 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
     let timeout = scope.service.verify.timeout;
     Subject {
         setting: applied.outset.setting(key, timeout),
-        origin: if applied.action(key).is_some() { Origin::ThisRun } else { Origin::EarlierRun },
+        origin: if applied.action(key).is_some() { Watched::ThisRun } else { Watched::EarlierRun },
         timeout,
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
         is_none: declared.is_some_and(|declared| declared.replicas == 0),

@@ -84,12 +84,16 @@ impl Target {
             deferred_until: None,
         };
         target.set_desired(scope, changes);
+        let others_wait = target.let_return(scope, record);
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_rollback {
             cx.claim(service, &target.stacks)?;
             takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
         }
         target.held = shared_files::review(scope, &target.stacks, &target.desired, record)?;
+        for (key, wait) in others_wait {
+            target.held.waits.entry(key).or_insert(wait);
+        }
         target.choose_fallback(scope, record, None)?;
         Ok(target)
     }
@@ -162,6 +166,31 @@ impl Target {
         }
         self.set_desired(scope, Changes::Deferred(until.to_owned()));
         self.choose_fallback(scope, record, None)
+    }
+
+    /// Lets the compose services that go forward again do so outside a window: they only finish a
+    /// rollback. Returns the waits of all others.
+    fn let_return(&mut self, scope: RunScope<'_>, record: &Record) -> BTreeMap<ServiceKey, Wait> {
+        let until = self.deferred_until.clone().filter(|_| self.stacks.fallen_back.is_none());
+        let Some(until) = until.filter(|_| scope.is_rollback) else { return BTreeMap::new() };
+        let mut keys: BTreeSet<ServiceKey> = record.services().map(|(key, _)| key).collect();
+        for stack in &self.desired.stacks {
+            keys.extend(stack.services.keys().map(|name| ServiceKey::new(&stack.project, name)));
+        }
+        let n_all = keys.len();
+        keys.retain(|key| {
+            let entry = record.last_quarantine(key).filter(|entry| !entry.holds());
+            !entry.zip(self.desired.service(key)).is_some_and(|(entry, declared)| {
+                (&entry.target.image, &entry.target.definition_sha256)
+                    == (&declared.image, &declared.definition)
+            })
+        });
+        if keys.len() == n_all {
+            return BTreeMap::new();
+        }
+        self.deferred_until = None;
+        self.set_desired(scope, Changes::Allowed);
+        keys.into_iter().map(|key| (key, Wait::Deferred(until.clone()))).collect()
     }
 
     fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::verdict::activity::{Usage, is_at_work};
+use crate::decide::verdict::activity::{WorkCounters, is_at_work};
 use crate::docker::engine::{ContainerId, Inspected, usage};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -26,9 +26,9 @@ pub struct Meter {
 struct Reading {
     at: DateTime<Utc>,
     /// By the engine's statistics, which include health checks and lack the disk on some kernels.
-    of_engine: Option<Usage>,
+    of_engine: Option<WorkCounters>,
     /// By the container's own processes, if they are visible.
-    of_processes: Option<Usage>,
+    of_processes: Option<WorkCounters>,
 }
 
 impl Meter {
@@ -85,7 +85,7 @@ impl Reading {
             at: clients.clock.now(),
             of_engine: of_engine.inspect_err(|error| log::debug!("{error}")).ok(),
             of_processes: of_processes
-                .map(|(processor, disk_bytes)| Usage { processor, disk_bytes }),
+                .map(|(processor, disk_bytes)| WorkCounters { processor, disk_bytes }),
         })
     }
 }

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::excuse::{
     ChangeTimes, Excuse, Neighbour, NeighbourState, Relation, excuse,
 };
-use crate::docker::engine::{Container, HealthStatus, Inspected, State, signal_times};
+use crate::docker::engine::{Container, Inspected, State, signal_times};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
@@ -23,6 +23,8 @@ pub struct Setting {
     pub key: ServiceKey,
     /// Its relations; any that is not listed is [`Relation::Other`].
     pub relations: BTreeMap<ServiceKey, Relation>,
+    /// The compose services that may still be starting, although a version came up beside them.
+    pub unproven: BTreeSet<ServiceKey>,
     /// The times of its change.
     pub times: ChangeTimes,
 }
@@ -44,7 +46,7 @@ impl Setting {
                 relations.insert(other.clone(), Relation::Dependent);
             }
         }
-        Setting { key: key.clone(), relations, times }
+        Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times }
     }
 
     /// The relation to another compose service.
@@ -75,7 +77,12 @@ impl Neighbours {
         for container in around(clients, failing, &setting.key)? {
             let Some(inspected) = engine.inspect(&container.id)? else { continue };
             let signal = signalled.get(&container.id).copied();
-            if let Some(state) = state_of(clients, &container, &inspected, signal)? {
+            if let Some(mut state) = state_of(clients, &container, &inspected, signal)? {
+                if let NeighbourState::Running { begun, .. } = &mut state
+                    && setting.unproven.contains(&container.key())
+                {
+                    *begun = now;
+                }
                 let relation = setting.relation(&container.key());
                 let holds_data = !written_by(&container).is_empty();
                 list.push((container.name, Neighbour { relation, state, holds_data }));
@@ -88,6 +95,14 @@ impl Neighbours {
     pub fn add_missing(&mut self, name: &str, now: DateTime<Utc>) {
         let (relation, state) = (Relation::Dependency, NeighbourState::Stopped(now));
         self.list.push((name.to_owned(), Neighbour { relation, state, holds_data: false }));
+    }
+
+    /// Names a neighbour that somebody has stopped since the change, whatever its relation.
+    pub fn stopped(&self) -> Option<&str> {
+        let found = self.list.iter().find(|(_, one)| {
+            matches!(one.state, NeighbourState::Stopped(since) if since >= self.times.changed)
+        });
+        found.map(|(name, _)| name.as_str())
     }
 
     /// The best excuse for a failure `at` that time, with the name of the neighbour that gives it.
@@ -148,9 +163,13 @@ fn state_of(
             let since = started.max(signalled.unwrap_or(started));
             let is_first_start = finished_at.is_none() && signalled.is_none();
             let begun = created.filter(|_| is_first_start).unwrap_or(since);
-            let lacks_health =
-                inspected.health.as_ref().is_some_and(|h| *h != HealthStatus::Healthy);
-            NeighbourState::Running { since, begun, lacks_health }
+            let check = inspected.healthcheck.as_ref().filter(|_| inspected.is_unhealthy());
+            let sick_for =
+                check.map(|check| check.interval.saturating_mul(inspected.failed_probes));
+            let sick_since = sick_for.and_then(|time| {
+                clients.clock.now().checked_sub_signed(TimeDelta::from_std(time).ok()?)
+            });
+            NeighbourState::Running { since, begun, sick_since }
         }
         State::Created | State::Unknown(_) => return Ok(None),
     }))

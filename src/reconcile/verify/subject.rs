@@ -28,7 +28,7 @@ pub struct Subject {
     /// True if other services wait for it to complete.
     pub must_end: bool,
     /// The reason for watching it.
-    pub origin: Origin,
+    pub origin: Watched,
     /// `verify.timeout`.
     pub timeout: Duration,
     /// Its containers after the change.
@@ -39,7 +39,7 @@ pub struct Subject {
 
 /// The reasons for watching a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub enum Watched {
     /// This run started it, or needs it.
     ThisRun,
     /// It was started earlier and never verified, so a part of its time is used up.
@@ -55,8 +55,10 @@ pub struct Outset {
     at: DateTime<Utc>,
     /// The compose services that are about to change.
     changing: BTreeSet<ServiceKey>,
-    /// Those of them that ran well, with the start of their containers.
+    /// The compose services that ran well before their change, with the start of their containers.
     well_since: BTreeMap<ServiceKey, DateTime<Utc>>,
+    /// The times of the changes that earlier runs made and did not verify.
+    earlier: BTreeMap<ServiceKey, DateTime<Utc>>,
     /// The direct and indirect dependencies of each compose service.
     pub dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
 }
@@ -85,14 +87,30 @@ impl Outset {
                 well_since.insert(key.clone(), started);
             }
         }
-        Ok(Outset { at, changing, well_since, dependencies })
+        let mut earlier = BTreeMap::new();
+        for key in observation.unproven.difference(&changing) {
+            let Some(attempt) = observation.record.attempt(key) else { continue };
+            earlier.extend(attempt.began.map(|began| (key.clone(), began)));
+            well_since.extend(attempt.well_since.map(|since| (key.clone(), since)));
+        }
+        Ok(Outset { at, changing, well_since, earlier, dependencies })
+    }
+
+    /// The time of the change of a compose service, and the start of the version that ran well.
+    pub fn times(&self, key: &ServiceKey) -> (DateTime<Utc>, Option<DateTime<Utc>>) {
+        (self.earlier.get(key).copied().unwrap_or(self.at), self.well_since.get(key).copied())
     }
 
     /// The setting of a compose service.
     pub fn setting(&self, key: &ServiceKey, timeout: Duration) -> Setting {
         let timeout = TimeDelta::from_std(timeout).unwrap_or(TimeDelta::MAX);
-        let well_since = self.well_since.get(key).copied();
-        let times = ChangeTimes { changed: self.at, well_since, timeout };
-        Setting::new(key, &self.dependencies, self.changing.iter(), times)
+        let (changed, well_since) = self.times(key);
+        let times = ChangeTimes { changed, well_since, timeout };
+        Setting::new(
+            key,
+            &self.dependencies,
+            self.changing.iter().chain(self.earlier.keys()),
+            times,
+        )
     }
 }

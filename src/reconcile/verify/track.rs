@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use super::subject::{Origin, Subject};
+use super::subject::{Subject, Watched};
 use crate::decide::plan::Lifetime;
 use crate::decide::verdict::{Period, RESTARTS_MAX, Sign, Time};
 use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
@@ -52,7 +52,7 @@ impl Track {
         let forgiven =
             if is_old && seen.state != State::Restarting { seen.restart_count } else { 0 };
         let begun = if seen.restart_count == 0 { seen.started_at } else { seen.created };
-        let begun = begun.filter(|_| subject.origin == Origin::EarlierRun);
+        let begun = begun.filter(|_| subject.origin == Watched::EarlierRun);
         let age = begun.and_then(|begun| (clients.clock.now() - begun).to_std().ok());
         Track {
             head_start: age.unwrap_or_default(),
@@ -123,7 +123,7 @@ impl Track {
             _ if subject.lifetime == Lifetime::OneShot && seen.has_succeeded() => Sign::Well,
             // The engine reports a stop a moment after the exit.
             _ if has_ended && !had_ended => Sign::Unsettled,
-            _ if has_ended && subject.origin == Origin::Signal => Sign::Exited,
+            _ if has_ended && subject.origin == Watched::Signal => Sign::Exited,
             _ if has_ended && was_stopped(clients, seen, &BTreeMap::new())? => Sign::Stopped,
             _ if has_ended => Sign::Exited,
             (State::Paused, _) => Sign::Stopped,
@@ -131,8 +131,8 @@ impl Track {
                 times: self.before_last_try + self.restarts,
                 // A signal is not meant to end a container even once.
                 unexcused: match subject.origin {
-                    Origin::Signal => RESTARTS_MAX,
-                    Origin::ThisRun | Origin::EarlierRun => self.restarts - self.forgiven,
+                    Watched::Signal => RESTARTS_MAX,
+                    Watched::ThisRun | Watched::EarlierRun => self.restarts - self.forgiven,
                 },
             },
             (State::Restarting, _) => Sign::BackingOff,

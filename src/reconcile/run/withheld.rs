@@ -1,0 +1,58 @@
+//! The reasons for which a compose service is not rolled back, and what an operator can do then.
+//! Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::scope::RunScope;
+use crate::config::value::choice::OnFailure;
+use crate::decide::plan::ServiceKey;
+use crate::state::Record;
+
+/// The reason why a good compose service keeps its new version.
+pub(super) const KEPT: &str = "it is good, holds data and has no tie to what failed";
+
+/// The compose services that are not rolled back, each with the reason.
+pub(super) type Withheld = BTreeMap<ServiceKey, String>;
+
+/// The reason why a compose service may not go back, if there is one. By default it stays if a
+/// `one_shot` has completed in the change: the old release might not read what that has migrated.
+pub(super) fn hindrance(
+    scope: RunScope<'_>,
+    record: &Record,
+    key: &ServiceKey,
+    one_shot: Option<&ServiceKey>,
+) -> Option<String> {
+    let on_failure = scope.service.for_compose_service(&key.service).on_failure;
+    Some(match (record.service(key), on_failure, one_shot) {
+        (None, ..) if !record.is_release() => "there is no earlier release".to_owned(),
+        (_, Some(OnFailure::Keep), _) => "on_failure is \"keep\"".to_owned(),
+        (Some(old), ..) if !old.is_known() => {
+            "it is unknown how the old version was made".to_owned()
+        }
+        (_, None, Some(ran)) => format!("{} ran, and may have migrated data", ran.service),
+        (_, Some(OnFailure::Rollback) | None, _) => return None,
+    })
+}
+
+/// Says `why` a compose service of `service` keeps its new version, and how to take it back.
+pub(super) fn not_rolled_back(
+    service: &str,
+    record: &Record,
+    key: &ServiceKey,
+    why: &str,
+) -> String {
+    format!("{} is not rolled back, because {why}; {}", key.service, command(service, record, key))
+}
+
+/// The way back for a compose service that keeps its new version.
+pub(super) fn command(service: &str, record: &Record, key: &ServiceKey) -> String {
+    let has_earlier =
+        record.is_release() && (record.newest_release > 1 || record.attempt(key).is_some());
+    match record.service(key) {
+        Some(old) if !old.is_known() => {
+            "push a fix, or create the old container by hand".to_owned()
+        }
+        _ if has_earlier => format!("`renew rollback {service}` goes back all the same"),
+        _ => "push a fix, or `git revert` the change".to_owned(),
+    }
+}
