@@ -110,12 +110,18 @@ fn a_container_at_work_stays_until_it_is_idle_and_then_goes_back_with_its_change
 fn an_application_stays_while_its_database_is_at_work_and_its_dependents_follow_later() {
     let db =
         service("db", &format!("until [ -e /data/go ]; do sleep 1; done; {WORK}; {IDLE}"), &[DATA]);
-    let proxy = |version| service("proxy", &format!(": {version}; {IDLE}"), &["depends_on: [web]"]);
+    let proxy = |version, condition| {
+        let needs = format!("depends_on: {{web: {{condition: service_{condition}}}}}");
+        service("proxy", &format!(": {version}; {IDLE}"), &[&needs])
+    };
     let web = service("web", IDLE, &[]);
-    let Some(sandbox) = running(&verify("3s", "0s"), &[&db, &web, &proxy(1)]) else { return };
+    let Some(sandbox) = running(&verify("3s", "0s"), &[&db, &web, &proxy(1, "started")]) else {
+        return;
+    };
     sandbox.write("data/go", "");
     let web = service("web", IDLE, &[CHECK, "environment: {URL: \"sql://db:5432\"}"]);
-    push(&sandbox, &[&db, &web, &proxy(2)]);
+    push(&sandbox, &[&db, &web, &proxy(2, "healthy")]);
+    sync(&sandbox, 0, "unverified");
     sync(&sandbox, 0, "unverified");
     let at_work = sandbox.ids();
     sandbox.write("data/enough", "");

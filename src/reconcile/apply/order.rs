@@ -87,7 +87,11 @@ pub fn blocked_by_unhealthy(
         let dependencies = depends_on.get(&action.project).and_then(|all| all.get(name));
         for (dependency, condition) in dependencies.into_iter().flatten() {
             let needed = ServiceKey::new(&action.project, dependency);
+            // An open change is verified first, and its dependents wait for the verdict.
+            let is_open = observation.unproven.contains(&needed)
+                && observation.record.attempt(&needed).is_some_and(|attempt| !attempt.ended);
             if *condition == Condition::Healthy
+                && !is_open
                 && !actions.iter().any(|a| a.belongs_to(&needed) && a.step != Step::Nothing)
                 && running(observation, &needed).any(|c| StatusText::Unhealthy.is_in(&c.status))
             {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, TimeDelta, Utc};
+
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -27,20 +29,24 @@ pub fn watching(
     result
 }
 
-/// Restarts a dependent, so that it looks up the addresses of others again. Returns false if it
-/// does not run any more: a restart would end a stop on purpose.
+/// Restarts a dependent that has run since before another container was `replaced`, so that it looks
+/// the address up again. Returns false if it has been restarted or stopped meanwhile.
 ///
 /// # Errors
 /// Fails if the engine refuses or does not answer.
 pub fn dependent(
     clients: &Clients<'_>,
     which: &Container,
+    replaced: Option<DateTime<Utc>>,
     grace: Duration,
 ) -> Result<bool, Problem> {
     let engine = clients.engine()?;
-    let runs = engine.inspect(&which.id)?.is_some_and(|seen| seen.state == State::Running);
-    if runs {
+    // A listing gives the time of a creation in whole seconds.
+    let limit = replaced.map(|at| at + TimeDelta::seconds(1));
+    let seen = engine.inspect(&which.id)?;
+    let is_stale = seen.is_some_and(|seen| seen.state == State::Running && seen.started_at < limit);
+    if is_stale {
         engine.restart(&which.id, grace)?;
     }
-    Ok(runs)
+    Ok(is_stale)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::decide::plan::{Action, ServiceKey};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
@@ -23,7 +23,7 @@ pub(super) struct Applied {
     pub ran_before: BTreeSet<ContainerId>,
     /// Actions that were carried out or tried.
     pub tried: Vec<Action>,
-    /// Removals that were left for a later run, because something failed.
+    /// Actions that were left for a later run, because something failed or is undecided.
     pub postponed: Vec<Action>,
     /// Compose services whose action was not possible, with the obstacle of each.
     pub blocked: Blocked,
@@ -79,6 +79,16 @@ impl Applied {
             let addresses: BTreeSet<IpAddr> = addresses.collect();
             self.addresses.extend((!addresses.is_empty()).then_some((key, addresses)));
         }
+    }
+
+    /// Takes the actions that wait for an open change out of those that were tried.
+    pub fn postpone_unreached(&mut self) {
+        let unreached = self.tried.extract_if(.., |action| {
+            !self.open.is_empty()
+                && action.step != Step::Remove
+                && !self.verdicts.contains_key(&action.key())
+        });
+        self.postponed.extend(unreached);
     }
 
     /// The compose services that are left without a verdict, each with the reason.

@@ -29,7 +29,7 @@ pub(super) fn find_error(
     evidence::collect_from_failed(scope, &plan.observation, applied);
     let root = root_cause(&plan.target, checks, applied).filter(|_| report.error.is_none());
     explain_withheld(scope, record, applied, root, report);
-    report.add_error(not_reached(applied).filter(|_| applied.open.is_empty()));
+    report.add_error(not_reached(applied));
     report.add_error(applied.objection.clone());
     report.add_error(waits::problem(scope.name(), plan.target.waits()));
     report.add_error(applied.lease_refusal.clone());

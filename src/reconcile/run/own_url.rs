@@ -1,8 +1,10 @@
 //! The check of `health.local_url` after a change, and the commonest cause of its silence: a
 //! dependent that keeps the old address of a replaced container.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+use chrono::{DateTime, Utc};
 
 use super::applied::Applied;
 use super::comparison::Comparison;
@@ -10,7 +12,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::ties::calls;
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::restart;
@@ -29,8 +31,9 @@ const RESTART_AFTER: Duration = Duration::from_secs(5);
 pub(super) struct UrlCheck {
     /// The compose services that its silence speaks against.
     changed: BTreeSet<ServiceKey>,
-    /// The dependents that are still to be restarted if it stays silent.
-    stale: Vec<Container>,
+    /// The dependents that are still to be restarted if it stays silent, each with the time at which
+    /// the last container that it needs was replaced.
+    stale: BTreeMap<ContainerId, (Container, Option<DateTime<Utc>>)>,
     /// The monotonic time since which it is asked.
     since: Duration,
     patience: Duration,
@@ -52,19 +55,18 @@ impl UrlCheck {
         if !changed.iter().all(|key| applied.is_good(key) || is_removed(key)) {
             changed.clear();
         }
-        let mut stale: Vec<Container> = Vec::new();
+        let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
         for key in &changed {
             // After a rollback a dependent may have either of two earlier addresses.
-            if plan.target.restores(key)
-                || has_moved(applied, key, &plan.observation.containers) != Some(false)
-            {
-                stale.extend(
-                    running_dependents(plan, applied, key, &plan.observation.containers).cloned(),
-                );
+            if !plan.target.restores(key) && has_moved(applied, key, containers) == Some(false) {
+                continue;
+            }
+            let replaced = plan.observation.containers_of(key).filter_map(|c| c.created).max();
+            for dependent in running_dependents(plan, applied, key, containers) {
+                let entry = stale.entry(dependent.id.clone()).or_insert((dependent.clone(), None));
+                entry.1 = entry.1.max(replaced);
             }
         }
-        stale.sort_by(|a, b| a.id.cmp(&b.id));
-        stale.dedup_by(|a, b| a.id == b.id);
         let since = scope.cx.clients.clock.monotonic();
         UrlCheck { changed, stale, since, patience: scope.service.verify.timeout }
     }
@@ -124,20 +126,20 @@ impl UrlCheck {
     }
 
     fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
-        for container in self.stale.drain(..) {
+        for (container, replaced) in std::mem::take(&mut self.stale).into_values() {
             let (key, name) = (container.key(), &container.compose_service);
             let is_allowed = plan.target.desired.service(&key).map(|it| &it.policy.changes);
             let Some((stack, _)) = declared(&plan.target.stacks.list, &key) else { continue };
             if is_allowed == Some(&Changes::Observed) {
                 continue;
             }
-            log::info!(target: STEP_LOG, "{}: restart {name} (local_url is silent)", scope.name());
-            match restart::dependent(
-                scope.cx.clients,
-                &container,
-                stack.model().longest_stop(&[name]),
-            ) {
-                Ok(has_restarted) => applied.restarted.extend(has_restarted.then_some(key)),
+            let grace = stack.model().longest_stop(&[name]);
+            match restart::dependent(scope.cx.clients, &container, replaced, grace) {
+                Ok(true) => {
+                    log::info!(target: STEP_LOG, "{}: restart {name} (local_url is silent)", scope.name());
+                    applied.restarted.insert(key);
+                }
+                Ok(false) => {}
                 Err(problem) => log::warn!("{}: cannot restart {name}: {problem}", scope.name()),
             }
         }

@@ -149,6 +149,7 @@ impl Stage {
         }
         let returning = forward::find(scope, plan, record, applied)?;
         if returning.is_empty() {
+            applied.postpone_unreached();
             return Ok(Stage::Record);
         }
         forward::release(scope, record, &returning);
