@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::key_text::KeyText;
-use crate::problem::foreign::compose::without_warnings;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
@@ -186,7 +185,7 @@ impl<'a> Compose<'a> {
         if done.ok() {
             return Ok(done);
         }
-        Err(unresolved::problem(scope, &without_warnings(&done.complaint())))
+        Err(unresolved::problem(scope, &done.complaint()))
     }
 
     fn exec_problem(&self, error: &ExecError) -> Problem {

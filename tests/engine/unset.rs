@@ -148,3 +148,21 @@ fn a_renamed_project_does_not_lose_a_value() {
     sandbox.plan_then_sync(1).trouble().says("unset_variable", &["LEVEL"], ".env");
     assert!(sandbox.has_env("web", "LEVEL=loud"));
 }
+
+#[test]
+fn a_lost_variable_is_named_if_it_is_passed_by_name_or_is_a_whole_mount_source() {
+    let Some(sandbox) = published() else { return };
+    let web = service("web", 1, "environment: [DB_PASSWORD], volumes: ['${DATA}:/data']");
+    let stack = format!("services:\n{web}");
+    sandbox
+        .commit(&[("compose.yaml", &stack), (".env", "DATA=./data\nDB_PASSWORD=open\n")], "Both");
+    sandbox.plan_then_sync(0);
+    let before = sandbox.ids();
+    for (left, lost) in
+        [("DATA=./data\n", "blank for DB_PASSWORD"), ("DB_PASSWORD=open\n", "sets DATA")]
+    {
+        sandbox.commit(&[(".env", left)], "One of them");
+        sandbox.renew(["sync", "--json"]).expect(1).shows(&[lost]);
+        sandbox.only_changed(&before, &[]);
+    }
+}

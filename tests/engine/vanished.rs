@@ -168,3 +168,40 @@ fn a_volume_that_neither_version_can_mount_quarantines_nothing() {
     sandbox.renew(["sync", "--now"]).expect(0);
     assert!(sandbox.version("web").starts_with("web:2 "));
 }
+
+#[test]
+fn a_new_compose_service_puts_no_empty_folder_in_place_of_the_share() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    let mount = format!("'{}:/photos'", share.0.display());
+    sandbox.commit(&[("compose.yaml", &web(1, &mount, ""))], "Photos");
+    sandbox.plan_then_sync(0);
+    share.leave();
+    let copy =
+        format!("  copy: {{image: 'IMAGES/web:1', volumes: ['{}/a:/a']}}\n", share.0.display());
+    sandbox.commit(&[("compose.yaml", &web(1, &mount, &copy))], "One more");
+    sandbox.plan_then_sync(2).did("copy none blocked\n web none settled");
+    share.come_back();
+    sandbox.renew(["sync"]).expect(0);
+}
+
+#[test]
+fn a_share_that_leaves_in_probation_is_no_evidence() {
+    let Some(sandbox) = published() else { return };
+    let share = Share::new(&sandbox);
+    let mount = format!("'{}:/photos'", share.0.display());
+    let check =
+        "healthcheck: {test: [CMD-SHELL, '[ ! -e /sick ]'], interval: 1s, retries: 1}, restart";
+    for tag in [1, 2] {
+        sandbox
+            .commit(&[("compose.yaml", &web(tag, &mount, "").replace("restart", check))], "Next");
+        sandbox.plan_then_sync(0);
+    }
+    share.leave();
+    sandbox.trigger(&sandbox.ids()["web"][0], "echo >/sick");
+    crate::support::wait_for("a sick web", 300, || {
+        (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+    });
+    sandbox.renew(["sync", "--json"]).shows(&["has vanished"]);
+    assert!(sandbox.record()["quarantine"].is_null());
+}

@@ -104,7 +104,10 @@ fn report(status: &mut HostStatus, name: &str, incident: &Incident) {
         part.meanwhile = None;
     }
     let message = format!("{} is down: {}", incident.compose_service, incident.what.describe());
-    let resolution = format!("`renew sync {name}` heals it, as far as `heal` and `mode` allow");
+    let resolution = format!(
+        "`renew sync {name}` heals it, as far as `heal` and `mode` allow; else run \
+         `renew compose {name} -- up -d`"
+    );
     let part = Attention::new(Some(name), "down", message, resolution);
     let list = if can_wait { &mut status.warnings } else { &mut status.needs_human };
     list.push(Attention { since: incident.at, ..part });

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::options::Scope;
-use crate::problem::foreign::compose::{is_remote_refused, missing_env_file};
+use crate::problem::foreign::compose::{
+    is_remote_refused, missing_env_file, unset_variable, without_warnings,
+};
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::text_or_empty;
 
 /// Prefixes of the URLs from which compose loads files (its `remote` package).
 const ADDRESSES: [&str; 7] =
@@ -16,7 +18,8 @@ const ADDRESSES: [&str; 7] =
 const BYTES_MAX: u64 = 1 << 20;
 
 /// Builds the problem from compose's error. It adds the file names, which YAML errors lack.
-pub(super) fn problem(scope: &Scope, complaint: &str) -> Problem {
+pub(super) fn problem(scope: &Scope, output: &str) -> Problem {
+    let complaint = &without_warnings(output);
     let files: Vec<String> = scope.files.iter().map(|file| file.display().to_string()).collect();
     if is_remote_refused(complaint) {
         let urls: BTreeSet<String> = scope.files.iter().flat_map(|file| urls_in(file)).collect();
@@ -30,6 +33,14 @@ pub(super) fn problem(scope: &Scope, complaint: &str) -> Problem {
         );
     }
     let message = format!("compose cannot resolve {}: {complaint}", files.join(", "));
+    // A name that no compose file has may be a part of a password.
+    let texts: Vec<String> =
+        scope.files.iter().map(|file| text_or_empty(file, BYTES_MAX)).collect();
+    let mut unset: BTreeSet<&str> = output.lines().filter_map(unset_variable).collect();
+    unset.retain(|name| {
+        let forms = [format!("${{{name}}}"), format!("${name}:")];
+        texts.iter().any(|text| forms.iter().any(|form| text.contains(form)))
+    });
     match missing_env_file(complaint) {
         Some(path) => Problem::setup(
             Cause::ComposeEnvFile,
@@ -38,6 +49,12 @@ pub(super) fn problem(scope: &Scope, complaint: &str) -> Problem {
                 "make {path} on this host, push it if it belongs to the repository, or declare it \
                  with `required: false`"
             ),
+        ),
+        None if !unset.is_empty() => Problem::setup(
+            Cause::ComposeConfig,
+            format!("{message}; nothing sets {}", Vec::from_iter(unset).join(", ")),
+            "set that in `.env` or env_file, or fix the compose file in git; until then the running \
+             version stays",
         ),
         None => Problem::setup(
             Cause::ComposeConfig,
@@ -49,8 +66,7 @@ pub(super) fn problem(scope: &Scope, complaint: &str) -> Problem {
 
 /// Returns the words of a compose file that look like the URL of a remote file.
 fn urls_in(file: &Path) -> Vec<String> {
-    let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
+    let text = text_or_empty(file, BYTES_MAX);
     let words = text.split(|c: char| c.is_whitespace() || "'\",[]{}".contains(c));
     words
         .filter(|word| ADDRESSES.iter().any(|prefix| word.starts_with(prefix)))

@@ -48,14 +48,15 @@ pub fn blocked(
         }
         let former = desired.former_key(&key).filter(|_| past.is_none()).unwrap_or(key.clone());
         let (unset, past) = (stack.unset_in(name), observation.record.service(&former));
-        let Some(past) = past.filter(|_| !repeats && !unset.is_empty()) else { continue };
+        let Some(past) = past.filter(|_| !repeats) else { continue };
+        let mut labels = no_longer_passed(&now, past);
         let container = match observation.containers_of(&former).find(|c| c.state != State::Created)
         {
-            Some(container) => clients.engine()?.inspect(&container.id)?,
-            None => None,
+            Some(container) if !unset.is_empty() => clients.engine()?.inspect(&container.id)?,
+            Some(_) | None => None,
         };
         let new = unset.iter().filter(|it| !was_missing(it, &now, past, container.as_ref()));
-        let labels: Vec<&str> = new.map(|variable| variable.label.as_str()).collect();
+        labels.extend(new.map(|variable| variable.label.as_str()));
         if !labels.is_empty() {
             blocked.insert(key, newly_missing(name, &labels));
         }
@@ -71,6 +72,19 @@ fn brings_ciphertext(definition: &Value, repeats: Option<&ServiceRecord>) -> boo
         !place.starts_with(ENVIRONMENT)
             || known.is_none_or(|past| past.definition.pointer(place) != definition.pointer(place))
     })
+}
+
+/// Lists the variables that `environment` names without a value, and that had one in the `past`.
+/// Compose leaves them out without a warning.
+fn no_longer_passed<'d>(now: &'d Value, past: &ServiceRecord) -> Vec<&'d str> {
+    let mut names = Vec::new();
+    for (name, value) in now["service"]["environment"].as_object().into_iter().flatten() {
+        let before = past.definition["service"]["environment"][name].as_str();
+        if value.is_null() && before.is_some_and(|before| !before.is_empty()) {
+            names.push(name.as_str());
+        }
+    }
+    names
 }
 
 /// Returns true if the compose service already did without the variable. The container is asked

@@ -12,7 +12,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::model::{Model, inside};
 use crate::sys::fs::{is_gone, real};
 
-/// Reports a vanished source that the compose service had, and that its new containers would mount.
+/// Reports a vanished source that the service had, and that the new containers would mount.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -20,10 +20,14 @@ pub(super) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
-    let had = earlier_sources(preflight, candidate);
+    let mut had = earlier_sources(preflight, candidate);
+    // An empty folder that docker made for this one would pass for the share of the others.
+    let others = preflight.observation.containers.iter().filter(|c| c.state != State::Created);
+    let sources = others.flat_map(|container| &container.mounts).filter_map(source_of);
+    had.extend(sources.map(|source| without_links(&source)));
     let resolved = &candidate.stack.resolved;
     for source in candidate.model().mounts(candidate.declared).declared.values() {
-        if !had.contains(&without_links(source)) {
+        if !had.iter().any(|earlier| is_within(&without_links(source), earlier)) {
             continue;
         }
         let Some(path) = host_path(preflight.clients.engine()?, source)? else { continue };
@@ -95,6 +99,16 @@ fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<
         |source| !matches!(source, MountSource::Bind(path) if inside(path, preflight.top).is_some()),
     );
     sources
+}
+
+/// Returns true if `source` is `earlier`, or a path below an `earlier` that has vanished.
+fn is_within(source: &MountSource, earlier: &MountSource) -> bool {
+    match (source, earlier) {
+        (MountSource::Bind(path), MountSource::Bind(outer)) if path != outer => {
+            Path::new(path).starts_with(outer) && is_gone(Path::new(outer))
+        }
+        _ => source == earlier,
+    }
 }
 
 fn source_of(mount: &ContainerMount) -> Option<MountSource> {

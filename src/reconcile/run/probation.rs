@@ -20,6 +20,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::crashes;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
+use crate::reconcile::preflight::vanished;
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::state::{Forward, Probation, Quarantine, Record, Release, releases};
 
@@ -121,6 +122,10 @@ impl Review<'_> {
         if !(is_unhealthy || exits.is_some() || seen.state == State::Exited && has_crashed)
             || !self.failed_by_itself(seen)?
         {
+            return Ok(None);
+        }
+        if let Some(path) = vanished::of_container(clients.engine()?, container)?.first() {
+            withheld.insert(key, format!("{} has vanished from this host", path.display()));
             return Ok(None);
         }
         let neighbours = self.neighbours(&key, seen)?;
