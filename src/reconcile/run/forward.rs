@@ -49,7 +49,11 @@ pub(super) fn find(
             Cause::Unhealthy => entry.with.is_some(),
             _ => false,
         };
-        if is_recent && is_worse {
+        // A rollback that was blocked has left the failed containers, which say nothing of the old.
+        let old = plan.observation.record.service(&key);
+        let is_old =
+            old.is_some_and(|old| plan.observation.ids_of(&key).is_subset(&old.containers));
+        if is_old && is_recent && is_worse {
             for needed in plan.target.dependencies_of(&key) {
                 if entry_of(plan, record, &needed).is_some_and(|entry| entry.with.is_some()) {
                     returning.entry(needed).or_insert_with(|| problem.clone());

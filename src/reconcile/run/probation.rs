@@ -175,7 +175,7 @@ impl Review<'_> {
         let definition = self.record.service(key).map(|own| &own.definition["service"]);
         let mut setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
         // The container may have waited for one that changed with it, and give up only now.
-        for other in changed {
+        for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
             let is_named = definition.is_some_and(|own| ties::names(own, &other.service));
             if is_named || setting.relation(&other) == Relation::Dependency {
                 setting.unproven.insert(other);
