@@ -75,7 +75,7 @@ fn of_a_large_repository_what_is_read_is_laid_out() {
 }
 
 const FILE_BYTES: usize = 20_000;
-const MEMORY_MAX_BYTES: u64 = 40_000_000;
+const MEMORY_MAX_BYTES: u64 = 30_000_000;
 
 /// Puts a commit into the remote with that much below `data`, in small files that all differ.
 fn import(sandbox: &Sandbox, megabytes: usize) {
@@ -94,19 +94,22 @@ fn import(sandbox: &Sandbox, megabytes: usize) {
     assert!(git.wait().expect("git to end").success());
 }
 
-/// Runs renew, and gives the most memory that it had, without its children, in bytes. The kernel keeps
-/// that mark until the process ends, so only its last moment can be missed.
+/// Runs renew, and gives the most memory that it had, without its children and its own code, in bytes.
+/// The kernel keeps that mark until the process ends, so only its last moment can be missed.
 fn peak_of(sandbox: &Sandbox, command: &str) -> u64 {
     let renew = sandbox.start_renew([command]);
     let status = format!("/proc/{}/status", renew.pid().as_raw_nonzero());
     let mark = || {
         let text = fs::read_to_string(&status).ok()?;
-        let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-        line.trim().strip_suffix(" kB")?.parse::<u64>().ok()
+        let [peak, program] = ["VmHWM:", "RssFile:"].map(|name| {
+            let line = text.lines().find_map(|line| line.strip_prefix(name))?;
+            line.trim().strip_suffix(" kB")?.parse::<u64>().ok()
+        });
+        Some(peak?.saturating_sub(program?))
     };
     let (mut peak, began) = (0, Instant::now());
     while let Some(kibibytes) = mark().filter(|_| began.elapsed().as_secs() < 600) {
-        peak = kibibytes << 10;
+        peak = peak.max(kibibytes << 10);
         std::thread::sleep(Duration::from_millis(2));
     }
     renew.finish().expect(0);
