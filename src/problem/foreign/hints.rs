@@ -101,9 +101,19 @@ fn missing<'m>(message: &'m str, kind: &str) -> Option<&'m str> {
 mod tests {
     use super::diagnose;
 
+    /// Each message gives a cause and a resolution that begin as wanted.
+    fn expect(table: &[(&str, &str)]) {
+        for (message, wanted) in table {
+            let found =
+                diagnose(message).map(|(cause, resolution)| format!("{cause}: {resolution}"));
+            let found = found.unwrap_or_else(|| "none".to_owned());
+            assert!(found.starts_with(wanted), "{message}: {found}");
+        }
+    }
+
     #[test]
     fn known_complaints() {
-        for (message, wanted) in [
+        expect(&[
             ("listen tcp4 0.0.0.0:80: bind: address already in use", "port_taken: see who"),
             ("Bind for 0.0.0.0:80 failed: port is already allocated", "port_taken: see who"),
             (
@@ -135,6 +145,12 @@ mod tests {
             ("88b0 is restarting, wait until the container is running", "container_missing"),
             ("removal of container 88b0 is already in progress", "vanished: somebody else"),
             ("container is marked for removal and cannot be started", "vanished: somebody else"),
+        ]);
+    }
+
+    #[test]
+    fn complaints_about_addresses_and_runtimes() {
+        expect(&[
             ("Address already in use", "address_taken"),
             ("no available IPv4 addresses on this network's address pools: x (1)", "address_taken"),
             (
@@ -174,11 +190,6 @@ mod tests {
             ),
             ("a network of strange words", "none"),
             ("", "none"),
-        ] {
-            let found =
-                diagnose(message).map(|(cause, resolution)| format!("{cause}: {resolution}"));
-            let found = found.unwrap_or_else(|| "none".to_owned());
-            assert!(found.starts_with(wanted), "{message}: {found}");
-        }
+        ]);
     }
 }
