@@ -52,6 +52,12 @@ pub(super) fn state_of(
         _ => None,
     };
     let Some(exited) = exited else { return Ok(ContainerState::Absent) };
+    // It was started since the list was made. Its exit code is then 0, which is no success.
+    match exited.state {
+        State::Running | State::Restarting => return Ok(ContainerState::Running),
+        State::Paused => return Ok(ContainerState::Paused),
+        _ => {}
+    }
     let (key, id, code) = (container.key(), &exited.id.0, exited.exit_code);
     let attempt = record.attempt(&key).filter(|attempt| attempt.before.contains(id));
     if attempt.is_some_and(|attempt| !attempt.ended && !attempt.begun_now) {
