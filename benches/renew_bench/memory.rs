@@ -53,7 +53,7 @@ pub fn binary() -> PathBuf {
 
 /// A sandbox in which that binary plays.
 pub fn sandbox() -> Option<Sandbox> {
-    Some(Sandbox::open()?.played_by(binary()))
+    Some(Sandbox::open()?.with_binary(binary()))
 }
 
 /// The high-water mark of the resident set (proc_pid_status(5)), read until the process ends: it

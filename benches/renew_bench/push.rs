@@ -34,7 +34,7 @@ pub fn measure(table: &mut Table) {
     let (mut pushed, mut fetched) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         sandbox.draft("compose.yaml", &stack(2 * round + 1));
-        pushed.push(until_started(&sandbox, || drop(sandbox.ann("push web1").expect(0))));
+        pushed.push(until_started(&sandbox, || drop(sandbox.as_operator("push web1").expect(0))));
         fetched.push(until_started(&sandbox, || {
             sandbox.commit(&[("compose.yaml", &stack(2 * round + 2))], "One line");
             sandbox.renew(["sync"]).expect(0);

@@ -14,44 +14,77 @@
 #[path = "../support/mod.rs"]
 mod support;
 
-mod by_hand;
-#[allow(dead_code, reason = "as above")]
-mod canary;
+mod change {
+    pub mod files;
+    pub mod oneshot;
+    pub mod order;
+}
 #[allow(dead_code, unused_imports, reason = "as above")]
 mod chaos;
-mod concurrency;
-mod contained;
-mod control;
-// Stories begin in the order of their names, and the longest one must not come last.
-mod downtime;
-mod env;
-mod exposure;
-mod faithful;
-mod files;
-mod gate;
-mod git;
-mod hardened;
-mod heal;
-mod image;
-mod in_turn;
-mod killed;
-mod moved_volume;
-mod no_harm;
-mod oneshot;
-mod order;
-mod push;
-mod rig;
+mod contained {
+    pub mod exposure;
+    pub mod rules;
+}
+mod daemon {
+    pub mod control_socket;
+    pub mod webhook;
+}
+mod data_guards {
+    pub mod moved_volume;
+}
+mod faults {
+    pub mod concurrency;
+    pub mod engine_restart;
+    pub mod killed;
+}
 #[allow(dead_code, reason = "as above")]
-mod stage;
-mod start;
-mod status_after_failure;
-mod trust;
-#[allow(dead_code, reason = "as above")]
-mod twice;
-mod undo;
-mod unsaid;
-mod upgrade;
-mod webhook;
+mod fixtures;
+mod fleet {
+    pub mod health_gate;
+    pub mod lease_rollout;
+}
+mod git {
+    pub mod repository;
+    pub mod signatures;
+}
+mod harness;
+mod heal {
+    pub mod containers;
+}
+mod images {
+    pub mod updates;
+}
+mod install {
+    pub mod hardened_unit;
+}
+mod no_harm {
+    #[allow(dead_code, reason = "as above")]
+    pub mod comparison;
+    pub mod main_cases;
+}
+mod parity {
+    pub mod all_keys;
+    pub mod checkout;
+}
+mod push {
+    pub mod main_path;
+}
+mod reporting {
+    pub mod status_after_failure;
+}
+mod rollback {
+    pub mod restore;
+}
+mod secrets {
+    #[allow(dead_code, reason = "as above")]
+    pub mod canary;
+    pub mod env_file;
+    pub mod redaction;
+}
+mod takeover {
+    pub mod first_run;
+    pub mod upgrade;
+}
 
 #[allow(unused_imports, reason = "as above")]
-use stage::{SLOW, THREE, slow_running, three_pushed, three_running};
+use fixtures::{SLOW, THREE, slow_running, three_pushed, three_running};

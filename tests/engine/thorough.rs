@@ -13,102 +13,142 @@
 #[path = "../support/mod.rs"]
 mod support;
 
-mod accept;
-mod between;
-mod booted;
-mod brake;
+mod change {
+    pub mod commits;
+    pub mod compose_services;
+    pub mod definitions;
+    pub mod dependents;
+    pub mod incomplete;
+    pub mod policies;
+    pub mod replicas;
+    pub mod scale;
+    pub mod scripts;
+    pub mod service_lifecycle;
+    pub mod stacks;
+    pub mod windows;
+}
+mod contained {
+    pub mod links;
+    pub mod outside_files;
+}
+mod daemon {
+    pub mod lifecycle;
+    pub mod memory;
+    pub mod overdue;
+    pub mod parked_runs;
+    pub mod rounds;
+    pub mod routes;
+}
+mod data_guards {
+    pub mod accept;
+    pub mod mounts;
+    pub mod project_rename;
+    pub mod vanished_mounts;
+}
+mod faults {
+    pub mod attempts;
+    pub mod host;
+    pub mod outages;
+    pub mod races;
+}
 #[allow(dead_code, reason = "as above")]
-mod canary;
-mod causes;
-mod commits;
-mod company;
-mod config;
-mod contained_links;
-mod contexts;
-mod daemon;
-mod data;
-mod denied;
-mod departed;
-mod dependents;
-mod disk;
-mod doctor;
-mod drawn;
-mod encrypted;
-mod engine_events;
-mod env_command;
-mod errors;
-mod events;
-mod fair;
-mod faults;
-mod fetch;
-mod first_sight;
-mod foreign;
-mod full;
-mod guard;
-mod history;
-mod host;
-mod init;
-mod inputs;
-mod kept;
-mod keys;
-mod lacks;
-mod large;
-mod lease;
-mod leave;
-mod lines;
-mod local_url;
-mod manners;
-mod meanwhile;
-mod membership;
-mod memory;
-mod monitoring;
-mod networks;
-mod nights;
-mod no_harm_more;
-mod overdue;
-mod overlap;
-mod package;
-mod page;
-mod partners;
-mod patience;
-mod pause;
-mod platforms;
-mod policies;
-mod prechecks;
-mod prune;
-mod published;
-mod pushes;
-mod quarantine;
-mod quiet;
-mod registries;
-mod release;
-mod renamed;
-mod replicas;
-mod review;
-mod rollback_extent;
-mod round;
-mod routes;
-mod scale;
-mod scripts;
+mod fixtures;
+mod fleet {
+    pub mod brake;
+    pub mod lease;
+}
+mod git {
+    pub mod large_repository;
+    pub mod unreadable_files;
+}
+mod handover {
+    pub mod data;
+    pub mod services;
+    pub mod stacks;
+}
+mod heal {
+    pub mod engine_events;
+    pub mod networks;
+    pub mod stopped_on_purpose;
+}
+mod images {
+    pub mod prune;
+    pub mod pull;
+    pub mod registries;
+}
+mod install {
+    pub mod debian_package;
+    pub mod docker_contexts;
+    pub mod platforms;
+    pub mod release;
+    pub mod systemd_boot;
+    pub mod walkthroughs;
+}
+mod no_harm {
+    #[allow(dead_code, reason = "as above")]
+    pub mod comparison;
+    pub mod further_cases;
+}
+mod operator {
+    pub mod commands;
+    pub mod doctor;
+    pub mod pause;
+}
+mod parity {
+    pub mod corpus;
+    pub mod inputs;
+    pub mod keys;
+    pub mod patterns;
+    pub mod random;
+}
+mod preflight {
+    pub mod blocked;
+    pub mod checks;
+    pub mod disk_floor;
+    pub mod disk_full;
+    pub mod host_resources;
+    pub mod unresolved;
+}
+mod push;
+mod reporting {
+    pub mod causes;
+    pub mod errors;
+    pub mod events;
+    pub mod history;
+    pub mod monitoring;
+    pub mod output;
+    pub mod status;
+    pub mod status_page;
+    pub mod unchanged_runs;
+}
+mod rollback {
+    pub mod backoff;
+    pub mod extent;
+    pub mod failure_isolation;
+    pub mod image_retention;
+    pub mod quarantine;
+    pub mod random;
+}
+mod secrets {
+    #[allow(dead_code, reason = "as above")]
+    pub mod canary;
+    pub mod ciphertext;
+    pub mod env_command;
+    pub mod redaction_errors;
+    pub mod unset_variables;
+}
 mod self_update;
-mod slow_start;
-mod stacks;
-#[allow(dead_code, reason = "as above")]
-mod stage;
-mod status;
-mod stopped;
-mod traces;
-#[allow(dead_code, reason = "as above")]
-mod twice;
-mod unmade;
-mod unresolved;
-mod unsaid_more;
-mod unset;
-mod vanished;
-mod verbs;
-mod verdict;
-mod walkthroughs;
-mod windows;
+mod takeover {
+    pub mod existing_stacks;
+    pub mod init;
+    pub mod leave;
+}
+mod verify {
+    pub mod evidence;
+    pub mod failure_attribution;
+    pub mod local_url;
+    pub mod slow_start;
+}
 
 #[allow(unused_imports, reason = "as above")]
-use stage::{SLOW, THREE, slow_running, three_pushed, three_running};
+use fixtures::{SLOW, THREE, slow_running, three_pushed, three_running};

@@ -41,7 +41,7 @@ impl Sandbox {
         self.takes_pushes();
         let daemon = self.start_listener(&[]);
         if !self.fleet_of("ann").exists() {
-            self.ann("fleet init").expect(0);
+            self.as_operator("fleet init").expect(0);
         }
         self.enrol_with(&self.invite(&[], &[])).expect(0);
         daemon
@@ -49,11 +49,14 @@ impl Sandbox {
 
     /// Lets ann enrol the host as `web1`.
     pub fn enrol_with(&self, code: &str) -> Output {
-        self.ann(&format!("fleet add web1 --address {} --invitation {code}", self.push_address()))
+        self.as_operator(&format!(
+            "fleet add web1 --address {} --invitation {code}",
+            self.push_address()
+        ))
     }
 
     /// Runs renew as ann.
-    pub fn ann(&self, line: &str) -> Output {
+    pub fn as_operator(&self, line: &str) -> Output {
         run(self.operator("ann", line, &[]))
     }
 
@@ -97,7 +100,7 @@ impl Sandbox {
     }
 
     /// The same, with ann's certificate.
-    pub fn curl_as_ann(&self, path: &str, args: &[&str]) -> (u16, Value) {
+    pub fn curl_as_operator(&self, path: &str, args: &[&str]) -> (u16, Value) {
         self.curl_listener(
             path,
             &[&["--cert", "operator.crt", "--key", "operator.key"], args].concat(),

@@ -3,7 +3,6 @@
 //! touches a container, image, network or volume that a sandbox did not make.
 
 mod certificates;
-mod chance;
 mod clearing;
 mod daemon;
 mod endpoint;
@@ -13,12 +12,13 @@ mod fleet;
 mod front;
 pub mod http;
 pub mod image;
-mod likeness;
 mod machine;
 pub mod needs;
+mod parity;
 mod port;
 mod process;
 mod programs;
+mod random;
 mod registry;
 mod report;
 mod sandbox;
@@ -32,7 +32,6 @@ mod wrappers;
 use std::time::{Duration, Instant};
 
 pub use certificates::certificates;
-pub use chance::Chance;
 pub use endpoint::Endpoint;
 pub use engine::{label, text};
 pub use etcd::EtcdCluster;
@@ -41,6 +40,7 @@ pub use image::LABEL;
 pub use machine::Machine;
 pub use process::{Output, Running, run};
 pub use programs::Program;
+pub use random::Random;
 pub use registry::Registry;
 pub use sandbox::{Form, Sandbox};
 pub use small_engine::{Freeze, OwnEngine};

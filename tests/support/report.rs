@@ -164,7 +164,7 @@ impl Sandbox {
         let output = self.renew_with(["sync", "--json"], env).expect(code);
         let found = Document::read(&output);
         let found = found.trouble().unwrap_or_else(|| panic!("no complaint\n{output}")).clone();
-        self.forget_told();
+        self.forget_reported();
         let text = self.renew_with(["sync"], env).expect(code);
         let flat = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         let said = flat(&text.stderr);
@@ -172,7 +172,7 @@ impl Sandbox {
             assert!(said.contains(&flat(part)), "{part:?} is not in the text\n{text}");
         }
         // It was asked twice for one answer.
-        self.later();
+        self.expire_backoff();
         found
     }
 
@@ -200,7 +200,7 @@ impl Sandbox {
     #[track_caller]
     pub fn settled(&self) {
         // That something is over would be news.
-        self.forget_told();
+        self.forget_reported();
         let before = self.ids();
         self.forget_started();
         let output = self.renew(["sync"]).expect(0);

@@ -148,7 +148,7 @@ impl Sandbox {
 
     /// The same, with another build of renew.
     #[must_use]
-    pub fn played_by(mut self, binary: PathBuf) -> Sandbox {
+    pub fn with_binary(mut self, binary: PathBuf) -> Sandbox {
         self.binary = binary;
         self
     }
@@ -377,8 +377,8 @@ impl Sandbox {
     }
 
     /// Has the arguments of every git that renew starts from now on written into this file.
-    pub fn writes_down_gits(&self) -> PathBuf {
-        self.wrappers.write_down_gits()
+    pub fn records_git_calls(&self) -> PathBuf {
+        self.wrappers.record_git_calls()
     }
 
     /// Has the compose that renew starts name this version from now on.

@@ -24,13 +24,13 @@ impl Sandbox {
     }
 
     /// As if no sync had told anybody of trouble: the next one says all that is wrong.
-    pub fn forget_told(&self) {
+    pub fn forget_reported(&self) {
         let _ = fs::remove_file(self.state().join("said.json"));
     }
 
     /// As if so much time had passed that what failed is tried again.
     #[track_caller]
-    pub fn later(&self) {
+    pub fn expire_backoff(&self) {
         if !self.state().join("services/app.json").exists() {
             return;
         }

@@ -80,7 +80,7 @@ impl Wrappers {
     }
 
     /// Puts one before git as well, which writes into a file of its own: this one.
-    pub fn write_down_gits(&self) -> PathBuf {
+    pub fn record_git_calls(&self) -> PathBuf {
         let log = self.bin_dir.with_file_name("git.log");
         let path = std::env::var_os("PATH").unwrap_or_default();
         let real = std::env::split_paths(&path).map(|dir| dir.join("git"));

@@ -91,28 +91,30 @@ fn of_three_hosts_a_bad_version_costs_one_trial_on_one() {
 #[test]
 fn a_push_says_updated_returned_or_silent() {
     let Some(site) = Site::open() else { return };
-    let order = |body| site.curl_as_ann("/v1/update-self", &["-d", body]).0;
+    let order = |body| site.curl_as_operator("/v1/update-self", &["-d", body]).0;
     let daemon = site.start_enrolled();
     assert_eq!(["{}", r#"{"confirm":false}"#, r#"{"confirm":true}"#].map(order), [400, 400, 403]);
-    site.ann("push web1 --include-self").expect(3).shows(&["ok refused", "from_push"]);
+    site.as_operator("push web1 --include-self").expect(3).shows(&["ok refused", "from_push"]);
     stop(daemon);
     site.set("from_push", true);
     site.set("supervised", true);
     let supervisor = site.start_by_shell(r#"while sleep 1; do "$@"; done"#, &["run"]);
     supervisor.wait_for_log("listening for pushes");
-    site.ann("push web1 --include-self").expect(0).shows(&["ok current"]);
+    site.as_operator("push web1 --include-self").expect(0).shows(&["ok current"]);
 
     site.release(2, "");
     site.draft("compose.yaml", "services: 5");
-    site.ann("push web1 --include-self").expect(1).shows(&["failed -"]);
+    site.as_operator("push web1 --include-self").expect(1).shows(&["failed -"]);
     assert_eq!(order(r#"{"confirm":true}"#), 409);
     site.draft("compose.yaml", WEB);
-    site.ann("push web1 --include-self").expect(0).shows(&["ok updated", &v(2)]);
+    site.as_operator("push web1 --include-self").expect(0).shows(&["ok updated", &v(2)]);
     site.release(3, "exit 9");
-    site.ann("push web1 --include-self").expect(2).shows(&["ok returned", "3 starts failed"]);
-    site.ann("push web1 --include-self").expect(3).shows(&["ok refused", "marked bad"]);
+    site.as_operator("push web1 --include-self")
+        .expect(2)
+        .shows(&["ok returned", "3 starts failed"]);
+    site.as_operator("push web1 --include-self").expect(3).shows(&["ok refused", "marked bad"]);
     assert_eq!(site.starts(), "2 3 3 3 2");
     site.release(4, "exec sleep 1000");
-    let silent = site.ann("push web1 --include-self --timeout 10s --json").expect(2).json();
+    let silent = site.as_operator("push web1 --include-self --timeout 10s --json").expect(2).json();
     assert_eq!(silent["hosts"][0]["self"]["result"], "silent");
 }

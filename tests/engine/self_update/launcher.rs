@@ -152,7 +152,7 @@ fn a_newer_package_wins_in_the_middle_of_a_trial() {
     site.pass_trial();
     site.install(3, "");
     site.renew(["sync"]).expect(0);
-    let site = Site(site.0.played_by(patched(4)));
+    let site = Site(site.0.with_binary(patched(4)));
     site.renew(["sync"]).expect(0);
     assert_eq!(site.starts(), "2 2 3");
     let status = &site.renew(["status", "--json"]).expect(0).json()["self_update"];

@@ -11,8 +11,8 @@
 )]
 
 #[allow(dead_code, reason = "the stories have more than a beginning")]
-#[path = "../stage.rs"]
-mod stage;
+#[path = "../fixtures.rs"]
+mod fixtures;
 #[allow(dead_code, unused_imports, reason = "the other stories need the rest of it")]
 #[path = "../../support/mod.rs"]
 mod support;
@@ -20,8 +20,8 @@ mod support;
 use std::fs;
 use std::time::{Duration, Instant};
 
+use fixtures::{THREE, three_pushed};
 use serde_json::json;
-use stage::{THREE, three_pushed};
 use support::Sandbox;
 
 /// Between two looks at the process.

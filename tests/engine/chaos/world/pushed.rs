@@ -20,13 +20,14 @@ impl World {
 
         let daemon = sandbox.start_listener(&[]);
         let first = hunted.output.json();
-        let mut last = sandbox.ann(&format!("push result web1 {} --json", text(&first, "/run")));
+        let mut last =
+            sandbox.as_operator(&format!("push result web1 {} --json", text(&first, "/run")));
         if last.json()["hosts"][0]["error"]["reason"] == "not_found" {
             let target = &sandbox.renew(["status", "--json"]).json()["pushed"]["commit"];
             if *target == first["commit"] {
                 return Err(format!("the host took the push, and denies its run:\n{last}"));
             }
-            last = sandbox.ann("push web1 --json");
+            last = sandbox.as_operator("push web1 --json");
         }
         stop(daemon);
         sandbox.write("renew.json", &config);

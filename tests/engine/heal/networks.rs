@@ -1,0 +1,182 @@
+//! Networks that a container lost, that somebody else made, and that are not there yet.
+
+use serde_json::json;
+
+use crate::preflight::checks::obstacle;
+use crate::support::Sandbox;
+use crate::{THREE, three_pushed, three_running};
+
+/// `web` is in a network of its project and in one of somebody else; `db` in one alone.
+fn connected(sandbox: &Sandbox) -> String {
+    let outside = sandbox.fill("SANDBOX_status");
+    sandbox.docker(["network", "create", &outside]);
+    let stack =
+        THREE.replace("web:1\n", "web:1\n    networks: {default: , status: {aliases: [w]}}\n");
+    format!("{stack}networks:\n  status: {{external: true, name: SANDBOX_status}}\n")
+}
+
+/// Which networks the container of a compose service is in.
+fn networks_of(sandbox: &Sandbox, service: &str) -> String {
+    let format = "{{range $name, $end := .NetworkSettings.Networks}}{{$name}} {{end}}";
+    let name = format!("{}-{service}-1", sandbox.id);
+    sandbox.docker(["inspect", "-f", format, &name]).trim().replace(&sandbox.id, "")
+}
+
+#[test]
+fn who_lost_a_network_gets_it_back() {
+    let Some(sandbox) = three_running() else { return };
+    let stack = connected(&sandbox);
+    sandbox.commit(&[("compose.yaml", &stack)], "Two networks");
+    sandbox.plan_then_sync(0);
+    sandbox.settled();
+    let (own, other) = (sandbox.fill("SANDBOX_default"), sandbox.fill("SANDBOX_status"));
+    let [web, db] = ["web", "db"].map(|name| format!("{}-{name}-1", sandbox.id));
+    // What a person connects in addition is nobody's business.
+    sandbox.docker(["network", "connect", &other, &db]);
+    sandbox.settled();
+    let before = sandbox.ids();
+    sandbox.docker(["network", "disconnect", &other, &web]);
+    let run = sandbox.plan_then_sync(0);
+    run.result("app", "changed").did(
+        "
+        cache  none      settled
+        db     none      settled
+        web    recreate  dependent
+    ",
+    );
+    sandbox.only_changed(&before, &["web"]);
+    assert_eq!(networks_of(&sandbox, "web"), "_default _status");
+    sandbox.settled();
+    // One that stands still is not started without them, and one that runs may have lost all.
+    sandbox.docker(["stop", "-t", "0", &web]);
+    sandbox.docker(["network", "disconnect", &own, &web]);
+    for network in [&own, &other] {
+        sandbox.docker(["network", "disconnect", network, &db]);
+    }
+    sandbox.plan_then_sync(0).did(
+        "
+        cache  none      settled
+        db     recreate  dependent
+        web    recreate  dependent
+    ",
+    );
+    assert_eq!(networks_of(&sandbox, "web"), "_default _status");
+    assert_eq!(networks_of(&sandbox, "db"), "_default");
+    sandbox.settled();
+    // Without its state renew still tells a loss from what git wants in addition.
+    sandbox.docker(["network", "disconnect", &other, &web]);
+    std::fs::remove_dir_all(sandbox.state()).expect("the state");
+    sandbox.plan_then_sync(0);
+    assert_eq!(networks_of(&sandbox, "web"), "_default _status");
+    sandbox.settled();
+}
+
+/// A subnet that no other story has: one of 8,192 in 10.128.0.0/11, by the sandbox's id. `n` counts those of
+/// one story, up to 3.
+pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
+    let id = sandbox
+        .id
+        .bytes()
+        .fold(7_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(u32::from(byte)));
+    let block = (id % 2048) * 4 + n;
+    format!("10.{}.{}", 128 + block / 256, block % 256)
+}
+
+/// It is seen before anything stops, and is no judgement on the target: once it is gone the next sync makes
+/// the change.
+#[test]
+fn a_network_that_something_else_made_keeps_a_change_waiting() {
+    let Some(sandbox) = three_running() else { return };
+    let foreign = sandbox.fill("SANDBOX_back");
+    let spare = format!("{}.0/24", subnet(&sandbox, 2));
+    sandbox.docker(["network", "create", "--subnet", &spare, &foreign]);
+    let stack = format!("{THREE}    networks: [back]\nnetworks:\n  back: {{}}\n");
+    obstacle(&sandbox, &stack, ("network_foreign", &["web", &foreign], "external"), || {
+        sandbox.docker(["network", "rm", &foreign]);
+    });
+}
+
+/// After a reboot the first to come up may have taken the address that another is to have.
+#[test]
+fn who_has_the_address_of_one_that_cannot_start_is_named() {
+    let Some(sandbox) = three_pushed() else { return };
+    let net = subnet(&sandbox, 0);
+    let stack = format!(
+        "services:\n  db: {{image: IMAGES/db:1, restart: always, depends_on: [web]}}\n  web:\n    \
+         image: IMAGES/web:1\n    restart: always\n    networks: {{default: {{ipv4_address: \
+         {net}.2}}}}\nnetworks:\n  default: {{ipam: {{config: [{{subnet: {net}.0/24}}]}}}}\n"
+    );
+    sandbox.commit(&[("compose.yaml", &stack)], "A fixed address");
+    sandbox.plan_then_sync(0);
+    sandbox.settled();
+    let before = sandbox.ids();
+    let [network, web, db] =
+        ["SANDBOX_default", "SANDBOX-web-1", "SANDBOX-db-1"].map(|name| sandbox.fill(name));
+    let db_gets = |address: &str| {
+        sandbox.docker(["network", "disconnect", &network, &db]);
+        sandbox.docker(["network", "connect", "--ip", address, &network, &db]);
+    };
+    sandbox.docker(["stop", "-t", "0", &web]);
+    db_gets(&format!("{net}.2"));
+    for _ in 0..2 {
+        let told = sandbox.complains(2, &[]);
+        told.says("address_taken", &["web", &format!("{net}.2"), &db], "another address");
+    }
+    db_gets(&format!("{net}.3"));
+    // However often it failed: it is tried as soon as it can be had.
+    sandbox.plan_then_sync(0);
+    sandbox.runs(&["db", "web"]);
+    sandbox.only_changed(&before, &[]);
+}
+
+/// Who makes a network for others has its turn before them, wherever it is listed.
+#[test]
+fn a_network_that_another_service_makes_is_there_in_time() {
+    let Some(sandbox) = three_pushed() else { return };
+    let outer = "networks:\n  proxy: {external: true, name: SANDBOX_proxy}\n";
+    let needs = |name: &str| {
+        format!("services:\n  {name}:\n    image: IMAGES/web:1\n    networks: [proxy]\n{outer}")
+    };
+    let makes = "services:\n  proxy:\n    image: IMAGES/db:1\n    networks: [p]\nnetworks:\n  p: {name: \
+                 SANDBOX_proxy}\n";
+    sandbox.commit(
+        &[
+            ("SANDBOX-a/compose.yaml", &needs("first")),
+            ("SANDBOX-b/compose.yaml", &needs("second")),
+            ("SANDBOX-c/compose.yaml", makes),
+        ],
+        "One makes what two need",
+    );
+    let files = |names: &[&str]| -> Vec<String> {
+        names.iter().map(|name| format!("SANDBOX-{name}/compose.yaml")).collect()
+    };
+    sandbox.config(json!([
+        { "name": "who", "compose_files": files(&["a"]) },
+        { "name": "proxy", "compose_files": files(&["c"]) },
+    ]));
+    // Alone it cannot be made. Who made the network by hand would be in the way of its maker.
+    let alone = sandbox.renew(["sync", "--service", "who"]).expect(2);
+    let said = alone.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        said.contains("service proxy has yet to create") && !said.contains("network create"),
+        "{alone}"
+    );
+    let planned = sandbox.renew(["plan", "--json"]).expect(0);
+    assert!(!planned.stdout.contains("network_missing"), "{planned}");
+    let run = sandbox.plan_then_sync(0);
+    run.result("who", "changed").result("proxy", "changed");
+    sandbox.runs(&["first", "proxy"]);
+    sandbox.settled();
+    // The same between the stacks of one service.
+    sandbox.docker([
+        "rm",
+        "-f",
+        &sandbox.fill("SANDBOX-a-first-1"),
+        &sandbox.fill("SANDBOX-c-proxy-1"),
+    ]);
+    sandbox.docker(["network", "rm", &sandbox.fill("SANDBOX_proxy")]);
+    sandbox.config(json!([{ "name": "all", "compose_files": files(&["a", "b", "c"]) }]));
+    sandbox.plan_then_sync(0).result("all", "changed");
+    sandbox.runs(&["first", "proxy", "second"]);
+    sandbox.settled();
+}

@@ -1,0 +1,236 @@
+//! Where images come from, and when: what git says of it (`pull_policy`), the engine's mirrors, registries
+//! that say nothing, and one whose cache lags behind.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::support::{Front, Sandbox, Turn};
+
+fn answer(status: &str, headers: &str) -> Turn {
+    let rest = "Content-Length: 0\r\nConnection: close\r\n\r\n";
+    Turn::Answer(format!("HTTP/1.1 {status}\r\n{headers}{rest}"))
+}
+
+/// A stack whose only image comes over a front before the registry of the sandbox. No story here needs a
+/// network.
+fn over(front: &Front, tag: &str) -> String {
+    let image = format!("{}/SANDBOX/web:{tag}", front.address);
+    format!("services:\n  web:\n    image: {image}\n    network_mode: none\n")
+}
+
+/// What `status` says needs a human, as a document.
+fn needs_human(sandbox: &Sandbox) -> Vec<Value> {
+    let document = sandbox.renew(["status", "--json"]).expect(0).json();
+    document["needs_human"].as_array().expect("a list").clone()
+}
+
+#[test]
+fn git_says_when_images_are_fetched() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let mut stack = "services:\n".to_owned();
+    for (name, policy) in [
+        ("always", "pull_policy: always"),
+        ("missing", "pull_policy: missing"),
+        ("never", "pull_policy: never"),
+        ("built", "pull_policy: build\n    build: ."),
+        ("plain", "labels: {}"),
+        ("shipped", "pull_policy: always\n    build: ."),
+    ] {
+        sandbox.publish(&format!("{name}:1"));
+        stack += &format!(
+            "  {name}:\n    image: IMAGES/{name}:1\n    network_mode: none\n    {policy}\n"
+        );
+    }
+    sandbox.commit(&[("compose.yaml", &stack)], "Of each kind");
+    let run = sandbox.plan_then_sync(2);
+    run.did(
+        "
+        always   start  missing
+        built    none   needs_build
+        missing  start  missing
+        never    none   blocked
+        plain    start  missing
+        shipped  start  missing
+    ",
+    );
+    let image = sandbox.fill("IMAGES/never:1");
+    run.trouble().says("image_not_found", &[&image, "pull_policy is never"], "docker pull");
+    assert!(sandbox.inspect("never").is_empty(), "nothing was pulled for it");
+    sandbox.runs(&["always", "missing", "plain", "shipped"]);
+
+    // Somebody brings what is never fetched.
+    for name in ["never", "built"] {
+        sandbox.docker(["pull", "-q", &sandbox.fill(&format!("IMAGES/{name}:1"))]);
+    }
+    sandbox.expire_backoff();
+    sandbox.plan_then_sync(0);
+    sandbox.settled();
+    let before = sandbox.ids();
+    for name in ["always", "built", "missing", "never", "plain", "shipped"] {
+        sandbox.publish(&format!("{name}:1"));
+    }
+    sandbox.plan_then_sync(0).did(
+        "
+        always   recreate  image
+        built    none      settled
+        missing  none      settled
+        never    none      settled
+        plain    recreate  image
+        shipped  recreate  image
+    ",
+    );
+    sandbox.only_changed(&before, &["always", "plain", "shipped"]);
+    sandbox.settled();
+
+    // What a developer's machine does with a service says nothing of what runs.
+    let developed =
+        "    image: IMAGES/plain:1\n    develop: {watch: [{path: ., action: rebuild}]}\n";
+    let stack = stack.replace("    image: IMAGES/plain:1\n", developed);
+    sandbox.commit(&[("compose.yaml", &stack)], "For developers");
+    let before = sandbox.ids();
+    sandbox.plan_then_sync(0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.settled();
+}
+
+#[test]
+fn images_of_the_hub_come_from_the_engines_mirrors() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    // The first has nothing, so the engine goes on to the second.
+    let empty =
+        Front::tcp(&sandbox.registry_address(), |line, _| match line.contains("/manifests/") {
+            true => answer("404 Not Found", ""),
+            false => Turn::Pass,
+        });
+    let full = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
+    let mirrors = [&empty, &full].map(|front| format!("http://{}", front.address));
+    sandbox.on_an_engine_with(48, &json!({ "registry-mirrors": mirrors }));
+    // Its disk is smaller than what is to stay free.
+    let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a config");
+    sandbox.write("renew.json", &config.replacen('{', "{\"disk_floor\":\"0\",", 1));
+    sandbox.publish("web:1");
+    let stack = "services:\n  web:\n    image: SANDBOX/web:1\n    network_mode: none\n";
+    sandbox.commit(&[("compose.yaml", stack)], "web");
+    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.settled();
+    sandbox.publish("web:1");
+    sandbox.plan_then_sync(0).did("web recreate image");
+    assert_eq!(sandbox.version("web"), "web:1 push 2");
+    sandbox.settled();
+    let asked = |front: &Front| front.asked().iter().any(|line| line.starts_with("HEAD"));
+    assert!(asked(&empty) && asked(&full), "each is asked, in this order");
+}
+
+#[test]
+fn a_registry_that_says_nothing_is_reported_and_probed_until_it_is_back() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let front = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", &over(&front, "1"))], "web");
+    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.settled();
+    assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
+    let before = sandbox.ids();
+
+    front.be_silent(true);
+    sandbox.publish("web:1");
+    let began = Instant::now();
+    sandbox.renew(["sync"]).expect(0);
+    // Three seconds for the registry; the rest is for a slow machine.
+    assert!(began.elapsed() < Duration::from_secs(12), "{:?}", began.elapsed());
+    assert!(front.unanswered() > 0, "it was asked");
+    assert_eq!(needs_human(&sandbox), Vec::<Value>::new(), "once may be chance");
+    sandbox.renew(["sync"]).expect(0);
+    let told = needs_human(&sandbox);
+    let image = sandbox.fill(&format!("{}/SANDBOX/web:1", front.address));
+    assert_eq!(told[0]["reason"], "image_unknown", "{told:?}");
+    assert!(told[0]["message"].as_str().expect("a text").contains(&image), "{told:?}");
+    sandbox.writes_nothing(|| {
+        (0..2).for_each(|_| drop(sandbox.renew(["sync"]).expect(0)));
+    });
+    assert_eq!(needs_human(&sandbox), told, "since the first time");
+    sandbox.only_changed(&before, &[]);
+
+    front.be_silent(false);
+    let backoff = sandbox.state().join("silent-registries.json");
+    assert!(fs::exists(&backoff).expect("the state"));
+    sandbox.plan_then_sync(0).did("web recreate image");
+    assert!(!backoff.exists(), "the first answer ends the back-off");
+    sandbox.settled();
+    assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
+}
+
+#[test]
+fn a_registry_of_two_minds_changes_nothing_and_is_asked_for_the_image_once() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let lies = Arc::new(AtomicBool::new(false));
+    let armed = lies.clone();
+    // Who asks for the digest is told of an image that nobody can have yet.
+    let front = Front::tcp(&sandbox.registry_address(), move |line, head| {
+        let digest = format!("Docker-Content-Digest: sha256:{}\r\n", "a".repeat(64));
+        let asks = line.starts_with("HEAD") && head.contains("user-agent: renew");
+        match asks && armed.load(Ordering::SeqCst) {
+            true => answer("200 OK", &digest),
+            false => Turn::Pass,
+        }
+    });
+    for tag in ["1", "2"] {
+        sandbox.publish(&format!("web:{tag}"));
+        sandbox.commit(&[("compose.yaml", &over(&front, tag))], "web");
+        sandbox.plan_then_sync(0);
+        sandbox.settled();
+    }
+    let (before, release) = (sandbox.ids(), sandbox.record()["release"].clone());
+
+    lies.store(true, Ordering::SeqCst);
+    sandbox.plan_then_sync(0).did("web none settled").result("app", "ok");
+    let pulls = || front.asked().iter().filter(|line| !line.starts_with("HEAD")).count();
+    let pulled = pulls();
+    (0..3).for_each(|_| sandbox.settled());
+    assert_eq!(pulls(), pulled, "{:?}", front.asked());
+    sandbox.only_changed(&before, &[]);
+    assert_eq!(sandbox.record()["release"], release);
+
+    // What ran before can still be gone back to, and what comes at last is taken.
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert_eq!(sandbox.version("web"), "web:1 push 1");
+    sandbox.renew(["retry", "app"]).expect(0);
+    lies.store(false, Ordering::SeqCst);
+    sandbox.publish("web:2");
+    sandbox.plan_then_sync(0);
+    assert_eq!(sandbox.version("web"), "web:2 push 3");
+    sandbox.settled();
+}
+
+#[test]
+fn an_optional_env_file_under_the_value_of_a_variable_is_seen_when_it_appears() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let stack = "\
+services:
+  web:
+    image: IMAGES/web:1
+    network_mode: none
+    env_file:
+      - path: local.${STAGE:-prod}
+        required: false
+      - path: conf/${REGION}/site
+        required: false
+";
+    fs::write(sandbox.host.join(".env"), "REGION=north\n").expect("a file of the host's own");
+    sandbox.commit(&[("compose.yaml", stack)], "web");
+    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.settled();
+    for (path, content) in [("local.prod", "LEVEL=1"), ("conf/north/site", "SITE=n")] {
+        let path = sandbox.host.join(path);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        fs::write(path, content).expect("an env file");
+        sandbox.plan_then_sync(0).did("web recreate config");
+        assert!(sandbox.has_env("web", content));
+        sandbox.settled();
+    }
+}

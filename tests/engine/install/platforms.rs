@@ -1,0 +1,155 @@
+//! What `renew doctor` says of podman, rootless docker and swarm holds on the real ones.
+
+use serde_json::json;
+
+use crate::install::debian_package;
+use crate::operator::doctor::{ONE, finds, one_pulled, shell};
+use crate::support::{Sandbox, wait_for};
+
+const PODMAN: &str = r#"
+own=$1
+for dir in /run /var/lib /dev/shm /etc/cni; do [ ! -d "$dir" ] || mount -t tmpfs tmpfs "$dir"; done
+export CONTAINERS_CONF=$own/containers.conf CONTAINERS_REGISTRIES_CONF=$own/registries.conf
+printf '[containers]\ndefault_ulimits=["nofile=1024:1024","nproc=1024:1024"]\n' >"$CONTAINERS_CONF"
+printf '[[registry]]\nlocation="ADDRESS"\ninsecure=true\n' >"$CONTAINERS_REGISTRIES_CONF"
+podman --root "$own/data" --storage-driver vfs --cgroup-manager cgroupfs --events-backend file \
+    system service --time 0 "unix://$own/docker.sock" &
+wait
+"#;
+
+/// The engine needs a network namespace of its own, so the registry's files are served again there.
+const ROOTLESS: &str = r#"
+own=$1
+echo nobody:200000:65536 >"$own/ids"
+for file in /etc/subuid /etc/subgid; do mount --bind "$own/ids" "$file"; done
+mount -t tmpfs tmpfs /run
+chmod a+x "$own/.."
+chown nobody:nogroup "$own" "$own/data"
+cd /
+inside='ip link set lo up
+REGISTRY_HTTP_ADDR=ADDRESS docker-registry serve ~/../registry/config.yml &
+until busybox wget -q -O - http://ADDRESS/v2/; do sleep 0.2; done
+exec "$@"'
+setpriv --reuid nobody --regid nogroup --clear-groups env HOME="$own" XDG_RUNTIME_DIR="$own" \
+    rootlesskit --state-dir "$own/kit" --net=host --copy-up=/run --copy-up=/etc \
+    unshare --net sh -c "$inside" engine \
+    dockerd --rootless --data-root "$own/data" --storage-driver vfs --bridge none \
+    --iptables=false --ip-forward=false &
+wait
+"#;
+
+/// A swarm opens ports and adds bridges, so it gets a network namespace.
+const SWARM: &str = r#"
+own=$1 id=$2
+mount -t tmpfs tmpfs /run
+unshare --net sh -c 'ip link set lo up; exec "$@"' engine dockerd --config-file "$own/daemon.json" \
+    --host "unix://$own/docker.sock" --storage-driver vfs --data-root "$own/data" --iptables=false \
+    --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$id" &
+wait
+"#;
+
+/// Deploys, follows a tag, heals and goes back.
+fn works_on(engine: &str, warning: &str) {
+    let Some(mut sandbox) = one_pulled() else { return };
+    let engine = engine.replace("ADDRESS", &sandbox.registry_address());
+    sandbox.on_an_engine_from(&engine, 2048, &json!({}));
+    finds(&sandbox.renew(["doctor", "--json"]), warning);
+    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.settled();
+    sandbox.publish("web:1");
+    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.settled();
+    sandbox.compose(["kill"]);
+    sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
+    sandbox.plan_then_sync(0).did("web start stopped");
+    let image = sandbox.the("web")["Image"].clone();
+    goes_back(&sandbox);
+    assert_eq!(sandbox.the("web")["Image"], image);
+}
+
+/// Pushes a version of [`ONE`] with a new image that exits at once, and has renew undo it.
+pub fn goes_back(sandbox: &Sandbox) {
+    sandbox.publish("web:1");
+    let bad = ONE.replace("none", "none, command: [/bin/sh, -c, 'exit 3']");
+    sandbox.commit(&[("compose.yaml", &bad)], "A bad version");
+    let verify = json!({ "soak": "3s" });
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "verify": verify }]));
+    sandbox.plan_then_sync(2).result("app", "rolled_back");
+    sandbox.runs(&["web"]);
+}
+
+#[test]
+fn podman_is_named_and_works() {
+    works_on(PODMAN, "ok engine, warn platform engine_podman");
+}
+
+/// Podman as Debian installs it: systemd holds its socket and runs its health checks.
+const PODMAN_SOCKET: &str = r#"
+umask 022
+mkdir -p /var/lib/containers
+mount -t tmpfs tmpfs /var/lib/containers
+mount --bind /proc/sys/net /proc/sys/net
+mount -o remount,bind,rw /proc/sys/net
+printf '[containers]\ndefault_ulimits=["nofile=1024:1024","nproc=1024:1024"]\npids_limit=0\n' \
+    >/etc/containers/containers.conf
+systemctl start podman.socket
+ln -s podman/podman.sock /run/docker.sock
+"#;
+
+#[test]
+fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
+    let Some(sandbox) = package::sandbox() else { return };
+    let machine = package::boot(&sandbox);
+    machine.script(PODMAN_SOCKET);
+    let stack = "services:\n  web: {image: localhost/box, ports: ['8080:80'], stop_signal: SIGKILL, \
+                 command: /busybox httpd -f -h /etc, \
+                 healthcheck: {test: [CMD, /busybox, 'true'], interval: 1s, retries: 1}}";
+    package::prepare(&sandbox, &machine, stack);
+    machine.script("mv /srv/renew.json /etc/renew; renew sync");
+    let serves = "busybox wget -Y off -qO- http://127.0.0.1:8080/hosts";
+    machine.until(serves);
+
+    // No run is due, so only an event can lead to the repair.
+    machine.script("systemctl start renew; renew plan --exit-code");
+    for harm in ["kill", "rm --force"] {
+        machine.script(&format!("docker {harm} tree-web-1"));
+        machine.until(serves);
+    }
+
+    machine.script("systemctl stop renew");
+    package::commit(&machine, &stack.replace("'true'", "'false'"));
+    machine.call(&["renew", "sync", "--json"]).expect(2).shows(&["rolled_back", "unhealthy"]);
+    machine.until(serves);
+}
+
+#[test]
+fn rootless_docker_is_named_and_works() {
+    works_on(ROOTLESS, "ok engine, warn platform engine_rootless");
+}
+
+#[test]
+fn a_swarm_stack_is_refused_and_not_started_twice() {
+    let Some(mut sandbox) = one_pulled() else { return };
+    shell(
+        &sandbox,
+        "docker pull IMAGES/web:1; docker save -o web.tar IMAGES/web:1; docker rmi IMAGES/web:1",
+    );
+    sandbox.on_an_engine_from(SWARM, 2048, &json!({}));
+    let stack = "services:\n  web: {image: 'IMAGES/web:1', networks: [host]}\n\
+                 networks: {host: {external: true}}\nversion: '3.8'\n";
+    sandbox.write("stack.yaml", &sandbox.fill(stack));
+    shell(&sandbox, "docker load -i web.tar; docker swarm init --advertise-addr 127.0.0.1");
+    shell(&sandbox, "docker stack deploy --resolve-image never -c stack.yaml SANDBOX");
+    let task = wait_for("the task", 300, || {
+        Some(sandbox.docker(["ps", "-q"])).filter(|id| !id.is_empty())
+    });
+    finds(&sandbox.renew(["doctor", "--json"]), "fail stack swarm_stack");
+    sandbox.config(
+        json!([{ "name": "app", "compose_files": ["compose.yaml"], "image_check": "local" }]),
+    );
+    let sync = sandbox.renew(["sync", "--json"]).expect(2).json();
+    assert_eq!(sync["services"][0]["error"]["reason"], "swarm_stack");
+    assert_eq!(sandbox.docker(["ps", "-q"]), task);
+    let init = sandbox.renew(["init", "--config", "new.json"]).expect(1);
+    assert!(init.stdout.contains("is a swarm stack"), "{init}");
+}

@@ -1,0 +1,343 @@
+//! Invitations, renewal, expiry and revocation, against the real listener. Clocks are moved by
+//! libfaketime.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt;
+use std::process::Command;
+use std::sync::LazyLock;
+
+use renew::control::http::{self, ServerResponse};
+use renew::push::host::keys::HostKeys;
+use renew::push::invitation::InvitationCode;
+use renew::push::pki::authority::PrivateKey;
+use renew::push::pki::encoding::{CertificateBytes, from_pem};
+use renew::push::pki::tls::{self, ExpectedHost, ServerKeys};
+use renew::push::sender::link::HostLink;
+use serde_json::{Value, json};
+
+use super::{refusal, running, shell};
+use crate::support::{Output, Running, Sandbox, run, text, wait_for};
+
+const REFUSED: &str = "the invitation is wrong, has expired or was used";
+
+fn clock(offset: &str) -> [(&str, &str); 4] {
+    static LIBRARY: LazyLock<String> = LazyLock::new(|| {
+        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH)
+    });
+    [
+        ("LD_PRELOAD", &LIBRARY),
+        ("FAKETIME", offset),
+        ("DONT_FAKE_MONOTONIC", "1"),
+        ("NO_FAKE_STAT", "1"),
+    ]
+}
+
+fn unenrolled() -> Option<(Sandbox, Running)> {
+    let sandbox = Sandbox::open()?;
+    sandbox.renew(["invite"]).fails_with("push.listen is not set");
+    sandbox.takes_pushes();
+    sandbox.as_operator("fleet init").expect(0);
+    let daemon = sandbox.start_listener(&[]);
+    Some((sandbox, daemon))
+}
+
+fn pinned(sandbox: &Sandbox, code: &InvitationCode) -> HostLink {
+    HostLink::open(&sandbox.push_address(), ExpectedHost::Pinned(code.pin), None).expect("TLS")
+}
+
+/// The findings of `renew doctor --json` under one name.
+fn findings(doctor: Command, check: &str) -> Vec<String> {
+    let document = run(doctor).json();
+    let named =
+        document["checks"].as_array().expect("checks").iter().filter(|one| one["name"] == check);
+    named.map(|one| one["reason"].as_str().unwrap_or("ok").to_owned()).collect()
+}
+
+fn host_findings(sandbox: &Sandbox, env: &[(&str, &str)]) -> Vec<String> {
+    findings(sandbox.renew_command(&["doctor", "--json"], env), "push")
+}
+
+fn fleet_findings(sandbox: &Sandbox, env: &[(&str, &str)]) -> Vec<String> {
+    findings(sandbox.operator("ann", "--config none.json doctor --json", env), "fleet")
+}
+
+#[test]
+fn a_code_works_once_in_time_and_only_whole() {
+    let Some((sandbox, _daemon)) = unenrolled() else { return };
+    assert_eq!(host_findings(&sandbox, &[]), ["not_enrolled"]);
+    sandbox.enrol_with(&sandbox.invite(&[], &clock("-16m"))).fails_with(REFUSED);
+
+    let code = InvitationCode::parse(&sandbox.invite(&[], &[])).expect("a code");
+    sandbox
+        .enrol_with(&InvitationCode { pin: [7; 32], ..code }.reveal())
+        .fails_with("lacks the key");
+    for guess in 0..5 {
+        sandbox
+            .enrol_with(&InvitationCode { secret: [guess; 16], ..code }.reveal())
+            .fails_with(REFUSED);
+    }
+    sandbox.enrol_with(&code.reveal()).fails_with("has no invitation");
+
+    let code = sandbox.invite(&["--ttl", "1h"], &clock("-16m"));
+    sandbox.enrol_with(&code).expect(0);
+    sandbox.enrol_with(&code).fails_with(REFUSED);
+    sandbox.as_operator("fleet init").fails_with("has a fleet already");
+    sandbox.as_operator("fleet list").expect(0).shows(&[
+        "web1",
+        &sandbox.push_address(),
+        "never",
+        "ann",
+    ]);
+
+    let secret = code.rsplit('.').next().expect("a secret");
+    let leaks = format!(
+        "grep -rlF -e \"$(sed -n 3p ../state/pki/host.pem)\" ../ann || :
+         grep -rlF -e \"$(sed -n 2p ../ann/renew/fleet/ca.key)\" -e '{secret}' ../state || :
+         find ../ann ../state/pki -perm /077 ! -name lock"
+    );
+    assert_eq!(shell(&sandbox, &leaks), "");
+}
+
+#[test]
+fn a_proof_holds_for_one_connection_and_burns_the_invitation_first() {
+    let Some((sandbox, _daemon)) = unenrolled() else { return };
+    let code = InvitationCode::parse(&sandbox.invite(&[], &[])).expect("a code");
+    let ca_cert = fs::read_to_string(sandbox.fleet_of("ann").join("ca.crt")).expect("a file");
+    let authority: CertificateBytes = from_pem(&ca_cert).expect("a certificate");
+    let mut link = pinned(&sandbox, &code);
+    let proofs = code.proofs(link.tls(), &authority, "web1").expect("proofs");
+    let request = json!({ "name": "web1", "ca_cert": ca_cert, "proof": proofs.operator.encode() });
+
+    let replayed = sandbox.curl_listener("/v1/enrol", &["-k", "-d", &request.to_string()]);
+    assert_eq!(refusal(replayed), "403 invitation_refused");
+    let skipped = sandbox.curl_listener("/v1/certificate", &["-k", "-d", "{}"]);
+    assert_eq!(refusal(skipped), "403 certificate_required");
+
+    let answer = link.post_json("/v1/enrol", "", &request).expect("an answer");
+    assert!(proofs.host.matches(text(&answer.document, "/proof")));
+    assert!(!sandbox.state().join("pki/invitation.json").exists(), "burnt before the answer");
+    let foreign = link.post_json("/v1/certificate", "", &json!({ "certificate": ca_cert }));
+    assert_eq!(foreign.expect("an answer").status, 400);
+    assert!(!sandbox.state().join("pki/host.pem").exists());
+}
+
+/// Enrols through a server with `key`, which reflects the operator's proof. Returns what it read.
+fn intercept(sandbox: &Sandbox, code: &str, key: &PrivateKey) -> (Output, Option<Value>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let line = format!(
+        "fleet add web1 --address {} --invitation {code}",
+        listener.local_addr().expect("a port")
+    );
+    let keys = ServerKeys {
+        enrolled: key.certified(&key.self_signed().expect("a certificate")),
+        invited: None,
+    };
+    let server = std::thread::spawn(move || {
+        let tls = tls::server(keys, None, chrono::Utc::now()).expect("TLS");
+        let mut stream = rustls::StreamOwned::new(tls, listener.accept().expect("a caller").0);
+        let body = http::read_head(&mut stream).ok()?.whole_body(&mut stream, 4096).ok()?;
+        let request: Value = serde_json::from_slice(&body).ok()?;
+        ServerResponse::json(200, &request).send(&mut stream).ok().map(|()| request)
+    });
+    (sandbox.as_operator(&line).expect(1), server.join().expect("the server"))
+}
+
+#[test]
+fn a_machine_in_the_middle_gains_nothing_even_with_the_key_of_the_host() {
+    let Some((sandbox, _daemon)) = unenrolled() else { return };
+    let code = sandbox.invite(&[], &[]);
+    let (output, read) = intercept(&sandbox, &code, &PrivateKey::generate().expect("a key"));
+    output.fails_with("lacks the key");
+    assert_eq!(read, None);
+
+    let pending = HostKeys::at(&sandbox.state()).invitation().expect("a file").expect("one");
+    let (stolen, parsed) = pending.open().expect("a key");
+    let (output, read) = intercept(&sandbox, &code, &stolen);
+    output.fails_with("did not prove");
+    let relayed = pinned(&sandbox, &parsed).post_json("/v1/enrol", "", &read.expect("a request"));
+    assert_eq!(relayed.expect("an answer").status, 403);
+    sandbox.enrol_with(&code).expect(0);
+}
+
+#[test]
+fn certificates_are_renewed_expire_and_survive_an_unset_clock() {
+    let Some((sandbox, daemon)) = running() else { return };
+    let push = |offset| run(sandbox.operator("ann", "push web1 --json", &clock(offset)));
+    let file = sandbox.state().join("pki/host.pem");
+    let first = fs::read(&file).expect("a file");
+    assert_eq!([host_findings(&sandbox, &[]), fleet_findings(&sandbox, &[])], [["ok", "ok"]; 2]);
+    push("+58d").hosts_are(&["ok"]);
+    assert_eq!(fs::read(&file).expect("a file"), first, "not before two thirds");
+    push("+91d").hosts_are(&["refused certificate_expired"]);
+    assert_eq!(host_findings(&sandbox, &clock("+91d")), ["certificate_expired"]);
+
+    drop(daemon);
+    assert_eq!(host_findings(&sandbox, &clock("+61d")), ["certificate_due", "push_listener"]);
+    assert_eq!(fleet_findings(&sandbox, &[]), ["ok", "unreachable"]);
+    let daemon = sandbox.start_listener(&clock("@1970-01-02 00:00:00"));
+    assert_eq!(fleet_findings(&sandbox, &[]), ["ok", "clock_wrong"]);
+    push("+61d").hosts_are(&["ok"]);
+    push("+91d").hosts_are(&["ok"]);
+
+    drop(daemon);
+    let _daemon = sandbox.start_listener(&clock("+366d"));
+    let expired = push("+91d").hosts_are(&["refused certificate_expired"]);
+    assert!(text(&expired, "/hosts/0/error/message").contains("operator.crt"));
+    let code = sandbox.invite(&[], &clock("+366d"));
+    let add = format!("fleet add web1 --address {} --invitation {code}", sandbox.push_address());
+    run(sandbox.operator("ann", &add, &clock("+366d"))).expect(0);
+    push("+366d").hosts_are(&["ok"]);
+}
+
+#[test]
+fn a_host_that_cannot_be_renewed_learns_revocations_until_it_expires_and_then_obeys_nobody() {
+    let Some((sandbox, daemon)) = running() else { return };
+    sandbox.as_operator("fleet operator add bob --out-dir ../bob/renew/fleet").expect(0);
+    drop(daemon);
+    sandbox.as_operator("fleet operator remove bob").fails_with("cannot reach");
+    let daemon = sandbox.start_listener(&[]);
+    let pushed = run(sandbox.operator("ann", "push web1", &clock("+61d"))).expect(0);
+    assert!(pushed.stderr.contains("is not renewed"), "{pushed}");
+    run(sandbox.operator("bob", "push releases web1", &[])).fails_with("revocation list");
+
+    drop(daemon);
+    let _daemon = sandbox.start_listener(&clock("+91d"));
+    assert_eq!(refusal(sandbox.curl_as_operator("/v1/health", &["-k"])), "403 certificate_expired");
+}
+
+#[test]
+fn a_revocation_ends_a_push_that_is_still_uploading() {
+    let Some((sandbox, _daemon)) = running() else { return };
+    sandbox.as_operator("fleet operator add bob --out-dir ../bob/renew/fleet").expect(0);
+    let upload = format!(
+        "git commit-tree -m Late HEAD^{{tree}} >../id; git pack-objects -q --revs --stdout <../id >../pack
+         cd ../bob/renew/fleet; top=../../..
+         {{ head -c 20 $top/pack; until [ -e $top/go ]; do sleep 0.1; done; tail -c +21 $top/pack; }} |
+         curl -s --noproxy '*' --cacert ca.crt --cert operator.crt --key operator.key -X POST -T - \
+           -H Transfer-Encoding: -H Expect: -H \"Content-Length: $(wc -c <$top/pack)\" -H 'Renew-Run: late' \
+           -H \"Renew-Commit: $(cat $top/id)\" -H \"Content-SHA256: $(sha256sum <$top/pack | head -c 64)\" \
+           https://{}/v1/push",
+        sandbox.push_address()
+    );
+    shell(&sandbox, "git config user.name Bob; git config user.email bob@example.org");
+    let mut curl = Command::new("sh");
+    curl.args(["-ec", &upload]).current_dir(sandbox.root().join("author"));
+    let curl = Running::start(curl);
+    wait_for("the upload", 300, || {
+        (sandbox.curl_as_operator("/v1/runs/late", &[]).0 == 202).then_some(())
+    });
+    sandbox.as_operator("fleet operator remove bob").expect(0);
+    sandbox.write("go", "");
+    assert_eq!(curl.finish().json()["errors"][0]["reason"], "certificate_required");
+}
+
+#[test]
+fn a_revocation_reaches_the_host_and_never_gets_older() {
+    let Some((sandbox, daemon)) = running() else { return };
+    let push = |name| run(sandbox.operator(name, "push web1 --json", &[]));
+    let printed = run(sandbox.operator("bob", "fleet operator key", &[])).expect(0).stdout;
+    let command = printed.rsplit_once("renew ").expect("a command").1.trim();
+    sandbox.as_operator(&format!("{command} --out-dir ../for-bob")).expect(0).shows(&["no secret"]);
+    assert_eq!(
+        shell(&sandbox, "cp ../for-bob/* ../bob/renew/fleet; ls ../for-bob"),
+        "ca.crt\nfleet.json\noperator.crt"
+    );
+    sandbox
+        .as_operator("fleet operator add ci --out-dir ../ci/renew/fleet")
+        .expect(0)
+        .shows(&["key travels"]);
+    push("bob").hosts_are(&["ok"]);
+    run(sandbox.operator("bob", "fleet operator remove ci", &[])).fails_with("has no ca.key");
+
+    sandbox.as_operator("fleet operator remove bob").expect(0);
+    push("bob").hosts_are(&["refused certificate_revoked"]);
+    let older = shell(&sandbox, "openssl crl -in ../state/pki/host.pem -CAfile ../for-bob/ca.crt");
+    drop(daemon);
+    sandbox.as_operator("fleet operator remove ci").fails_with("cannot reach");
+    let _daemon = sandbox.start_listener(&[]);
+    push("ci").hosts_are(&["ok"]);
+    assert_eq!(
+        shell(&sandbox, "grep -c 'X509 CRL' ../ci/renew/fleet/fleet.json"),
+        "1",
+        "ci has learnt of bob"
+    );
+    push("ann").hosts_are(&["ok"]);
+    let body = json!({ "revocations": older }).to_string();
+    assert_eq!(sandbox.curl_as_operator("/v1/certificate", &["-d", &body]).0, 200);
+    push("ci").hosts_are(&["refused certificate_revoked"]);
+
+    shell(&sandbox, "cp ../state/pki/host.pem ../old.pem");
+    let code = sandbox.invite(&[], &[]);
+    push("ann").hosts_are(&["ok"]);
+    sandbox.enrol_with(&code).expect(0);
+    push("ci").hosts_are(&["refused certificate_revoked"]);
+    shell(&sandbox, "cp ../old.pem ../state/pki/host.pem");
+    push("ann").hosts_are(&["refused certificate_revoked"]);
+}
+
+#[test]
+fn a_bundle_enrols_and_the_wrong_one_is_named() {
+    let Some((sandbox, _daemon)) = unenrolled() else { return };
+    let add = format!("fleet add web1 --address {}", sandbox.push_address());
+    run(sandbox.operator("eve", "fleet init", &[])).expect(0);
+    run(sandbox.operator("eve", &format!("{add} --out-dir ../of-eve"), &[])).expect(0);
+    sandbox.as_operator(&format!("{add} --out-dir ../of-eve")).fails_with("exists");
+    sandbox
+        .as_operator(&format!("{add} --san web.example --out-dir ../web1"))
+        .expect(0)
+        .shows(&["key travels"]);
+    sandbox.as_operator("fleet add web2 --address 127.0.0.1:1 --out-dir ../web2").expect(0);
+    assert_eq!(
+        sandbox.root().join("web1/host.pem").metadata().expect("a file").mode() & 0o777,
+        0o600
+    );
+    let names = shell(&sandbox, "openssl x509 -in ../web1/host.pem -noout -ext subjectAltName");
+    assert!(names.ends_with("DNS:web.example, URI:renew://host/web1"), "{names}");
+
+    let install = |bundle| {
+        shell(&sandbox, &format!("install -D -m 0600 ../{bundle}/host.pem ../state/pki/host.pem"))
+    };
+    install("of-eve");
+    let wrong = sandbox
+        .as_operator("push web1 --json")
+        .expect(3)
+        .hosts_are(&["refused certificate_unknown"]);
+    for operator in ["ann", "eve"] {
+        let subject = shell(
+            &sandbox,
+            &format!("openssl x509 -in ../{operator}/renew/fleet/ca.crt -noout -subject"),
+        );
+        assert!(
+            text(&wrong, "/hosts/0/error/message").contains(&subject[subject.len() - 8..]),
+            "{wrong}"
+        );
+    }
+    install("web2");
+    sandbox.as_operator(&add).fails_with("is that of web2");
+    install("web1");
+    sandbox.as_operator(&add).expect(0);
+    shell(&sandbox, "grep -q web.example ../ann/renew/fleet/fleet.json");
+    sandbox.as_operator("fleet remove web1").expect(0);
+    sandbox.as_operator("push web1").fails_with("has no host web1");
+    sandbox.as_operator(&add).fails_with("is revoked");
+}
+
+#[test]
+fn a_restored_backup_revives_no_operator() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let _daemon = sandbox.start_enrolled();
+    for name in ["bob", "eve"] {
+        sandbox
+            .as_operator(&format!("fleet operator add {name} --out-dir ../{name}/renew/fleet"))
+            .expect(0);
+    }
+    shell(&sandbox, "cp -a ../ann ../backup");
+    sandbox.as_operator("fleet operator remove eve").expect(0);
+    run(sandbox.operator("backup", "fleet operator remove bob", &clock("+1m"))).expect(0);
+    for name in ["bob", "eve"] {
+        run(sandbox.operator(name, "push releases web1", &[])).fails_with("revocation list");
+    }
+    let listed = run(sandbox.operator("backup", "fleet list --json", &[])).json();
+    assert_eq!(listed["operators"].as_array().map(Vec::len), Some(1), "{listed}");
+}

@@ -1,0 +1,51 @@
+//! The main path of a push: enrolment, a working tree, a bad version, and the way back.
+
+use serde_json::json;
+
+use crate::support::{Sandbox, text};
+
+const WEB: &str = "services:\n  web:\n    image: IMAGES/web:1\n    network_mode: none\n";
+
+#[test]
+fn a_working_tree_is_deployed_and_a_bad_one_is_rolled_back() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("2s"));
+    sandbox.as_operator("push --all").fails_with("renew fleet init");
+    let _daemon = sandbox.start_enrolled();
+
+    sandbox.draft("staged", "1");
+    sandbox.author("add staged");
+    for (path, content) in
+        [("README", "unstaged"), ("compose.yaml", WEB), (".gitignore", "ignored"), ("ignored", "1")]
+    {
+        sandbox.draft(path, content);
+    }
+    let before = sandbox.author("status --porcelain=v2 --branch");
+    let good = sandbox.as_operator("push web1 --json").expect(0).hosts_are(&["changed"]);
+    assert_eq!(sandbox.author("status --porcelain=v2 --branch"), before);
+    assert_eq!(
+        sandbox.git(&sandbox.host, &["ls-files"]),
+        ".gitignore\nREADME\ncompose.yaml\nstaged"
+    );
+    assert_eq!(std::fs::read(sandbox.host.join("README")).expect("a file"), b"unstaged");
+    let release = &good["hosts"][0]["answer"]["services"][0]["release"];
+    assert_eq!(release["commit"], good["commit"]);
+    let (status, none) = sandbox.curl_as_operator("/v1/rollback", &["-d", r#"{"service": "app"}"#]);
+    assert_eq!((status, text(&none, "/errors/0/reason")), (404, "no_release"));
+
+    let dies = "    command: [sh, -c, 'echo no database; exit 3']\n    healthcheck: {test: [CMD, 'false']}\n";
+    sandbox.draft("compose.yaml", &format!("{WEB}{dies}"));
+    let bad = sandbox.as_operator("push web1 --json").expect(2).hosts_are(&["rolled_back exited"]);
+    let (status, run) = sandbox.curl_as_operator(&format!("/v1/runs/{}", text(&bad, "/run")), &[]);
+    assert_eq!((status, &run), (409, &bad["hosts"][0]["answer"]));
+    assert_eq!(text(&run, "/services/0/probes/failed/evidence/0/output/0"), "no database");
+    assert!(text(&run, "/services/0/probes/restored/0/status").starts_with("Up"), "{run}");
+    assert_eq!(run["services"][0]["release"]["id"], release["id"]);
+    let table = sandbox.as_operator(&format!("push result web1 {}", text(&bad, "/run"))).expect(2);
+    table.shows(&["HOST ADDRESS RESULT SELF DETAIL", "rolled_back - exited:", "no database"]);
+
+    let (status, health) = sandbox.curl_as_operator("/v1/health", &[]);
+    assert_eq!((status, text(&health, "/version")), (200, env!("CARGO_PKG_VERSION")));
+    assert!(health["commit"] == good["commit"] && health["since"].is_string(), "{health}");
+}

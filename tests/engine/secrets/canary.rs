@@ -1,0 +1,274 @@
+//! Stacks with a secret in them, and everything that renew says, keeps and starts while it works on them: the
+//! secret must be in none of it. Has the tables; the stories are in `unsaid.rs` and `unsaid_more.rs`.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::support::{Output, Sandbox};
+
+/// A part of every secret, as it is and in base64, wherever in a word it begins.
+const MARKS: [&str; 4] = ["c4n4ry", "YzRuNHJ5", "M0bjRye", "jNG40cn"];
+
+/// What compose is given besides the repository, and what is in it: `A` is a word, and `B` has all that is escaped.
+const ENV_FILE: &str = "A=c4n4rya\n";
+const DOT_ENV: &str = "B=\"one\\nc4n4ryb: 'two' \\\"three\\\" \\\\c4n4ryd\\$four/+ü\"\n";
+/// The same as compose reads it.
+const READ: &str = "one\nc4n4ryb: 'two' \"three\" \\c4n4ryd$four/+ü";
+
+/// A way in which a secret comes into a stack and out again: its name, what a sync complains of, the lines that
+/// `web` has for it, and what else stands in the compose file.
+pub type Case = (&'static str, &'static str, &'static str, &'static str);
+
+/// What compose refuses.
+pub const REFUSED: &[Case] = &[
+    ("port", "compose_config", "ports: ['${A}${B}:80']", ""),
+    ("grace", "compose_config", "stop_grace_period: '${B}'", ""),
+    ("memory", "compose_config", "mem_limit: '${A}'", ""),
+    ("switch", "compose_config", "privileged: '${B}'", ""),
+    ("interval", "compose_config", "healthcheck: {test: 'true', interval: '${A}'}", ""),
+    ("depends", "compose_config", "depends_on: ['${A}']", ""),
+    ("volume", "compose_config", "volumes: ['${A}:/data']", ""),
+    ("network", "compose_config", "networks: ['${A}']", ""),
+    ("secret", "compose_config", "secrets: ['${A}']", ""),
+    ("shared", "compose_config", "ipc: 'service:${A}'", ""),
+    ("file", "compose_env_file", "env_file: ['${A}.env']", ""),
+];
+
+/// What cannot be had, or does not live.
+pub const BAD: &[Case] = &[
+    ("image", "image_not_found", "image: 'IMAGES/${A}:1'", ""),
+    ("reference", "image_reference", "image: '${A}::${A}'", ""),
+    (
+        "mount",
+        "mount_missing",
+        "volumes: [{type: bind, source: '/no/${A}', target: /x, bind: {create_host_path: false}}]",
+        "",
+    ),
+    ("device", "device_missing", "devices: ['/dev/${A}:/dev/x']", ""),
+    ("runtime", "runtime_missing", "runtime: '${A}'", ""),
+    (
+        "external",
+        "volume_missing",
+        "volumes: ['data:/data']",
+        "volumes: {data: {name: 'SANDBOX-${A}', external: true}}",
+    ),
+    (
+        "outside",
+        "network_missing",
+        "networks: [back]",
+        "networks: {back: {name: 'SANDBOX-${A}', external: true}}",
+    ),
+    ("command", "cannot_start", "command: ['/${A}', '${B}']", ""),
+    ("user", "cannot_start", "user: '${A}'", ""),
+    // It says all that it knows, in every way that its shell has, and dies.
+    (
+        "dies",
+        "exited",
+        "command: [sh, -c, 'echo $$A; echo $$B; echo \"$$B\" | busybox base64; cat /run/secrets/*; exit 3']\n    \
+         environment: {A: '${A}', B: '${B}'}\n    secrets: [f, e]",
+        "secrets: {f: {file: ./secret.txt}, e: {environment: B}}",
+    ),
+    (
+        "sick",
+        "unhealthy",
+        "healthcheck: {test: 'echo $$A; exit 1', interval: 1s, retries: 1}\n    environment: {A: '${A}'}",
+        "",
+    ),
+];
+
+/// A stack that lives, with a secret wherever compose takes one. `MOUNT` is a folder of the repository.
+pub const GOOD: &str = "\
+services:
+  web:
+    image: 'IMAGES/${A}/web:1'
+    container_name: 'SANDBOX-${A}'
+    hostname: '${A}'
+    working_dir: '/${A}'
+    env_file: [web.env]
+    environment: {A: '${A}', B: '${B}', PORT: '8080'}
+    labels: {a: '${A}', b: '${B}'}
+    entrypoint: [sh, -c, 'trap \"exit 0\" TERM; sleep 100000 & wait', '${A}', '${B}']
+    command: ['${A}', '${B}']
+    healthcheck: {test: [CMD, 'true', '${A}', '${B}'], interval: 1s}
+    volumes: ['./MOUNT${A}:/data']
+    extra_hosts: ['${A}:127.0.0.1']
+    networks: {default: {aliases: ['${A}']}}
+    secrets: [f, e]
+    configs: [c]
+secrets: {f: {file: ./secret.txt}, e: {environment: B}}
+configs: {c: {content: 'port: 8080 ${B}'}}
+";
+
+/// A host and all that was heard of it.
+pub struct Stage {
+    /// The host.
+    pub sandbox: Sandbox,
+    heard: Vec<(String, String)>,
+    gits: std::path::PathBuf,
+}
+
+impl Stage {
+    /// A host that knows the secrets, and has an image.
+    pub fn open() -> Option<Stage> {
+        let sandbox = Sandbox::open()?;
+        sandbox.publish("web:1");
+        sandbox.write("app.env", ENV_FILE);
+        let gits = sandbox.records_git_calls();
+        Some(Stage { sandbox, heard: Vec::new(), gits })
+    }
+
+    /// Somebody pushes a compose file of the service `name`, with all that belongs to it.
+    pub fn push(&self, name: &str, stack: &str) {
+        let path = |file: &str| format!("{name}/{file}");
+        let files = [
+            (path("compose.yaml"), stack),
+            (path(".env"), DOT_ENV),
+            (path("web.env"), "C=c4n4ryc\n"),
+            (path("secret.txt"), "c4n4rys\nand another c4n4ryt\n"),
+        ];
+        let files: Vec<(&str, &str)> =
+            files.iter().map(|(path, text)| (path.as_str(), *text)).collect();
+        self.sandbox.commit(&files, name);
+    }
+
+    /// Runs renew, and keeps what it says with the most talkative log.
+    #[track_caller]
+    pub fn hear<const N: usize>(&mut self, args: [&str; N]) -> Output {
+        let output = self.sandbox.renew_with(args, &[("RUST_LOG", "debug")]);
+        self.heard.push((args.join(" "), format!("{}{}", output.stdout, output.stderr)));
+        output
+    }
+
+    /// Plans and syncs.
+    #[track_caller]
+    pub fn play(&mut self) -> Value {
+        self.hear(["plan", "--json"]);
+        self.hear(["sync", "--json"]).json()
+    }
+
+    /// Asks for all that can be asked for afterwards.
+    #[track_caller]
+    pub fn ask(&mut self, names: &[&str]) {
+        self.hear(["validate"]);
+        self.hear(["plan"]);
+        self.hear(["status"]);
+        self.hear(["status", "--json"]);
+        self.hear(["history"]);
+        self.hear(["history", "--json"]);
+        for name in names {
+            self.hear(["why", name]);
+        }
+    }
+
+    /// Deploys a stack for each case, and checks what it complains of.
+    #[track_caller]
+    pub fn play_cases(&mut self, cases: &[Case]) {
+        let names: Vec<&str> = cases.iter().map(|(name, ..)| *name).collect();
+        self.sandbox.config(names.iter().map(|name| service(name, &json!({}))).collect());
+        for (name, _, lines, more) in cases {
+            let image = if lines.starts_with("image:") { "" } else { "image: IMAGES/web:1\n    " };
+            let alone = if lines.contains("networks:") { "" } else { "\n    network_mode: none" };
+            self.push(name, &format!("services:\n  web:\n    {image}{lines}{alone}\n{more}\n"));
+        }
+        let document = self.play();
+        self.ask(&names);
+        for (index, (name, reason, ..)) in cases.iter().enumerate() {
+            let error = &document["services"][index]["error"];
+            assert_eq!(error["reason"], *reason, "{name}: {error:#}");
+        }
+        // Once more in plain text, as if it were news.
+        self.sandbox.forget_reported();
+        let plain = self.hear(["sync"]);
+        assert_ne!(plain.code, 0, "{plain}");
+    }
+
+    /// Fails where a secret is in what was said, in a file of the state that has no models, or in an argument.
+    #[track_caller]
+    pub fn assert_nothing_leaked(&self) {
+        let mut all = self.heard.clone();
+        collect(&self.sandbox.state(), &mut all);
+        all.push(("an argument".to_owned(), format!("{:?}", self.sandbox.started())));
+        all.push(("an argument of git".to_owned(), fs::read_to_string(&self.gits).expect("a log")));
+        let found: Vec<String> = all.iter().flat_map(|(what, text)| leaks(what, text)).collect();
+        assert!(found.is_empty(), "{}", found.join("\n"));
+        assert!(
+            all.len() > 10 && all.iter().any(|(what, _)| what.contains("history/")),
+            "no state"
+        );
+    }
+}
+
+/// A service of `renew.json` whose stack is in a folder of its name.
+pub fn service(name: &str, more: &Value) -> Value {
+    let mut service = json!({
+        "name": name,
+        "compose_files": [format!("{name}/compose.yaml")],
+        "compose_project_name": format!("SANDBOX-{name}"),
+        "env_file": "app.env",
+    });
+    for (key, value) in more.as_object().into_iter().flatten() {
+        service[key] = value.clone();
+    }
+    service
+}
+
+/// What holds resolved models, secrets included, and is documented to: the rest of the state is read.
+const MODELS: [&str; 4] = ["models", "cache", "releases", "last-good-config.json"];
+
+/// The texts of the state directory. Of a record, which has the definitions that are in force, those that are shown.
+fn collect(place: &Path, all: &mut Vec<(String, String)>) {
+    for entry in fs::read_dir(place).expect("a folder").flatten() {
+        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        if MODELS.contains(&name.as_str()) {
+            continue;
+        }
+        if path.is_dir() {
+            collect(&path, all);
+            continue;
+        }
+        let text = fs::read_to_string(&path).expect("a text");
+        let shown = path.display().to_string();
+        match shown.contains("/services/") {
+            true => told(&serde_json::from_str(&text).expect("a record"), &shown, all),
+            false => all.push((shown, text)),
+        }
+    }
+}
+
+fn told(record: &Value, path: &str, all: &mut Vec<(String, String)>) {
+    for (key, value) in record.as_object().into_iter().flatten() {
+        let is_shown =
+            ["message", "resolution", "how", "local_url_answered"].contains(&key.as_str());
+        if let (true, Some(text)) = (is_shown, value.as_str()) {
+            all.push((format!("{key} in {path}"), text.to_owned()));
+        }
+        // Not the definitions, nor what stands for them.
+        if !["definition", "secrets"].contains(&key.as_str()) {
+            value
+                .as_array()
+                .into_iter()
+                .flatten()
+                .chain([value])
+                .for_each(|one| told(one, path, all));
+        }
+    }
+}
+
+/// Where a text has a part of a secret.
+fn leaks(what: &str, text: &str) -> Vec<String> {
+    let around = |at: usize| {
+        let from = (0..=at.saturating_sub(80)).rev().find(|at| text.is_char_boundary(*at));
+        text[from.unwrap_or(0)..].chars().take(200).collect::<String>()
+    };
+    let marks = MARKS.iter().filter_map(|mark| text.find(mark));
+    marks.map(|at| format!("--- {what}\n{}", around(at))).collect()
+}
+
+/// The stage is worth nothing if compose does not read what was meant to be read.
+pub fn is_known(container: &Value) -> bool {
+    let env = container["Config"]["Env"].to_string();
+    let read = Value::from(format!("B={READ}")).to_string();
+    env.contains("A=c4n4rya") && env.contains("C=c4n4ryc") && env.contains(read.trim_matches('"'))
+}

@@ -1,0 +1,147 @@
+//! `renew init` on a host whose stacks were started by hand.
+
+use serde_json::{Value, json};
+
+use crate::operator::doctor::{ONE, one_pulled, shell};
+use crate::support::Sandbox;
+
+/// Replaces renew.json by that of `init` in the working tree, which must validate and plan no work.
+/// Returns it, and the output as one line.
+#[track_caller]
+pub fn init(sandbox: &Sandbox) -> (Value, String) {
+    let said = shell(sandbox, "rm renew.json; cd SANDBOX; \"$@\" init -c ../renew.json").stdout;
+    sandbox.renew(["validate"]).expect(0);
+    let plan = sandbox.renew(["plan", "--json"]).expect(0);
+    for service in plan.json()["services"].as_array().expect("services") {
+        let actions = service["actions"].as_array().expect("actions");
+        assert!(actions.iter().all(|action| action["action"] == "none"), "{said}{plan}");
+    }
+    (shell(sandbox, "cat renew.json").json(), said.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+const VPN: &str = "\
+services:
+  vpn: {image: 'IMAGES/web:1', network_mode: none, environment: {KEY: '${KEY}'}}
+  client: {image: 'IMAGES/web:1', network_mode: 'service:vpn', profiles: [all, media]}
+  debug: {image: 'IMAGES/web:1', profiles: [all]}
+";
+
+const BY_HAND: &str = "
+mkdir outside; sed s/web:\\ /other:\\ / SANDBOX/compose.yaml >outside/compose.yaml
+docker compose -p SANDBOX-outside -f outside/compose.yaml up -d
+echo KEY=hunter2x9 >vpn.env
+cd SANDBOX
+echo 'services: {web: {environment: {HERE: only}}}' >compose.override.yaml
+docker compose up -d
+docker compose -p SANDBOX-vpn -f vpn/compose.yaml --env-file ../vpn.env --profile media up -d
+docker commit SANDBOX-web-1 SANDBOX-made:1
+docker compose -p SANDBOX-site -f site/compose.yaml up -d
+";
+
+#[test]
+fn a_grown_host_is_described_and_taken_over_untouched() {
+    let Some(sandbox) = one_pulled() else { return };
+    let site = "services:\n  site: {image: 'SANDBOX-made:1', build: ., network_mode: none}\n";
+    let sync = "#!/bin/sh\ngit pull && docker compose up -d\n";
+    let files = [
+        ("vpn/compose.yaml", VPN),
+        ("site/compose.yaml", site),
+        ("idle/compose.yaml", ONE),
+        ("sync.sh", sync),
+        ("backup.sh", "#!/bin/sh\ndocker stop db; tar cf /tmp/db.tar data; docker start db\n"),
+    ];
+    sandbox.commit(&files, "More stacks");
+    sandbox.host_pull();
+    shell(&sandbox, BY_HAND);
+    let before = sandbox.ids();
+    let (config, said) = init(&sandbox);
+    let [web, site, vpn] = &config["services"].as_array().expect("services")[..] else {
+        panic!("{config:#}\n{said}");
+    };
+    assert_eq!(web["compose_files"], json!(["compose.yaml", "compose.override.yaml"]));
+    assert_eq!(site["per_service"], json!({ "site": { "image_check": "local" } }));
+    assert_eq!(vpn["profiles"], json!(["media"]));
+    assert_eq!(vpn["env_file"], json!(sandbox.root().join("vpn.env")));
+    for note in [
+        "outside is not in git",
+        "compose.override.yaml is not in git",
+        "renew never builds",
+        "left out: idle/compose.yaml",
+        "sync.sh deploys too",
+        "backup.sh stops containers",
+        "\"heal\": \"crashed\"",
+    ] {
+        assert!(said.contains(note), "no `{note}` in {said}");
+    }
+    assert!(!said.contains("hunter2x9") && !said.contains("observed"), "{said}");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    assert!(sandbox.renew(["init"]).expect(1).stderr.contains("overwritten"));
+    assert_eq!(shell(&sandbox, "cat renew.json").json(), config);
+}
+
+#[test]
+fn whatever_a_first_sync_would_change_is_only_observed() {
+    let Some(sandbox) = crate::three_pushed() else { return };
+    let needy = ONE.replace("web: ", "needy: ").replace("none", "none, user: '${WHO:?}'");
+    sandbox.commit(&[("needy/compose.yaml", &needy)], "A variable of the shell");
+    sandbox.host_pull();
+    shell(&sandbox, "WHO=0 docker compose -p SANDBOX-needy -f SANDBOX/needy/compose.yaml up -d");
+    sandbox.compose(["up", "-d"]);
+    sandbox.compose(["stop", "cache"]);
+    sandbox.publish("web:1");
+    let before = sandbox.ids();
+    let (config, said) = init(&sandbox);
+    let observe = json!({ "mode": "observe" });
+    assert_eq!(config["services"][0]["per_service"], json!({ "cache": observe, "web": observe }));
+    assert!(said.contains("web is only observed") && said.contains("needy is left out"), "{said}");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    assert_eq!(sandbox.the("cache")["State"]["Running"], false);
+}
+
+#[test]
+fn a_stack_is_found_after_its_file_was_renamed_and_after_renew_rolled_it_back() {
+    let Some(sandbox) = one_pulled() else { return };
+    shell(
+        &sandbox,
+        "cd SANDBOX; cp compose.yaml old.yml; docker compose -f old.yml up -d; rm old.yml",
+    );
+    let (config, said) = init(&sandbox);
+    assert_eq!(config["services"][0]["compose_files"], json!(["compose.yaml"]));
+    assert!(said.contains("compose files are a guess"), "{said}");
+
+    let two = format!("{ONE}  side: {{image: 'IMAGES/web:1', network_mode: none}}\n");
+    sandbox.commit(&[("compose.yaml", &two)], "A second one");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(
+        &[("compose.yaml", &two.replacen("none", "none, command: [sh, -c, exit 3]", 1))],
+        "Bad",
+    );
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.renew(["leave"]).expect(0);
+    let (again, said) = init(&sandbox);
+    // Git still has the bad version.
+    let mut expected = config["services"].clone();
+    expected[0]["per_service"] = json!({ "web": { "mode": "observe" } });
+    assert_eq!(again["services"], expected, "{said}");
+}
+
+#[test]
+fn a_stack_in_the_network_of_another_follows_it_in_the_same_sync() {
+    let Some(sandbox) = one_pulled() else { return };
+    let client = ONE.replace("web: ", "client: ").replace("none", "'container:SANDBOX-z-web-1'");
+    sandbox.commit(&[("a/compose.yaml", &client)], "A client");
+    sandbox.host_pull();
+    shell(
+        &sandbox,
+        "cd SANDBOX; docker compose -p SANDBOX-z up -d; cd a; docker compose -p SANDBOX-a up -d",
+    );
+    init(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    sandbox
+        .commit(&[("compose.yaml", &ONE.replace("none", "none, environment: [A=1]"))], "A setting");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &["client", "web"]);
+}
