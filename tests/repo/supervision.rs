@@ -1,8 +1,5 @@
 //! `scripts/supervise-tests` fails a test that hangs, and a selection without a test.
 
-#![allow(clippy::disallowed_methods, reason = "a test is not the product: it starts processes")]
-#![allow(clippy::expect_used, reason = "a test says no by panicking")]
-
 use std::process::{Command, Output};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/supervise-tests");

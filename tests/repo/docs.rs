@@ -2,10 +2,7 @@
 //! every field, reason and flag has its place, every command and link leads somewhere, and the
 //! published schema is the one the program prints.
 
-#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
-#![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
-
-#[path = "support/markdown.rs"]
+#[path = "../support/markdown.rs"]
 mod markdown;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,6 @@
 //! The public words of a run, read from the sources that define them: each reason, action, result,
 //! JSON key and error key is explained in the docs.
 
-#![allow(clippy::disallowed_methods, reason = "a test is not the product: it reads files")]
-#![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;

@@ -1,14 +1,8 @@
 //! Style as a test: what the architecture document promises and text can show. Each rule names the
 //! file, the line and the way out.
 
-#![allow(clippy::disallowed_methods, reason = "a test is not the product: it lays out files")]
-#![allow(clippy::expect_used, clippy::panic, reason = "a test says no by panicking")]
-
-#[path = "tidy/graph.rs"]
 mod graph;
-#[path = "tidy/imports.rs"]
 mod imports;
-#[path = "tidy/plain.rs"]
 mod plain;
 
 use std::fs;
@@ -217,7 +211,7 @@ fn dependencies(manifest: &str) -> Vec<(&str, usize, bool)> {
 
 #[test]
 fn every_dependency_has_its_reason() {
-    let manifest = include_str!("../Cargo.toml");
+    let manifest = include_str!("../../Cargo.toml");
     let found = dependencies(manifest);
     for known in KNOWN_CRATES {
         assert!(found.iter().any(|(name, ..)| name == known), "{known} is known and not used");
@@ -286,7 +280,7 @@ fn nothing_of_one_machine_is_left_in_a_file() {
 #[test]
 fn the_changelog_has_this_version() {
     let heading = format!("## [{}]", env!("CARGO_PKG_VERSION"));
-    let changelog = include_str!("../CHANGELOG.md");
+    let changelog = include_str!("../../CHANGELOG.md");
     assert!(
         changelog.lines().any(|line| line.starts_with(&heading)),
         "CHANGELOG.md has no `{heading}`: say what this version brings its users"
@@ -308,7 +302,7 @@ fn no_unit_test_outside_of_sys_sleeps() {
 
 #[test]
 fn what_ships_checks_for_overflow() {
-    let mut sections = include_str!("../Cargo.toml").split("\n[");
+    let mut sections = include_str!("../../Cargo.toml").split("\n[");
     let release = sections.find(|one| one.starts_with("profile.release]")).expect("a profile");
     assert!(release.contains("\noverflow-checks = true"));
 }

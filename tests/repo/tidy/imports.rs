@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::graph::{Graph, Import};
-use crate::{complain, sources};
+use super::graph::{Graph, Import};
+use super::{complain, sources};
 
 /// The layers from the top down, each with the layers that it may import.
 const LAYERS: &[(&str, &[&str])] = &[
