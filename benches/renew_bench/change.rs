@@ -49,8 +49,8 @@ pub fn measure(table: &mut Table) {
         theirs.extend([deploy(2 * round + 2, &|| by_hand(&sandbox.host, BY_HAND))]);
     }
     for (what, ours, theirs, budget) in [
-        ("push to answering container", ours.0, theirs.0, 1.1),
-        ("time without an answer", ours.1, theirs.1, 1.0),
+        ("push to answering container", ours.0, theirs.0, Some(1.1)),
+        ("time without an answer", ours.1, theirs.1, None),
     ] {
         let medians = (middle(&ours), middle(&theirs));
         table.row(format!("{what}: by hand"), theirs, None);

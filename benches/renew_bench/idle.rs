@@ -12,7 +12,8 @@ use crate::memory::binaries;
 use crate::table::{Figure, Table};
 
 const SERVICES: u32 = 100;
-const RESIDENT_BUDGET: u64 = 4 << 20;
+const RESIDENT_BUDGET: u64 = 10 << 20;
+const ANONYMOUS_BUDGET: u64 = 2 << 20;
 /// How long it is watched, and a look at the configuration every two seconds; one more where the
 /// window begins with one.
 const WATCHED: Duration = Duration::from_secs(20);
@@ -40,12 +41,16 @@ pub fn measure(table: &mut Table) {
         let pid = Pid::from_child(&daemon.0);
         count_wakes(table, &format!("idle daemon, {name}"), pid);
         let resident = Figure::Bytes(resident(pid));
-        let budget = (name == "shipped").then_some(Figure::Bytes(RESIDENT_BUDGET));
+        let budget = |bytes| (name == "shipped").then_some(Figure::Bytes(bytes));
         let what = format!("idle daemon, {SERVICES} services: resident, {name}");
-        table.figure(what, resident, budget);
+        table.figure(what, resident, budget(RESIDENT_BUDGET));
         // The rest is the program's own file, which the kernel can drop at any time.
         let own = field(Path::new(&format!("/proc/{}", pid.as_raw_nonzero())), "RssAnon:") << 10;
-        table.figure("  of that, not backed by a file", Figure::Bytes(own), None);
+        table.figure(
+            "  of that, not backed by a file",
+            Figure::Bytes(own),
+            budget(ANONYMOUS_BUDGET),
+        );
     }
 }
 

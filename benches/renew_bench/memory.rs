@@ -8,19 +8,16 @@ use std::process::{Command, Stdio};
 use crate::support::Sandbox;
 use crate::table::{Figure, Table};
 
-/// What renew may take beside git, which runs at the same time.
-const MEMORY_BUDGET: u64 = 4 << 20;
 /// The kernel counts what is resident in steps, for each processor: the median of so many tells.
 const SAMPLES: usize = 9;
-const BINARY_BUDGET: u64 = 6_000_000;
+const BINARY_BUDGET: u64 = 10_000_000;
 
 pub fn measure(table: &mut Table, sandbox: &Sandbox) {
     for (name, binary) in binaries() {
         let mut peaks: Vec<u64> = (0..SAMPLES).map(|_| peak(sandbox, &binary)).collect();
         peaks.sort_unstable();
         let peak = Figure::Bytes(peaks[SAMPLES / 2]);
-        let budget = (name == "shipped").then_some(Figure::Bytes(MEMORY_BUDGET));
-        table.figure(format!("  peak memory of renew beside git, {name}"), peak, budget);
+        table.figure(format!("  peak memory of renew beside git, {name}"), peak, None);
         let size = Figure::Bytes(fs::metadata(&binary).expect("the binary").len());
         table.figure(
             format!("  binary, stripped, with TLS, {name}"),

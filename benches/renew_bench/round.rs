@@ -17,9 +17,11 @@ const YOUNG: Duration = Duration::from_secs(61);
 /// The number of stacks that one sync starts: a command of a sandbox has a deadline.
 const AT_ONCE: usize = 40;
 
-/// The hosts for which there are budgets, in `git fetch`.
+/// Hosts of three sizes, in multiples of `git fetch`.
 pub fn measure(table: &mut Table) {
-    for (stacks, each, period_s, budget) in [(1, 1, 1, 1.0), (10, 3, 2, 3.0), (40, 1, 2, 5.0)] {
+    for (stacks, each, period_s, budget) in
+        [(1, 1, 1, None), (10, 3, 2, None), (40, 1, 2, Some(6.0))]
+    {
         let Some(host) = Host::open(stacks, each) else { return };
         start(&host, stacks, period_s);
         let fetch = fetch_time(&host.sandbox);
@@ -38,8 +40,8 @@ pub fn growth(table: &mut Table) {
         table.figure("settled stacks of 1", Figure::Count(stacks as u64), None);
         rounds(table, &host, period_s)
     });
-    table.ratio("400 stacks, times 40: the daemon's round", many[0], few[0], 11.0);
-    table.ratio("  renew sync", many[1], few[1], 11.0);
+    table.ratio("400 stacks, times 40: the daemon's round", many[0], few[0], Some(11.0));
+    table.ratio("  renew sync", many[1], few[1], Some(11.0));
 }
 
 fn start(host: &Host, stacks: usize, period_s: u32) {

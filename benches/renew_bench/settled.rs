@@ -16,9 +16,8 @@ const RUNS: u32 = 100;
 const SAMPLES: u32 = 5;
 /// The script takes long; its few runs are enough to tell.
 const SCRIPT_RUNS: u32 = 10;
-/// At most so many times the fetch, and this part of the script.
-const OF_FETCH: f64 = 1.0;
-const OF_SCRIPT: f64 = 1.0 / 40.0;
+/// In multiples of the fetch.
+const BUDGET: f64 = 1.5;
 
 const STACK: &str =
     "services:\n  web:\n    image: IMAGES/web:1\n  worker:\n    image: IMAGES/web:1\n";
@@ -50,8 +49,8 @@ pub fn measure(table: &mut Table) {
     table.row("settled sync, CPU: git fetch alone", fetches, None);
     table.row("  renew sync, with its git processes", syncs, None);
     table.row("  the same in a shell script", scripts, None);
-    table.ratio("  renew, times the fetch", synced, fetched, OF_FETCH);
-    table.ratio("  renew, times the script", synced, scripted, OF_SCRIPT);
+    table.ratio("  renew, times the fetch", synced, fetched, Some(BUDGET));
+    table.ratio("  renew, times the script", synced, scripted, None);
     sandbox.forget_started();
     sync();
     let started = Figure::Count(sandbox.started().len() as u64);

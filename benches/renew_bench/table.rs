@@ -57,9 +57,9 @@ impl Table {
     }
 
     /// Adds one time as a multiple of another.
-    pub fn ratio(&mut self, what: &str, one: Duration, other: Duration, budget: f64) {
+    pub fn ratio(&mut self, what: &str, one: Duration, other: Duration, budget: Option<f64>) {
         let ratio = Figure::Ratio(one.as_secs_f64() / other.as_secs_f64());
-        self.figure(what, ratio, Some(Figure::Ratio(budget)));
+        self.figure(what, ratio, budget.map(Figure::Ratio));
     }
 
     pub fn print(&self, title: &str) {

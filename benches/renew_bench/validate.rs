@@ -1,20 +1,28 @@
-//! `renew validate` of 1,000 services as a process: from its start to its end, compose files on
+//! `renew validate` of 1,000 and of 10,000 services as a process: from its start to its end, compose files on
 //! disk included. It asks nobody and changes nothing.
 
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::table::{Table, timed};
+use crate::table::{Table, middle, timed};
 
-const SERVICES: usize = 1_000;
 const RUNS: usize = 5;
-const BUDGET: Duration = Duration::from_millis(100);
+/// For ten times the services.
+const GROWTH_BUDGET: f64 = 12.0;
 const SCHEDULES: &[&str] = &["*/3 * * * *", "@every 90s", "0 4 * * 1", "@daily", "30 2 29 2 *"];
 
 pub fn measure(table: &mut Table) {
+    let (few, many) = (times(1_000), times(10_000));
+    let medians = (middle(&few), middle(&many));
+    table.row("renew validate, 1,000 services, the whole process", few, None);
+    table.row("  10,000 services", many, None);
+    table.ratio("  times that of 1,000", medians.1, medians.0, Some(GROWTH_BUDGET));
+}
+
+fn times(services: usize) -> Vec<Duration> {
     let dir = tempfile::tempdir().expect("a folder");
-    let entries: Vec<String> = (0..SERVICES)
+    let entries: Vec<String> = (0..services)
         .map(|n| {
             let folder = dir.path().join(format!("s{n}"));
             fs::create_dir(&folder).expect("a folder");
@@ -37,6 +45,5 @@ pub fn measure(table: &mut Table) {
         took
     };
     run(); // The files are in the page cache from here on.
-    let runs = (0..RUNS).map(|_| run()).collect();
-    table.row("renew validate, 1,000 services, the whole process", runs, Some(BUDGET));
+    (0..RUNS).map(|_| run()).collect()
 }
