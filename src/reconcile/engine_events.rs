@@ -79,11 +79,10 @@ fn confirm(
             debounce.put_off(fault, now);
             continue;
         }
-        let state = engine.inspect(&event.id).ok().flatten().map(|container| container.state);
-        match state {
-            Some(State::Restarting | State::Removing) => debounce.put_off(fault, now),
-            // The engine answers only once a start is through, and sends its event after that.
-            Some(State::Running) if event.change == Lifecycle::Died => {}
+        match engine.inspect(&event.id).map(|found| found.map(|container| container.state)) {
+            Ok(Some(State::Restarting | State::Removing)) => debounce.put_off(fault, now),
+            // The engine answers only once a start or a removal is through. Its event comes next.
+            Ok(Some(State::Running) | None) if event.change == Lifecycle::Died => {}
             _ => {
                 faulty.insert(key.clone());
                 debounce.count_wakeup(fault, now);

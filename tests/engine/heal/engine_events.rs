@@ -1,12 +1,14 @@
 //! The daemon heals on the engine's events. Its schedule is yearly here, so no tick can help.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use renew::decide::debounce::QUIET;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Front, Running, Sandbox, Turn, wait_for};
+use crate::support::{Front, Running, Sandbox, Turn, run, wait_for};
 use crate::{slow_running, three_running};
 
 /// A daemon whose connections to the engine pass through a front.
@@ -17,9 +19,20 @@ struct Listening {
 
 impl Listening {
     /// Starts the daemon with more `defaults`. Its first `broken` subscriptions break at once.
-    fn start(sandbox: &Sandbox, mut defaults: Value, broken: usize) -> Listening {
+    fn start(sandbox: &Sandbox, defaults: Value, broken: usize) -> Listening {
+        Listening::behind(sandbox, defaults, broken, |_| {})
+    }
+
+    /// The same, and calls `before` with the first line of each request to the engine.
+    fn behind(
+        sandbox: &Sandbox,
+        mut defaults: Value,
+        broken: usize,
+        before: impl Fn(&str) + Send + Sync + 'static,
+    ) -> Listening {
         let (socket, count) = (sandbox.root().join("front.sock"), AtomicUsize::new(0));
         let front = Front::unix(&socket, Path::new(&sandbox.engine_socket()), move |line, _| {
+            before(line);
             if is_subscription(line) && count.fetch_add(1, Ordering::SeqCst) < broken {
                 return Turn::Answer("HTTP/1.0 200 OK\r\n\r\n{\"Action\":".to_owned());
             }
@@ -93,6 +106,30 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
     }
     let (runs, log) = listening.finish();
     assert_eq!(runs, 4, "renew's own work wakes no run:\n{log}");
+}
+
+#[test]
+fn a_removal_that_ends_during_the_inspection_of_its_exit_wakes_one_run() {
+    let Some(sandbox) = three_running() else { return };
+    let id = sandbox.ids()["web"][0].clone();
+    let (inspection, count) = (format!("/containers/{id}/json"), AtomicUsize::new(2));
+    let removed = id.clone();
+    let listening = Listening::behind(&sandbox, json!({ "heal": "none" }), 0, move |line| {
+        if is_subscription(line) {
+            count.store(0, Ordering::SeqCst);
+        }
+        // The first inspection of the daemon is for leaving the network.
+        if line.contains(&inspection) && count.fetch_add(1, Ordering::SeqCst) == 1 {
+            let mut docker = Command::new("docker");
+            docker.args(["rm", &removed]);
+            run(docker).expect(0);
+        }
+    });
+    wakes_a_run(&sandbox, || sandbox.docker(["kill", &id]));
+    std::thread::sleep(5 * QUIET);
+    let (runs, log) = listening.finish();
+    assert!(!sandbox.ids().contains_key("web"), "{log}");
+    assert_eq!(runs, 1, "{log}");
 }
 
 #[test]
