@@ -19,9 +19,8 @@ mod wire;
 
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub use error::EngineError;
-pub(crate) use events::signal_times;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
-pub(crate) use events::{Ending, ending};
+pub(crate) use events::{Ending, ending, signal_times};
 pub use logs::{LogTail, log_tail};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub(crate) use stats::usage;

@@ -17,9 +17,10 @@ use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
 /// The longest time between the exit of a container and the engine's stop event.
 const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(1);
 
-/// The exit codes after KILL and TERM.
-const KILLED: i64 = 137;
-const TERMINATED: i64 = 143;
+/// The exit code after KILL.
+pub(crate) const KILLED: i64 = 137;
+/// The exit code after TERM.
+pub(crate) const TERMINATED: i64 = 143;
 
 /// The exit times of containers that were stopped on purpose, by id. They go into the record, because
 /// the engine keeps only 256 events and loses them when it restarts.

@@ -17,7 +17,7 @@ use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
-use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::crash_loop::crashes;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::preflight::vanished;
@@ -116,8 +116,8 @@ impl Review<'_> {
             true => None,
             false => crashes(clients.engine()?, container, seen, now)?,
         };
-        // 137 and 143 stand for KILL and TERM, which anybody may have sent.
-        let has_crashed = ![0, 137, 143].contains(&exit_code) || seen.oom_killed;
+        // Anybody may have sent these signals.
+        let has_crashed = ![0, KILLED, TERMINATED].contains(&exit_code) || seen.oom_killed;
         let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
         if !(is_unhealthy || exits.is_some() || seen.state == State::Exited && has_crashed)
             || !self.failed_by_itself(seen)?

@@ -115,8 +115,8 @@ impl Track {
     ) -> Result<Sign, Problem> {
         let has_ended = !seen.has_process() && seen.state != State::Restarting;
         let had_ended = std::mem::replace(&mut self.had_ended, has_ended);
-        let has_restarted =
-            std::mem::replace(&mut self.restarts, seen.restart_count) < self.restarts;
+        let has_restarted = seen.restart_count > self.restarts;
+        self.restarts = seen.restart_count;
         // A start by hand resets the count.
         self.forgiven = self.forgiven.min(self.restarts);
         Ok(match (&seen.state, &seen.health) {
