@@ -27,6 +27,8 @@ mod change {
     pub mod stacks;
     pub mod windows;
 }
+#[allow(dead_code, unused_imports, reason = "as above")]
+mod chaos;
 mod contained {
     pub mod links;
     pub mod outside_files;
@@ -48,6 +50,7 @@ mod data_guards {
 mod faults {
     pub mod attempts;
     pub mod host;
+    pub mod killed_in_remedy;
     pub mod outages;
     pub mod races;
 }

@@ -6,4 +6,5 @@ mod traps;
 mod world;
 
 pub use point::{Call, Moment, Point, Route, Source, Victim};
+pub use traps::Traps;
 pub use world::{Ended, World};

@@ -98,13 +98,13 @@ ln -s podman/podman.sock /run/docker.sock
 
 #[test]
 fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
-    let Some(sandbox) = package::sandbox() else { return };
-    let machine = package::boot(&sandbox);
+    let Some(sandbox) = debian_package::sandbox() else { return };
+    let machine = debian_package::boot(&sandbox);
     machine.script(PODMAN_SOCKET);
     let stack = "services:\n  web: {image: localhost/box, ports: ['8080:80'], stop_signal: SIGKILL, \
                  command: /busybox httpd -f -h /etc, \
                  healthcheck: {test: [CMD, /busybox, 'true'], interval: 1s, retries: 1}}";
-    package::prepare(&sandbox, &machine, stack);
+    debian_package::prepare(&sandbox, &machine, stack);
     machine.script("mv /srv/renew.json /etc/renew; renew sync");
     let serves = "busybox wget -Y off -qO- http://127.0.0.1:8080/hosts";
     machine.until(serves);
@@ -117,7 +117,7 @@ fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
     }
 
     machine.script("systemctl stop renew");
-    package::commit(&machine, &stack.replace("'true'", "'false'"));
+    debian_package::commit(&machine, &stack.replace("'true'", "'false'"));
     machine.call(&["renew", "sync", "--json"]).expect(2).shows(&["rolled_back", "unhealthy"]);
     machine.until(serves);
 }

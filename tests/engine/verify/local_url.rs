@@ -6,7 +6,12 @@ use serde_json::{Value, json};
 use crate::support::{Sandbox, free_address, wait_for};
 use crate::verify::slow_start::{IDLE, host, push, script_of, service, sync};
 
-const SERVE: &str = "busybox mkdir -p /www; echo hi >/www/index.html; busybox httpd -p 80 -h /www";
+/// A proxy for `api` that looks the address up once, as nginx does.
+pub const PROXY: &str = "\
+    until a=$(busybox nslookup -type=a api. | busybox awk '/^Address/ {a=$2} END {print a}'); \
+    [ \"${a%:53}\" = \"$a\" ]; do sleep 1; done; exec busybox nc -ll -p 80 -e busybox nc -w 2 $a 80";
+pub const SERVE: &str =
+    "busybox mkdir -p /www; echo hi >/www/index.html; busybox httpd -p 80 -h /www";
 
 /// A host whose `local_url` leads to the returned `ports:`.
 fn guarded(more: &Value) -> Option<(Sandbox, String)> {
@@ -58,11 +63,7 @@ fn a_signal_that_silences_the_url_is_rolled_back() {
 #[test]
 fn a_proxy_that_keeps_the_old_address_is_named_and_restarted_once() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
-    // It looks the address up once, as nginx does.
-    let proxy = "until a=$(busybox nslookup -type=a api. | busybox awk '/^Address/ {a=$2} END {print a}'); \
-                 [ \"${a%:53}\" = \"$a\" ]; do sleep 1; done; \
-                 exec busybox nc -ll -p 80 -e busybox nc -w 2 $a 80";
-    let proxy = service("proxy", proxy, &[&ports, "depends_on: [api]"]);
+    let proxy = service("proxy", PROXY, &[&ports, "depends_on: [api]"]);
     let first = service("first", IDLE, &[]);
     let api = |version, more| service("api", &format!(": {version}; {SERVE}; {IDLE}"), &[more]);
     push(&sandbox, &[&first, &api(1, "depends_on: [first]"), &proxy]);
