@@ -1,20 +1,22 @@
-//! The whole kill matrix. `make chaos` plays it and prints how many points there were; with
-//! `POINT=change:engine:3:before:all` it plays that one, with `POINT=change:engine,undo:git` those that
-//! have one of these in their names, and with `POINT=count` it only says how many effects there are.
-//! `RESUME=FILE` writes down what was played well, and goes on behind it the next time.
+//! The whole kill matrix. `make chaos` runs it and prints a table of the results.
+//!
+//! - `POINT=change:engine:3:before:all` runs that point.
+//! - `POINT=change:engine,undo:git` runs the points that have one of these in their names.
+//! - `POINT=count` only counts the effects.
+//! - `RESUME=FILE` logs the rows that passed to that file, and skips them the next time.
 
 #![allow(
     clippy::expect_used,
     clippy::panic,
     clippy::print_stderr,
     clippy::disallowed_methods,
-    reason = "a test is not the product: it drives processes and clocks, and says no by panicking"
+    reason = "tests drive processes and clocks directly, and fail by panicking"
 )]
 
-#[allow(unused_imports, reason = "the sample needs the rest of it")]
+#[allow(unused_imports, reason = "faults/killed.rs uses the other exports")]
 #[path = "mod.rs"]
 mod chaos;
-#[allow(dead_code, unused_imports, reason = "the other stories need the rest of it")]
+#[allow(dead_code, unused_imports, reason = "other test executables use the rest")]
 #[path = "../../support/mod.rs"]
 mod support;
 
@@ -27,13 +29,13 @@ use std::time::Instant;
 
 use chaos::{Ended, Moment, Point, Route, Source, Victim, World};
 
-/// How many hosts each processor of this machine plays on, side by side: a run mostly waits.
+/// The number of sandboxes that run in parallel for each processor. A run mostly waits.
 const LANES: usize = 4;
 
-/// What is played in order on one host: all effects of one source, struck in one way.
+/// The points that run in order in one sandbox: every effect of one source, with the same fault.
 type Row = (Route, Source, Moment, Victim);
 
-/// What came of a row.
+/// The results of a row.
 #[derive(Default)]
 struct Tally {
     points: usize,
@@ -43,11 +45,11 @@ struct Tally {
 }
 
 #[test]
-fn a_run_may_be_killed_anywhere() {
+fn a_run_killed_at_any_effect_recovers_within_two_runs() {
     let wanted = std::env::var("POINT").unwrap_or_default();
     if let Ok(point) = wanted.parse::<Point>() {
         let Some(mut world) = World::begin(point.victim) else { return };
-        let ended = world.play(point).unwrap_or_else(|why| panic!("POINT={point}\n{why}"));
+        let ended = world.run(point).unwrap_or_else(|why| panic!("POINT={point}\n{why}"));
         eprintln!("{point}: {ended:?}");
         return;
     }
@@ -66,19 +68,19 @@ fn a_run_may_be_killed_anywhere() {
             if !source.is_on(*route) {
                 continue;
             }
-            let blows = source.blows().iter();
-            let blows = blows.filter(|(_, v)| !v.is_engine() || Victim::ENDS_ON.contains(route));
-            rows.extend(blows.map(|(moment, victim)| (*route, source, *moment, *victim)));
+            let faults = source.faults().iter();
+            let faults = faults.filter(|(_, v)| !v.is_engine() || Victim::ENDS_ON.contains(route));
+            rows.extend(faults.map(|(moment, victim)| (*route, source, *moment, *victim)));
         }
     }
     rows.retain(|row| wanted.split(',').any(|part| name(*row).contains(part)));
     assert!(!rows.is_empty(), "no point has {wanted} in its name");
     let log = std::env::var("RESUME").ok().filter(|path| !path.is_empty());
-    let done = log.as_ref().map(played_before).unwrap_or_default();
+    let done = log.as_ref().map(read_resume_log).unwrap_or_default();
     rows.retain(|row| !done.contains_key(&name(*row)));
-    // The longest come first, so that nobody plays alone in the end.
+    // The longest rows come first, so that the lanes finish at about the same time.
     rows.sort_by_key(|(route, source, ..)| {
-        (*route != Route::Undo, !matches!(source, Source::Call(_)))
+        (*route != Route::Rollback, !matches!(source, Source::Call(_)))
     });
     let begin = Instant::now();
     let (rows, tallies) = (Mutex::new(rows), Mutex::new(done));
@@ -89,10 +91,10 @@ fn a_run_may_be_killed_anywhere() {
             scope.spawn(move || {
                 let mut world = None;
                 while let Some(row) = next(rows, lane) {
-                    let tally = play(row, &mut world, failures);
+                    let tally = run_row(row, &mut world, failures);
                     let mut tallies = tallies.lock().expect("the tallies");
                     if let Some(log) = log.as_ref().filter(|_| tally.failed == 0) {
-                        write_down(log, row, &tally);
+                        append_to_resume_log(log, row, &tally);
                     }
                     tallies.insert(name(row), tally);
                 }
@@ -105,8 +107,8 @@ fn a_run_may_be_killed_anywhere() {
     assert!(failures.is_empty(), "{} points failed:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// The rows that an earlier go played without a failure, by name.
-fn played_before(log: &String) -> BTreeMap<String, Tally> {
+/// The rows that passed in an earlier invocation, by name.
+fn read_resume_log(log: &String) -> BTreeMap<String, Tally> {
     let text = fs::read_to_string(log).unwrap_or_default();
     let row = |line: &str| {
         let (name, counts) = line.split_once(' ')?;
@@ -117,14 +119,14 @@ fn played_before(log: &String) -> BTreeMap<String, Tally> {
     text.lines().filter_map(row).collect()
 }
 
-fn write_down(log: &String, row: Row, tally: &Tally) {
+fn append_to_resume_log(log: &String, row: Row, tally: &Tally) {
     let Tally { points, one_run, two_runs, .. } = tally;
     let mut log = File::options().create(true).append(true).open(log).expect("a file to resume");
     writeln!(log, "{} {points} {one_run} {two_runs}", name(row)).expect("to write it down");
 }
 
-/// Every fourth lane begins with the rows that need an engine of their own: that is much to start, and
-/// all of them at once would only be in each other's way.
+/// Takes the next row. Only every fourth lane prefers rows that need a private engine: engines are costly
+/// to start, and too many at once slow each other down.
 fn next(rows: &Mutex<Vec<Row>>, lane: usize) -> Option<Row> {
     let mut rows = rows.lock().expect("the rows");
     let own_engine = lane.is_multiple_of(LANES);
@@ -137,8 +139,8 @@ fn name((route, source, moment, victim): Row) -> String {
     Point { route, source, nth: 0, moment, victim }.to_string()
 }
 
-/// Plays a row to its end. After a failure the host is another one.
-fn play(row: Row, world: &mut Option<World>, failures: &Mutex<Vec<String>>) -> Tally {
+/// Runs every point of a row. A failure discards the sandbox, and the next point gets a new one.
+fn run_row(row: Row, world: &mut Option<World>, failures: &Mutex<Vec<String>>) -> Tally {
     let (route, source, moment, victim) = row;
     let mut tally = Tally::default();
     for nth in source.effects() {
@@ -148,13 +150,13 @@ fn play(row: Row, world: &mut Option<World>, failures: &Mutex<Vec<String>>) -> T
             *world = World::begin(victim);
         }
         let host = world.as_mut().expect("an engine");
-        // What the rig gives up on costs this point, and not the table of all others.
-        let played = catch_unwind(AssertUnwindSafe(|| host.play(point)));
-        match played.unwrap_or_else(|_| Err("the rig gave up: see above".to_owned())) {
-            Ok(Ended::Beyond) => break,
+        // A panic in the harness fails only this point, so the results of the others survive.
+        let result = catch_unwind(AssertUnwindSafe(|| host.run(point)));
+        match result.unwrap_or_else(|_| Err("the harness panicked: see above".to_owned())) {
+            Ok(Ended::PastLastEffect) => break,
             Ok(Ended::NoVictim) => continue,
-            Ok(Ended::Well(1)) => tally.one_run += 1,
-            Ok(Ended::Well(_)) => tally.two_runs += 1,
+            Ok(Ended::Recovered(1)) => tally.one_run += 1,
+            Ok(Ended::Recovered(_)) => tally.two_runs += 1,
             Err(why) => {
                 tally.failed += 1;
                 eprintln!("FAILED: make chaos POINT={point}\n{why}\n");

@@ -1,5 +1,5 @@
-//! Kill anywhere: a run is killed before and after each of its effects, and at most two runs later
-//! nothing may tell of it. `main.rs` beside this plays all points, `killed.rs` a few.
+//! The kill matrix: a run is killed before and after each of its effects, and at most two runs later no
+//! trace of that may remain. `main.rs` runs all points, and `faults/killed.rs` a sample.
 
 mod point;
 mod traps;

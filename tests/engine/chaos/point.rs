@@ -1,10 +1,10 @@
-//! One point of the kill matrix: on which path, at which effect, before or after it, and who dies. It
-//! has a name, with which it can be played again.
+//! One point of the kill matrix: a route, an effect, before or after it, and the victim. Its name, such as
+//! `change:engine:3:before:all`, selects it in `POINT`.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A choice with a name for each of its cases.
+/// Defines an enum whose variants each have a word in the name of a point.
 macro_rules! named {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $case:ident = $word:literal,)* }) => {
         $(#[$doc])*
@@ -26,12 +26,12 @@ macro_rules! named {
 named! {
     /// What a run is doing when it is killed.
     Route {
-        /// A push: another image, another definition and another mounted file.
+        /// A commit with a new image, definition and mounted file.
         Change = "change",
-        /// The env file has other content: everything is made anew.
+        /// The env file has changed, so every container of the service is recreated.
         Rotation = "rotation",
-        /// A push that goes bad and is undone.
-        Undo = "undo",
+        /// A commit that fails verification and is rolled back.
+        Rollback = "undo",
         /// One container was removed and one has stopped.
         Heal = "heal",
         /// The commit of `Change`, sent to the daemon by `renew push`.
@@ -40,8 +40,8 @@ named! {
 }
 
 named! {
-    /// The system calls with which a process changes something that outlives it. What is said to the
-    /// engine is counted at the socket, and the signals to children that have ended are none.
+    /// The system calls with which a process changes something that outlives it. Requests to the engine are
+    /// counted at the socket instead, and signals to children that have exited are not effects.
     Call {
         Write = "write",
         Rename = "rename",
@@ -58,9 +58,9 @@ named! {
 }
 
 impl Call {
-    /// Of how many such calls, one after the other, one is struck at. The only links that renew makes
-    /// are those of its private copy of a commit, as many as there are files beside the repository, and
-    /// `unlinkat` is what clears that copy away: there, one is like the next.
+    /// Faults are injected at every nth call of this kind. renew calls `symlink` only to build an export,
+    /// once for each untracked file, and `unlinkat` only to delete the export. These calls are all alike,
+    /// so a sample is enough.
     pub fn stride(self) -> usize {
         if matches!(self, Call::Symlink | Call::UnlinkAt) { 16 } else { 1 }
     }
@@ -77,7 +77,7 @@ named! {
     }
 }
 
-/// What is counted, and struck at.
+/// A kind of effect that is counted, and at which faults are injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
     /// The git processes that renew starts.
@@ -99,33 +99,33 @@ pub enum Source {
 named! {
     /// On which side of the effect.
     Moment {
-        /// It does not happen, unless whoever makes it lives on.
+        /// The effect does not happen, unless the process that causes it survives.
         Before = "before",
-        /// It has happened; nobody was told.
+        /// The effect has happened, but its caller has not seen the result.
         After = "after",
     }
 }
 
 named! {
-    /// Who gets SIGKILL, or what else happens.
+    /// Which processes get SIGKILL, or which other fault is injected.
     Victim {
-        /// renew alone; what it started goes on.
+        /// Only renew. Its children keep running.
         Renew = "renew",
         /// renew and everything it started, as when systemd ends a unit, or the power goes.
         All = "all",
-        /// Only what it started.
+        /// Only the children of renew.
         Child = "child",
-        /// Nobody; but renew is told to end (SIGTERM).
-        Told = "told",
-        /// Nobody; but the call fails, as it does on a bad disk (EIO).
+        /// renew gets SIGTERM.
+        Sigterm = "told",
+        /// The system call fails with EIO, as on a bad disk.
         Error = "error",
-        /// Nobody; but the engine cannot be reached from then on, until the run has ended.
+        /// The engine is unreachable until the run has ended.
         Link = "link",
-        /// The engine ends in an orderly way, and is back at once: docker is upgraded.
+        /// The engine shuts down and restarts at once, as in an upgrade of docker.
         Upgrade = "upgrade",
         /// The engine gets SIGKILL, and is back once the run has ended.
         Crash = "crash",
-        /// The whole host goes down: renew is told to end, the engine too, and it is back after a boot.
+        /// As in a reboot: renew and the engine get SIGTERM, and the engine is back once the run has ended.
         Reboot = "reboot",
     }
 }
@@ -135,17 +135,17 @@ named! {
 pub struct Point {
     pub route: Route,
     pub source: Source,
-    /// The how manieth effect of its source, from 1.
+    /// The number of the effect among those of its source, from 1.
     pub nth: usize,
     pub moment: Moment,
     pub victim: Victim,
 }
 
 impl Victim {
-    /// What a run is doing when the engine ends.
-    pub const ENDS_ON: [Route; 2] = [Route::Change, Route::Undo];
+    /// The routes on which the engine is stopped or killed.
+    pub const ENDS_ON: [Route; 2] = [Route::Change, Route::Rollback];
 
-    /// Whether it is the engine that ends: that needs one of the sandbox's own.
+    /// Whether the engine is stopped or killed, which needs a private engine in the sandbox.
     pub fn is_engine(self) -> bool {
         matches!(self, Victim::Upgrade | Victim::Crash | Victim::Reboot)
     }
@@ -154,7 +154,7 @@ impl Victim {
 impl Source {
     /// All of them.
     pub fn all() -> Vec<Source> {
-        // Within git the calls that name what they change; what goes on in a pipe is no effect.
+        // Within git, only calls that change files count. Traffic on a pipe is not an effect.
         let in_git = [Call::Write, Call::Rename, Call::Unlink, Call::Mkdir, Call::Link];
         let inside =
             Verb::ALL.iter().flat_map(|verb| in_git.map(|call| Source::Inside(*verb, call)));
@@ -163,25 +163,25 @@ impl Source {
         others.into_iter().chain(inside).chain(calls).collect()
     }
 
-    /// Returns true if its effects are struck at on this route. Without a commit git changes nothing,
-    /// and from the first container on `renew push` is the route `change`.
+    /// Returns true if faults are injected at its effects on this route. Without a commit git changes
+    /// nothing, and from the first container on `renew push` does the same as the route `change`.
     pub fn is_on(self, route: Route) -> bool {
         match (self, route) {
             (Source::Inside(Verb::IndexPack, _), _) => route == Route::Push,
             (Source::Inside(verb, _), Route::Push) => verb == Verb::UpdateRef,
-            (Source::Inside(..), _) => matches!(route, Route::Change | Route::Undo),
+            (Source::Inside(..), _) => matches!(route, Route::Change | Route::Rollback),
             (Source::Script | Source::Engine, Route::Push) => false,
             _ => true,
         }
     }
 
-    /// The effects that are struck at, by their numbers.
+    /// The numbers of the effects at which faults are injected.
     pub fn effects(self) -> impl Iterator<Item = usize> {
         let stride = if let Source::Call(call) = self { call.stride() } else { 1 };
         (1..).step_by(stride)
     }
 
-    /// Its kind, as the table of all points has it.
+    /// Its label in the table of results.
     pub fn kind(self) -> &'static str {
         match self {
             Source::Git => "git processes",
@@ -194,23 +194,27 @@ impl Source {
         }
     }
 
-    /// What can be done at each of its effects. What was done inside a process is seen before its
-    /// next effect; and when a child has ended, nobody but renew is left to be killed.
-    pub fn blows(self) -> &'static [(Moment, Victim)] {
+    /// The faults that are injected at each of its effects. System calls need no `After`, because that
+    /// equals `Before` of the next one. Once a child has exited, `All` equals `Renew`.
+    pub fn faults(self) -> &'static [(Moment, Victim)] {
         use Moment::{After, Before};
-        use Victim::{All, Child, Crash, Error, Link, Reboot, Renew, Told, Upgrade};
+        use Victim::{All, Child, Crash, Error, Link, Reboot, Renew, Sigterm, Upgrade};
         match self {
             Source::Call(_) => &[(Before, Renew), (Before, Error)],
             Source::Inside(..) => &[(Before, All), (Before, Child)],
-            Source::Git | Source::Script => {
-                &[(Before, Renew), (Before, Child), (Before, Told), (After, Renew), (After, Child)]
-            }
-            Source::Watch => &[(Before, Renew), (Before, Told), (Before, Link)],
+            Source::Git | Source::Script => &[
+                (Before, Renew),
+                (Before, Child),
+                (Before, Sigterm),
+                (After, Renew),
+                (After, Child),
+            ],
+            Source::Watch => &[(Before, Renew), (Before, Sigterm), (Before, Link)],
             Source::Compose => &[
                 (Before, Renew),
                 (Before, All),
                 (Before, Child),
-                (Before, Told),
+                (Before, Sigterm),
                 (After, Renew),
                 (After, Child),
             ],
@@ -218,7 +222,7 @@ impl Source {
                 (Before, Renew),
                 (Before, All),
                 (Before, Child),
-                (Before, Told),
+                (Before, Sigterm),
                 (Before, Link),
                 (After, Renew),
                 (After, All),

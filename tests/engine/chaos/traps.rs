@@ -1,6 +1,5 @@
-//! What kills: executables in the place of git, compose and the scripts, a server of ours before the
-//! engine's socket, and strace at the system calls. They count effects and strike at one of them. The
-//! product knows nothing of it.
+//! Fault injection, without hooks in renew: wrappers for git, compose and the scripts, a proxy for the
+//! engine's socket, and strace for system calls. Each counts effects and injects a fault at one of them.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -13,8 +12,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::point::{Call, Moment, Point, Source, Victim};
 use crate::support::{Front, Output, OwnEngine, Running, Sandbox, Turn, run};
 
-/// Stands in the place of an executable: counts its starts, and kills where the trap says so. `$PPID`
-/// is renew; `$$` leads the process group that renew made for it.
+/// Wraps an executable: counts its starts, and kills at the one that the file `trap` names. `$PPID` is
+/// renew, and `$$` leads the process group that renew made for the wrapper.
 const WRAPPER: &str = r#"#!/bin/sh
 NOTE
 echo >>'ROOT/hits.KIND'
@@ -39,8 +38,8 @@ INSIDE
 exec 'REAL' "$@"
 "#;
 
-/// Goes on in the wrapper of git: the trap may be for system calls of one command, `checkout.rename`.
-/// When git was killed there, the wrapper ends as if it were git.
+/// An addition to the wrapper of git, for points at a system call of one command, such as
+/// `checkout.rename`. If git is killed there, the wrapper dies the same way.
 const INSIDE: &str = r#"
 for word in "$@"; do
     case $word in fetch | checkout | update-index | update-ref | index-pack) break ;; esac
@@ -61,26 +60,26 @@ fi
 /// The traps of one sandbox.
 pub struct Traps {
     root: PathBuf,
-    hunt: Arc<Mutex<Hunt>>,
+    state: Arc<Mutex<ProxyState>>,
     front: Front,
 }
 
-/// What the server before the engine knows.
+/// The state that is shared with the proxy for the engine.
 #[derive(Default)]
-struct Hunt {
-    prey: Option<Point>,
+struct ProxyState {
+    armed: Option<Point>,
     renew: Option<Pid>,
     count: usize,
     /// The inspections since a container was first started, if one was.
     inspections: Option<usize>,
     fired: bool,
-    /// Nobody reaches the engine.
+    /// Whether the engine is unreachable.
     cut: bool,
-    /// The engine, if it may be ended.
+    /// The private engine, if the sandbox has one.
     engine: Option<OwnEngine>,
 }
 
-impl Hunt {
+impl ProxyState {
     /// Counts a request to the engine. Returns its source and number, if it is an effect.
     fn note(&mut self, line: &str, head: &str) -> Option<(Source, usize)> {
         if !line.starts_with("GET ") && !line.starts_with("HEAD ") {
@@ -96,22 +95,22 @@ impl Hunt {
     }
 }
 
-/// How a hunted run ended.
-pub struct Hunted {
-    /// Whether somebody was killed.
+/// The outcome of a run with a fault point.
+pub struct FaultedRun {
+    /// Whether the fault was injected.
     pub fired: bool,
-    /// Whether there was such an effect.
+    /// Whether the run got as far as the effect.
     pub reached: bool,
-    /// What was left of its words.
+    /// The output of the run, as far as it got.
     pub output: Output,
 }
 
 impl Traps {
-    /// Sets them up; nothing is struck before [`Traps::hunt`].
-    pub fn lay(sandbox: &Sandbox, engine: Option<OwnEngine>) -> Traps {
+    /// Installs the wrappers and the proxy. No fault is injected before [`Traps::sync_with_fault`].
+    pub fn install(sandbox: &Sandbox, engine: Option<OwnEngine>) -> Traps {
         let root = sandbox.root().to_owned();
-        let hunt = Arc::new(Mutex::new(Hunt { engine, ..Hunt::default() }));
-        let traps = Traps { front: front(sandbox, hunt.clone()), hunt, root };
+        let state = Arc::new(Mutex::new(ProxyState { engine, ..ProxyState::default() }));
+        let traps = Traps { front: front(sandbox, state.clone()), state, root };
         let plugin = traps.root.join("docker/cli-plugins/docker-compose");
         let note = format!("echo \"$$ compose $*\" >>'{}/started.log'", traps.root.display());
         traps.write(&plugin, Source::Compose, sandbox.real_compose(), &note);
@@ -120,7 +119,7 @@ impl Traps {
         traps
     }
 
-    /// The engine, as renew and compose have to be told of it.
+    /// The address of the proxy, for `docker.host`.
     pub fn engine(&self) -> String {
         format!("unix://{}", self.front.address)
     }
@@ -141,8 +140,8 @@ impl Traps {
         fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a mode");
     }
 
-    /// A sync that is struck at this point, if it comes there.
-    pub fn hunt(&self, sandbox: &Sandbox, point: Point) -> Hunted {
+    /// Runs a sync, and injects the fault of `point` if the run gets that far.
+    pub fn sync_with_fault(&self, sandbox: &Sandbox, point: Point) -> FaultedRun {
         self.forget();
         let mut sync = sandbox.renew_command(&["sync"], &[]);
         match point.source {
@@ -150,26 +149,26 @@ impl Traps {
                 self.arm(point);
             }
             Source::Engine | Source::Watch => {
-                self.hunt.lock().expect("the hunt").prey = Some(point)
+                self.state.lock().expect("the state").armed = Some(point)
             }
             Source::Call(call) => {
                 let inject = injection(call, point);
                 let log = self.root.join("hits.call");
-                // What it says to a person is no effect.
+                // Log output would count as `write` calls.
                 sync.env("RUST_LOG", "error");
                 sync = traced(&sync, &log, call.word(), &["-e", &inject]);
             }
         }
-        // Nobody asks the engine before the front knows whom to strike.
-        let mut hunt = self.hunt.lock().expect("the hunt");
+        // The lock holds up the proxy until it has the process id of renew.
+        let mut state = self.state.lock().expect("the state");
         let running = Running::start(sync);
-        hunt.renew = Some(running.pid());
-        drop(hunt);
+        state.renew = Some(running.pid());
+        drop(state);
         let output = running.finish();
         {
-            let mut hunt = self.hunt.lock().expect("the hunt");
-            (hunt.prey, hunt.cut) = (None, false);
-            if let Some(engine) = &hunt.engine {
+            let mut state = self.state.lock().expect("the state");
+            (state.armed, state.cut) = (None, false);
+            if let Some(engine) = &state.engine {
                 engine.start();
             }
         }
@@ -180,16 +179,16 @@ impl Traps {
                 log.contains("(INJECTED)")
             }
             Source::Call(_) => output.code == 137,
-            Source::Engine | Source::Watch => self.hunt.lock().expect("the hunt").fired,
+            Source::Engine | Source::Watch => self.state.lock().expect("the state").fired,
             _ => self.root.join("fired").exists(),
         };
         let reached = fired || self.hits(point.source) >= point.nth;
-        Hunted { fired, reached, output }
+        FaultedRun { fired, reached, output }
     }
 
-    /// Runs `push` against a daemon that is struck at this point. strace counts the calls of each
-    /// thread apart, so the thread that takes the pack comes first.
-    pub fn hunt_daemon(&self, daemon: &Running, push: Command, point: Point) -> Hunted {
+    /// Runs `push` against a daemon, and injects the fault of `point` there. strace counts the calls of
+    /// each thread separately, so the thread that receives the pack is hit first.
+    pub fn push_with_fault(&self, daemon: &Running, push: Command, point: Point) -> FaultedRun {
         self.forget();
         let (log, mut tracer) = (self.root.join("hits.call"), None);
         if let Source::Call(call) = point.source {
@@ -217,18 +216,17 @@ impl Traps {
         let fired = self.root.join("fired").exists()
             || log.contains("(INJECTED)")
             || log.contains("killed by SIGKILL");
-        Hunted { fired, reached: fired, output }
+        FaultedRun { fired, reached: fired, output }
     }
 
-    /// Tells the wrappers where to strike.
+    /// Tells the wrappers where to inject the fault.
     fn arm(&self, point: Point) {
         let Point { source, nth, moment, victim, .. } = point;
         let line = format!("{source} {nth} {} {}\n", moment.word(), victim.word());
         fs::write(self.root.join("trap"), line).expect("a trap");
     }
 
-    /// A sync to its end, and how many effects of each source it had; what is inside git is not
-    /// looked at.
+    /// Runs a sync without a fault, and counts the effects of each source except those inside git.
     pub fn count(&self, sandbox: &Sandbox) -> (Output, Vec<(Source, usize)>) {
         self.forget();
         let calls: Vec<&str> = Call::ALL.iter().map(|call| call.word()).collect();
@@ -242,8 +240,8 @@ impl Traps {
     fn hits(&self, source: Source) -> usize {
         let lines = |name: String| fs::read_to_string(self.root.join(name)).unwrap_or_default();
         match source {
-            Source::Engine => self.hunt.lock().expect("the hunt").count,
-            Source::Watch => self.hunt.lock().expect("the hunt").inspections.unwrap_or(0),
+            Source::Engine => self.state.lock().expect("the state").count,
+            Source::Watch => self.state.lock().expect("the state").inspections.unwrap_or(0),
             Source::Inside(..) => 0,
             Source::Call(call) => {
                 let begin = format!("{}(", call.word());
@@ -262,12 +260,12 @@ impl Traps {
         for name in ["hits.git", "hits.compose", "hits.script", "hits.call", "trap", "fired"] {
             let _ = fs::remove_file(self.root.join(name));
         }
-        let mut hunt = self.hunt.lock().expect("the hunt");
-        *hunt = Hunt { engine: hunt.engine.take(), ..Hunt::default() };
+        let mut state = self.state.lock().expect("the state");
+        *state = ProxyState { engine: state.engine.take(), ..ProxyState::default() };
     }
 }
 
-/// The expression by which strace strikes at a point.
+/// The strace expression that injects the fault of a point.
 fn injection(call: Call, point: Point) -> String {
     let how = if point.victim == Victim::Error { "error=EIO" } else { "signal=KILL" };
     format!("inject={}:{how}:when={}", call.word(), point.nth)
@@ -283,21 +281,21 @@ fn traced(command: &Command, log: &Path, calls: &str, more: &[&str]) -> Command 
     strace
 }
 
-/// A socket before the engine's.
-fn front(sandbox: &Sandbox, hunt: Arc<Mutex<Hunt>>) -> Front {
+/// Starts the proxy for the engine's socket.
+fn front(sandbox: &Sandbox, state: Arc<Mutex<ProxyState>>) -> Front {
     let engine = sandbox.engine_socket();
     Front::unix(&sandbox.root().join("front.sock"), engine.as_ref(), move |line, head| {
-        let mut known = hunt.lock().expect("the hunt");
+        let mut known = state.lock().expect("the state");
         if known.cut {
             return Turn::Answer(String::new());
         }
         let effect = known.note(line, head);
-        let Some(point) = known.prey.filter(|point| effect == Some((point.source, point.nth)))
+        let Some(point) = known.armed.filter(|point| effect == Some((point.source, point.nth)))
         else {
             return Turn::Pass;
         };
         let renew = known.renew.expect("a run");
-        // renew waits for compose: while there is one, it is the one that asks.
+        // renew waits for compose, so while it has a child, requests come from that child.
         let by_child = !descendants(renew).is_empty();
         if point.victim == Victim::Child && !by_child {
             return Turn::Pass;
@@ -306,7 +304,7 @@ fn front(sandbox: &Sandbox, hunt: Arc<Mutex<Hunt>>) -> Front {
         known.cut = point.victim == Victim::Link;
         let ends = known.engine.clone().filter(|_| point.victim.is_engine());
         match (point.moment, ends) {
-            // Whoever asks hears nothing, or the last word of an engine that is gone.
+            // The request is not forwarded, and its sender gets no answer.
             (Moment::Before, Some(engine)) => {
                 end(&engine, renew, point.victim);
                 Turn::Answer(String::new())
@@ -316,7 +314,7 @@ fn front(sandbox: &Sandbox, hunt: Arc<Mutex<Hunt>>) -> Front {
             }
             (Moment::Before, None) => {
                 strike(renew, point.victim);
-                match point.victim == Victim::Told || by_child && point.victim == Victim::Renew {
+                match point.victim == Victim::Sigterm || by_child && point.victim == Victim::Renew {
                     true => Turn::Pass,
                     false => Turn::Answer(String::new()),
                 }
@@ -326,10 +324,10 @@ fn front(sandbox: &Sandbox, hunt: Arc<Mutex<Hunt>>) -> Front {
     })
 }
 
-/// Ends the engine; where it is not back at once it is started when the run has ended.
+/// Stops or kills the engine. Except in an upgrade, it stays down until the run has ended.
 fn end(engine: &OwnEngine, renew: Pid, victim: Victim) {
     if victim == Victim::Reboot {
-        strike(renew, Victim::Told);
+        strike(renew, Victim::Sigterm);
     }
     engine.end(if victim == Victim::Crash { Signal::KILL } else { Signal::TERM });
     if victim == Victim::Upgrade {
@@ -340,7 +338,7 @@ fn end(engine: &OwnEngine, renew: Pid, victim: Victim) {
 fn strike(renew: Pid, victim: Victim) {
     let children = match victim {
         Victim::Link | Victim::Error | Victim::Upgrade | Victim::Crash | Victim::Reboot => return,
-        Victim::Told => {
+        Victim::Sigterm => {
             let _ = kill_process(renew, Signal::TERM);
             return;
         }

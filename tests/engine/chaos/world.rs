@@ -1,4 +1,5 @@
-//! The small host on which the matrix plays: what runs on it, and what happens to it.
+//! The sandbox in which the matrix runs: its stacks, the change that starts each route, and the running of
+//! one point.
 
 mod pushed;
 mod rest;
@@ -12,74 +13,74 @@ use super::point::{Point, Route, Source, Victim};
 use super::traps::Traps;
 use crate::support::{Output, Sandbox, text};
 
-/// `web` is what changes. `db` and, of another service of renew, `cache` have no part in a push.
+/// A commit changes only `web`. It leaves `db` alone, and `cache`, which belongs to another service.
 const APP: &str = "\
 services:
   db:
     image: IMAGES/db:1
-    HOW
+    OTHER_KEYS
     environment: {TOKEN: \"${TOKEN}\"}
   web:
     image: IMAGES/web:IMAGE
     environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
-    MANNER
+    WEB_KEYS
     volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\"]
 ";
-const SIDE: &str = "services:\n  cache:\n    image: IMAGES/cache:1\n    HOW\n";
+const SIDE: &str = "services:\n  cache:\n    image: IMAGES/cache:1\n    OTHER_KEYS\n";
 
-/// Whether a push comes up.
+/// Whether a commit passes verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Push {
     Good,
     Bad,
 }
 
-/// On an engine of its own, which has no network.
+/// Settings for a private engine, which has no network.
 const OTHERS: &str = "network_mode: none\n    restart: unless-stopped";
-const LONELY: &str =
+const GOOD_WEB: &str =
     "network_mode: none\n    command: [\"sleep\", \"100000\"]\n    stop_grace_period: 1s";
-const LONELY_AND_BAD: &str = "network_mode: none\n    command: [\"false\"]";
+const BAD_WEB: &str = "network_mode: none\n    command: [\"false\"]";
 
-/// Of two images they take turns.
+/// The tag of `web` for a commit. The commits alternate between two.
 fn image(push: usize) -> usize {
     push % 2 + 1
 }
 
-/// A host with everything in place.
+/// A sandbox with running stacks and installed traps.
 pub struct World {
     sandbox: Sandbox,
     traps: Traps,
-    /// Whether it has an engine of its own, which may end.
+    /// Whether it has a private engine, which may be stopped or killed.
     own_engine: bool,
-    /// How many pushes, and how many env files there were.
+    /// The numbers of commits and of versions of the env file so far.
     pushes: usize,
     tokens: usize,
-    /// The push that is in force: the last good one.
-    in_force: usize,
-    /// Containers by name, before what is happening now happened.
+    /// The commit of the current release: the last good one.
+    current: usize,
+    /// The containers by name, as they were before the current point.
     before: BTreeMap<String, String>,
 }
 
-/// What became of a point.
+/// The outcome of a point that passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
-    /// Somebody was killed, and after so many more runs all was well.
-    Well(usize),
-    /// There was nobody to kill: no child was at work.
+    /// The fault was injected, and the host recovered after this many more runs.
+    Recovered(usize),
+    /// There was no child process to kill.
     NoVictim,
     /// The run had fewer effects.
-    Beyond,
+    PastLastEffect,
 }
 
 impl World {
-    /// A host on which all is settled, for points with this victim; `None` without an engine.
+    /// Creates a settled host for points with this victim. Returns `None` without an engine.
     pub fn begin(victim: Victim) -> Option<World> {
         let mut sandbox = Sandbox::open()?;
         let own_engine = victim.is_engine();
         if own_engine {
             sandbox.on_a_small_engine(96);
         }
-        let traps = Traps::lay(&sandbox, own_engine.then(|| sandbox.own_engine()));
+        let traps = Traps::install(&sandbox, own_engine.then(|| sandbox.own_engine()));
         for image in ["db:1", "web:1", "web:2", "cache:1"] {
             sandbox.publish(image);
         }
@@ -90,7 +91,7 @@ impl World {
             "state_dir": "state",
             "docker": { "host": traps.engine() },
             "disk_floor": "0",
-            // What goes bad here does so at once, and thousands of runs wait for it.
+            // A short soak: bad commits here fail at once, and thousands of runs wait for it.
             "defaults": { "verify": { "timeout": "20s", "soak": "1300ms" } },
             "services": [
                 { "name": "app", "compose_files": ["compose.yaml"], "env_file": "secret.env",
@@ -106,53 +107,54 @@ impl World {
             own_engine,
             pushes: 0,
             tokens: 0,
-            in_force: 0,
+            current: 0,
             before: BTreeMap::new(),
         };
         world.write_token();
         world.push(Push::Good);
         let output = world.sync();
         assert_eq!(output.code, 0, "{output}");
-        world.good().unwrap_or_else(|why| panic!("{why}\n{output}"));
+        world.check_invariants().unwrap_or_else(|why| panic!("{why}\n{output}"));
         Some(world)
     }
 
-    /// Whether points with this victim can be played here.
+    /// Whether points with this victim can run here.
     pub fn is_for(&self, victim: Victim) -> bool {
         self.own_engine == victim.is_engine()
     }
 
-    /// Lets something happen, and kills in the run that is to deal with it.
+    /// Causes the drift of the point's route, injects its fault into the next run, and checks the recovery.
     ///
     /// # Errors
     /// What is wrong with the host after two more runs.
-    pub fn play(&mut self, point: Point) -> Result<Ended, String> {
-        if self.in_force != self.pushes && point.route != Route::Undo {
+    pub fn run(&mut self, point: Point) -> Result<Ended, String> {
+        if self.current != self.pushes && point.route != Route::Rollback {
             self.push(Push::Good);
             let output = self.sync();
-            self.good().map_err(|why| format!("after a bad push a good one: {why}\n{output}"))?;
+            self.check_invariants()
+                .map_err(|why| format!("after a bad push a good one: {why}\n{output}"))?;
         }
         self.before = self.containers()?;
-        self.happen(point.route);
-        let hunted = match point.route {
-            Route::Push => self.hunt_push(point)?,
-            _ => self.traps.hunt(&self.sandbox, point),
+        self.cause_drift(point.route);
+        let faulted = match point.route {
+            Route::Push => self.run_push_route(point)?,
+            _ => self.traps.sync_with_fault(&self.sandbox, point),
         };
-        let mut story = format!("the run that was struck at:\n{}", hunted.output);
+        let mut transcript = format!("the run with the fault:\n{}", faulted.output);
         for runs in 1..=2 {
             let output = self.sync();
-            story = format!("{story}\nrun {runs} after it:\n{output}");
-            match self.good().and_then(|()| self.untouched(point.route)) {
+            transcript = format!("{transcript}\nrun {runs} after it:\n{output}");
+            match self.check_invariants().and_then(|()| self.untouched(point.route)) {
                 Ok(()) => {
                     let settled = self.settled();
-                    settled.map_err(|why| format!("{why}\n{story}"))?;
-                    return Ok(match (hunted.fired, hunted.reached) {
-                        (true, _) => Ended::Well(runs),
+                    settled.map_err(|why| format!("{why}\n{transcript}"))?;
+                    return Ok(match (faulted.fired, faulted.reached) {
+                        (true, _) => Ended::Recovered(runs),
                         (false, true) => Ended::NoVictim,
-                        (false, false) => Ended::Beyond,
+                        (false, false) => Ended::PastLastEffect,
                     });
                 }
-                Err(why) if runs == 2 => return Err(format!("{why}\n{story}")),
+                Err(why) if runs == 2 => return Err(format!("{why}\n{transcript}")),
                 Err(_) => {}
             }
         }
@@ -161,14 +163,14 @@ impl World {
 
     /// How many effects of each source a run on this route has.
     pub fn count(&mut self, route: Route) -> Vec<(Source, usize)> {
-        self.happen(route);
+        self.cause_drift(route);
         let (output, counts) = self.traps.count(&self.sandbox);
         assert_eq!(output.code, self.code(), "{output}");
-        self.good().unwrap_or_else(|why| panic!("{why}\n{output}"));
+        self.check_invariants().unwrap_or_else(|why| panic!("{why}\n{output}"));
         counts
     }
 
-    fn happen(&mut self, route: Route) {
+    fn cause_drift(&mut self, route: Route) {
         match route {
             Route::Change => self.push(Push::Good),
             Route::Push => {
@@ -177,7 +179,7 @@ impl World {
                 self.push(Push::Good);
                 self.sandbox.author(&format!("push --force origin {before}:main"));
             }
-            Route::Undo => self.push(Push::Bad),
+            Route::Rollback => self.push(Push::Bad),
             Route::Rotation => self.write_token(),
             Route::Heal => {
                 let [db, web] = ["db", "web"].map(|name| format!("{}-{name}-1", self.sandbox.id));
@@ -190,37 +192,38 @@ impl World {
     fn push(&mut self, push: Push) {
         self.pushes += 1;
         if push == Push::Good {
-            self.in_force = self.pushes;
+            self.current = self.pushes;
         }
-        // Nobody but renew starts what ends with its engine; others are started by the next one.
-        let (manner, how) = match (push, self.own_engine) {
+        // `web` has no restart policy, so only renew starts it after an engine restart. The engine starts
+        // the others.
+        let (web_keys, how) = match (push, self.own_engine) {
             (Push::Bad, false) => ("command: [\"false\"]", "init: false"),
             (Push::Good, false) => ("init: false", "init: false"),
-            (Push::Bad, true) => (LONELY_AND_BAD, OTHERS),
-            (Push::Good, true) => (LONELY, OTHERS),
+            (Push::Bad, true) => (BAD_WEB, OTHERS),
+            (Push::Good, true) => (GOOD_WEB, OTHERS),
         };
         let turn = self.pushes.to_string();
         let image = format!("web:{}", image(self.pushes));
         let app = APP.replace("web:IMAGE", &image).replace("TURN", &turn);
-        let app = app.replace("MANNER", manner).replace("HOW", how);
-        // Those of the push before go, or each push would have more effects than the one before it.
+        let app = app.replace("WEB_KEYS", web_keys).replace("OTHER_KEYS", how);
+        // Remove the files of the previous commit, or each commit would have more effects than the last.
         for folder in ["notes", "conf.d"] {
             let _ = fs::remove_dir_all(self.sandbox.root().join("author").join(folder));
         }
         let files = [
             ("compose.yaml", app.as_str()),
             ("web.conf", &format!("release {turn}\n")),
-            ("side/compose.yaml", &SIDE.replace("HOW", how)),
-            // One that was not there before.
+            ("side/compose.yaml", &SIDE.replace("OTHER_KEYS", how)),
+            // Each commit adds new files.
             (&format!("notes/{turn}"), "Nobody uses it.\n"),
             (&format!("conf.d/{turn}"), "Everybody of app does.\n"),
         ];
         self.sandbox.commit(&files, &format!("Release {turn}"));
     }
 
-    /// How a run ends that has nothing to do.
+    /// The exit code of a run that has nothing to do: 2 while the target is quarantined.
     fn code(&self) -> i32 {
-        if self.in_force == self.pushes { 0 } else { 2 }
+        if self.current == self.pushes { 0 } else { 2 }
     }
 
     fn write_token(&mut self) {
@@ -232,7 +235,7 @@ impl World {
         self.sandbox.renew(["sync"])
     }
 
-    /// A further run finds nothing to do.
+    /// Checks that a further run finds nothing to do.
     fn settled(&self) -> Result<(), String> {
         let before = self.containers()?;
         self.sandbox.forget_started();
@@ -249,7 +252,7 @@ impl World {
         Ok(())
     }
 
-    /// Containers by name, with what tells one from another and a restarted one from one that went on.
+    /// The id and start time of each container by name, which show a replacement and a restart.
     fn containers(&self) -> Result<BTreeMap<String, String>, String> {
         let pairs = self.sandbox.containers().into_iter().map(|one| {
             let facts = [text(&one, "/Id"), text(&one, "/State/StartedAt")].join(" ");
@@ -258,16 +261,16 @@ impl World {
         Ok(pairs.collect())
     }
 
-    /// Whoever has no part in what happened still runs as before.
+    /// Checks that the containers which the route does not affect still run as before.
     fn untouched(&self, route: Route) -> Result<(), String> {
         let after = self.containers()?;
         let id = &self.sandbox.id;
         let mut names = vec![format!("{id}-side-cache-1")];
-        if matches!(route, Route::Change | Route::Undo | Route::Push) {
+        if matches!(route, Route::Change | Route::Rollback | Route::Push) {
             names.push(format!("{id}-db-1"));
         }
         for name in names {
-            // With its engine a container ends; it is started again, and not made anew.
+            // A container stops with its engine. It may be restarted then, but not replaced.
             let known = |facts: &String| match self.own_engine {
                 true => facts.split(' ').next().map(str::to_owned),
                 false => Some(facts.clone()),
@@ -278,7 +281,7 @@ impl World {
                 return Err(format!("{name} was touched: {before:?} became {after:?}"));
             }
         }
-        // One that had only stopped is started, not replaced.
+        // A container that had only stopped is started, not replaced.
         let db = format!("{id}-db-1");
         let [was, is] = [self.before.get(&db), after.get(&db)]
             .map(|facts| facts.and_then(|facts| facts.split_once(' ')).map(|(id, _)| id));

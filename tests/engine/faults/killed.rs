@@ -5,7 +5,7 @@ use crate::support::Sandbox;
 use crate::{SLOW, slow_running};
 
 /// One sync must be enough to reach the new version, with nothing left of the interrupted one.
-fn heals(sandbox: &Sandbox, db: &[String]) {
+fn assert_resumed(sandbox: &Sandbox, db: &[String]) {
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["db", "web"]);
     assert!(sandbox.version("web").starts_with("web:2 "));
@@ -14,7 +14,7 @@ fn heals(sandbox: &Sandbox, db: &[String]) {
 }
 
 #[test]
-fn a_sync_killed_with_its_children_is_taken_up_again() {
+fn a_sync_killed_with_its_children_is_resumed() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
@@ -23,32 +23,32 @@ fn a_sync_killed_with_its_children_is_taken_up_again() {
     sandbox.wait_for_recreate("web");
     let groups: Vec<i32> = sandbox.started().iter().map(|one| one.pid).collect();
     sync.kill_with(&groups);
-    heals(&sandbox, &db);
+    assert_resumed(&sandbox, &db);
 }
 
 #[test]
-fn a_sync_killed_alone_is_taken_up_again() {
+fn a_sync_killed_alone_is_resumed() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
     let sync = sandbox.start_renew(["sync"]);
     sandbox.wait_for_recreate("web");
     sync.kill_alone();
-    heals(&sandbox, &db);
+    assert_resumed(&sandbox, &db);
 }
 
 #[test]
-fn a_sync_killed_as_compose_begins_is_taken_up_again() {
+fn a_sync_killed_as_compose_begins_is_resumed() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
     sandbox.kill_before_up(["sync"]);
-    heals(&sandbox, &db);
+    assert_resumed(&sandbox, &db);
 }
 
-/// Somebody helps out after the kill with an edit, and takes the edit back.
+/// After the kill, an operator edits the compose file, runs `compose up`, and reverts the edit.
 #[test]
-fn what_a_person_makes_after_a_kill_is_not_taken_for_the_change() {
+fn a_container_created_by_hand_after_a_kill_is_not_taken_for_the_change() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     let next = SLOW.replace("web:1", "web:2");
@@ -60,12 +60,12 @@ fn what_a_person_makes_after_a_kill_is_not_taken_for_the_change() {
     sandbox.compose(["up", "-d", "web"]);
     assert!(sandbox.has_env("web", "BY=hand"));
     edit(&next);
-    heals(&sandbox, &db);
+    assert_resumed(&sandbox, &db);
     assert!(!sandbox.has_env("web", "BY=hand"), "that was not the change");
 }
 
 #[test]
-fn a_sync_told_to_end_finishes_its_change_and_told_twice_does_not() {
+fn a_sync_finishes_its_change_after_one_sigterm_but_not_after_two() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
@@ -90,9 +90,9 @@ fn a_sync_told_to_end_finishes_its_change_and_told_twice_does_not() {
     sandbox.settled();
 }
 
-/// The number of points that are played: on an engine that stays, and on one that ends.
+/// How many points to run on the shared engine, and how many on a private one that is stopped.
 const SAMPLES: [(Victim, usize); 2] = [(Victim::All, 2), (Victim::Reboot, 1)];
-/// What every route has some of.
+/// The sources that have effects on every route.
 const COMMON: &[Source] = &[
     Source::Git,
     Source::Compose,
@@ -105,7 +105,7 @@ const COMMON: &[Source] = &[
     Source::Call(Call::Spawn),
 ];
 
-/// Picks one of a few, by a number that changes with each pick.
+/// Picks a pseudo-random element, and advances the seed.
 fn pick<T: Copy>(seed: &mut u64, from: &[T]) -> T {
     // Knuth's MMIX generator; its upper bits are the good ones.
     *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -118,15 +118,15 @@ fn a_few_points_of_the_kill_matrix() {
     let mut seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number in SEED"));
     for (like, count) in SAMPLES {
         let Some(world) = World::begin(like) else { return };
-        play_a_few(world, count, &mut seed);
+        run_sample(world, count, &mut seed);
     }
 }
 
-fn play_a_few(mut world: World, count: usize, seed: &mut u64) {
+fn run_sample(mut world: World, count: usize, seed: &mut u64) {
     let mut killed = 0;
     while killed < count {
         let (route, source) = (pick(seed, Route::ALL), pick(seed, COMMON));
-        let (moment, victim) = pick(seed, source.blows());
+        let (moment, victim) = pick(seed, source.faults());
         if !source.is_on(route)
             || !world.is_for(victim)
             || victim.is_engine() && !Victim::ENDS_ON.contains(&route)
@@ -136,12 +136,12 @@ fn play_a_few(mut world: World, count: usize, seed: &mut u64) {
         let mut nth = pick(seed, &[1, 2, 3, 4, 6, 8]);
         loop {
             let point = Point { route, source, nth, moment, victim };
-            let ended = world.play(point);
+            let ended = world.run(point);
             match ended.unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}")) {
-                // A run with fewer effects than that: an earlier one, if it has any.
-                Ended::Beyond if nth > 1 => nth /= 2,
-                Ended::Beyond | Ended::NoVictim => break,
-                Ended::Well(_) => {
+                // The run has fewer effects than that, so try an earlier one.
+                Ended::PastLastEffect if nth > 1 => nth /= 2,
+                Ended::PastLastEffect | Ended::NoVictim => break,
+                Ended::Recovered(_) => {
                     killed += 1;
                     break;
                 }
@@ -151,22 +151,22 @@ fn play_a_few(mut world: World, count: usize, seed: &mut u64) {
 }
 
 #[test]
-fn a_bad_change_whose_run_was_killed_is_undone_all_the_same() {
+fn a_bad_change_is_rolled_back_even_if_its_run_was_killed() {
     let Some(mut world) = World::begin(Victim::Renew) else { return };
-    // Which of them makes the containers is compose's business; what it made ends at once, and to the
-    // next run it is something that has stopped.
+    // Which of these compose calls creates the containers depends on compose. The new container exits at
+    // once, so the next run finds it merely stopped.
     for nth in 2..=4 {
         let point: Point = format!("undo:compose:{nth}:after:renew").parse().expect("a point");
         let ended =
-            world.play(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
-        assert!(matches!(ended, Ended::Well(_)), "{point}: {ended:?}");
+            world.run(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
+        assert!(matches!(ended, Ended::Recovered(_)), "{point}: {ended:?}");
     }
 }
 
 #[test]
-fn a_kill_in_a_watch_leaves_the_verdict_to_the_next_run() {
+fn a_kill_during_verification_leaves_the_verdict_to_the_next_run() {
     let Some(mut world) = World::begin(Victim::Renew) else { return };
     let point: Point = "change:watch:2:before:renew".parse().expect("a point");
-    let ended = world.play(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
-    assert_eq!(ended, Ended::Well(1));
+    let ended = world.run(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
+    assert_eq!(ended, Ended::Recovered(1));
 }

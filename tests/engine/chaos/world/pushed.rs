@@ -1,25 +1,25 @@
-//! The route on which a commit arrives by `renew push`, and the daemon is struck.
+//! The route on which a commit arrives by `renew push`, and the fault hits the daemon.
 
 use std::fs;
 
 use super::super::point::Point;
-use super::super::traps::Hunted;
+use super::super::traps::FaultedRun;
 use super::World;
 use crate::support::{Running, text};
 
 impl World {
-    /// Pushes the author's commit to a daemon that is struck at `point`. The operator then asks the
+    /// Pushes the author's commit to a daemon, with the fault of `point`. The operator then asks the
     /// restarted daemon for the run, and pushes again only if the host does not know it.
-    pub(super) fn hunt_push(&self, point: Point) -> Result<Hunted, String> {
+    pub(super) fn run_push_route(&self, point: Point) -> Result<FaultedRun, String> {
         let sandbox = &self.sandbox;
         let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a file");
         let daemon = sandbox.start_enrolled();
         let push = sandbox.operator("ann", "push web1 --json --timeout 1s", &[]);
-        let hunted = self.traps.hunt_daemon(&daemon, push, point);
+        let faulted = self.traps.push_with_fault(&daemon, push, point);
         stop(daemon);
 
         let daemon = sandbox.start_listener(&[]);
-        let first = hunted.output.json();
+        let first = faulted.output.json();
         let mut last =
             sandbox.as_operator(&format!("push result web1 {} --json", text(&first, "/run")));
         if last.json()["hosts"][0]["error"]["reason"] == "not_found" {
@@ -33,11 +33,11 @@ impl World {
         sandbox.write("renew.json", &config);
         let answer = &last.json()["hosts"][0]["answer"];
         // After a kill between record and history the result is `ok`. A fault that hit a child of the
-        // daemon is a failed run, which the next one mends.
+        // daemon is a failed run, which the next one repairs.
         match (answer["result"].as_str(), &answer["services"][0]["release"]["commit"]) {
-            (Some("changed" | "ok"), release) if *release == first["commit"] => Ok(hunted),
-            (Some("failed"), _) => Ok(hunted),
-            _ => Err(format!("the operator gets no true result:\n{}\n{last}", hunted.output)),
+            (Some("changed" | "ok"), release) if *release == first["commit"] => Ok(faulted),
+            (Some("failed"), _) => Ok(faulted),
+            _ => Err(format!("the operator gets no true result:\n{}\n{last}", faulted.output)),
         }
     }
 }

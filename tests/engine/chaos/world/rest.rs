@@ -1,4 +1,4 @@
-//! What must be true of the small host when all is over.
+//! The invariants that must hold once the host has recovered from a fault.
 
 use std::fs;
 use std::path::Path;
@@ -9,17 +9,17 @@ use super::{World, image};
 use crate::support::{label, text};
 
 impl World {
-    /// Everything that is to be true at rest.
-    pub(super) fn good(&self) -> Result<(), String> {
+    /// Checks all invariants.
+    pub(super) fn check_invariants(&self) -> Result<(), String> {
         self.runs_the_release()?;
         self.tree_is_clean()?;
-        state_is_whole(&self.sandbox.state())?;
-        self.nobody_is_left()
+        state_is_intact(&self.sandbox.state())?;
+        self.no_process_is_left()
     }
 
     fn runs_the_release(&self) -> Result<(), String> {
         let (holders, found) = (self.sandbox.holders(), self.sandbox.containers());
-        self.holds_what_it_says(&holders, &found)?;
+        self.holders_match_record(&holders, &found)?;
         let id = &self.sandbox.id;
         let mut names: Vec<&str> = found.iter().map(|one| text(one, "/Name")).collect();
         names.sort_unstable();
@@ -36,25 +36,25 @@ impl World {
                 self.has(one, &format!("TOKEN=token-{}", self.tokens))?;
             }
             if name.ends_with("-web-1") {
-                self.has(one, &format!("RELEASE={}", self.in_force))?;
+                self.has(one, &format!("RELEASE={}", self.current))?;
                 let version = label(one, "version").unwrap_or_default();
-                let image = image(self.in_force);
+                let image = image(self.current);
                 if !version.starts_with(&format!("web:{image} ")) {
                     return Err(format!("{name} has image {version}, not web:{image}"));
                 }
                 let see = "cat /web.conf; echo /conf.d/*";
                 let seen = self.sandbox.docker(["exec", &name[1..], "sh", "-c", see]);
-                let release = self.in_force;
+                let release = self.current;
                 if seen != format!("release {release}\n/conf.d/{release}") {
                     return Err(format!("{name} has {seen} mounted, not release {release}"));
                 }
             }
         }
-        self.no_strange_tag()
+        self.no_image_is_left()
     }
 
-    /// What keeps images from being pruned is what the record has, and keeps none that runs.
-    fn holds_what_it_says(&self, holders: &[Value], others: &[Value]) -> Result<(), String> {
+    /// Checks that the containers which retain images match the record, and retain no image that is in use.
+    fn holders_match_record(&self, holders: &[Value], others: &[Value]) -> Result<(), String> {
         let record = fs::read(self.sandbox.state().join("services/app.json")).unwrap_or_default();
         let record: Value = serde_json::from_slice(&record).unwrap_or_default();
         let said = record.pointer("/images/held").and_then(Value::as_object);
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    fn no_strange_tag(&self) -> Result<(), String> {
+    fn no_image_is_left(&self) -> Result<(), String> {
         let ours = self.sandbox.fill("IMAGES/");
         for image in self.sandbox.labelled("images") {
             let names = ["RepoTags", "RepoDigests"].map(|key| image[key].as_array());
@@ -106,11 +106,11 @@ impl World {
         if git(host, &["rev-parse", "HEAD"]) != git(&author, &["rev-parse", "HEAD"]) {
             return Err("the tree is not at the target".to_owned());
         }
-        // Files of what is in force stay with it.
+        // After a rollback, the mounted files of the current release differ from `HEAD`.
         let stays = |line: &str| {
-            // The first line has lost the blank that it may begin with.
+            // The output is trimmed, so its first line may lack the leading space.
             let path = line.rsplit(' ').next().unwrap_or_default();
-            self.in_force != self.pushes && (path == "web.conf" || path.starts_with("conf.d/"))
+            self.current != self.pushes && (path == "web.conf" || path.starts_with("conf.d/"))
         };
         if !status.lines().all(stays) || !saved.is_empty() {
             return Err(format!("the tree is not clean: {status}; saved: {saved}"));
@@ -129,17 +129,17 @@ impl World {
         }
     }
 
-    /// No process of ours still works on this sandbox.
-    fn nobody_is_left(&self) -> Result<(), String> {
+    /// Checks that no process except those of the harness still works on this sandbox.
+    fn no_process_is_left(&self) -> Result<(), String> {
         let root = self.sandbox.root().display().to_string();
         let entries = fs::read_dir("/proc").expect("processes").flatten();
         for proc in entries.map(|entry| entry.path()) {
             let read = |name: &str| fs::read(proc.join(name)).unwrap_or_default();
             let line = String::from_utf8_lossy(&read("cmdline")).replace('\0', " ");
-            let of_the_rig = ["reaper", "registry", &format!("{root}/engine")];
-            let of_the_rig = of_the_rig.iter().any(|name| line.contains(name));
+            let of_the_harness = ["reaper", "registry", &format!("{root}/engine")];
+            let of_the_harness = of_the_harness.iter().any(|name| line.contains(name));
             let env = String::from_utf8_lossy(&read("environ")).into_owned();
-            if !of_the_rig && (line.contains(&root) || env.contains(&root)) {
+            if !of_the_harness && (line.contains(&root) || env.contains(&root)) {
                 return Err(format!("{} was left: {line}", proc.display()));
             }
         }
@@ -148,7 +148,7 @@ impl World {
 }
 
 /// Every file of the state parses, and nothing temporary is there.
-fn state_is_whole(state: &Path) -> Result<(), String> {
+fn state_is_intact(state: &Path) -> Result<(), String> {
     let mut wrong = None;
     walk(state, &mut |path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
