@@ -1,4 +1,5 @@
-//! Which commit is in force: for the scripts of a change, for a person, and on the disk.
+//! Which commit is current after a refused, failed or rolled back change: for scripts, in `status`, and in
+//! the working tree.
 
 use std::fs;
 
@@ -11,16 +12,16 @@ fn level(level: &str) -> String {
     format!("{THREE}    environment: {{LEVEL: {level}}}\n")
 }
 
-/// The commit that `status` has.
-fn in_force(sandbox: &Sandbox) -> String {
+/// The current commit according to `status`.
+fn current_commit(sandbox: &Sandbox) -> String {
     let status = sandbox.renew(["status", "--json"]).json();
     status["services"][0]["commit"].as_str().unwrap_or_default().to_owned()
 }
 
 #[test]
-fn a_target_that_was_not_reached_is_not_the_commit_in_force() {
+fn a_target_that_was_not_reached_does_not_become_the_current_commit() {
     let Some(sandbox) = three_running() else { return };
-    let first = in_force(&sandbox);
+    let first = current_commit(&sandbox);
     let config = json!([{
         "name": "app", "compose_files": ["compose.yaml"], "pre_script": "pre.sh",
     }]);
@@ -30,7 +31,7 @@ fn a_target_that_was_not_reached_is_not_the_commit_in_force() {
     sandbox.commit(&[("compose.yaml", &level("no")), ("pre.sh", &asks)], "Refused");
     for _ in 0..3 {
         sandbox.plan_then_sync(3);
-        assert_eq!(in_force(&sandbox), first);
+        assert_eq!(current_commit(&sandbox), first);
     }
     let asked = fs::read_to_string(sandbox.root().join("asked")).expect("it was asked");
     assert_eq!(asked.lines().collect::<Vec<_>>(), [&first, &first, &first]);
@@ -38,27 +39,31 @@ fn a_target_that_was_not_reached_is_not_the_commit_in_force() {
     let agrees = "#!/bin/sh\n";
     let good = sandbox.commit(&[("compose.yaml", &level("two")), ("pre.sh", agrees)], "Good");
     sandbox.plan_then_sync(0);
-    assert_eq!(in_force(&sandbox), good);
+    assert_eq!(current_commit(&sandbox), good);
     let bad =
         level("bad").replace("    environment", "    command: [sh, -c, exit 9]\n    environment");
     sandbox.commit(&[("compose.yaml", &bad)], "Bad");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
-    assert_eq!(in_force(&sandbox), good);
+    assert_eq!(current_commit(&sandbox), good);
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     sandbox.plan_then_sync(2).result("app", "quarantined");
-    assert_eq!(in_force(&sandbox), good, "it was only healed");
+    assert_eq!(current_commit(&sandbox), good, "it was only healed");
 
     sandbox.commit(&[("compose.yaml", &level("three"))], "The next");
     sandbox.plan_then_sync(0);
     let said = sandbox.renew(["rollback", "app"]).expect(0).stdout;
     assert!(said.contains(&good[..12]), "{said}");
-    assert_eq!(in_force(&sandbox), good);
+    assert_eq!(current_commit(&sandbox), good);
     let compose = fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
-    assert_eq!(compose, sandbox.fill(&level("two")), "what is on the disk is what runs");
+    assert_eq!(
+        compose,
+        sandbox.fill(&level("two")),
+        "the working tree matches the current release"
+    );
 }
 
 #[test]
-fn who_was_told_by_a_signal_is_told_of_a_rollback() {
+fn a_rollback_signals_the_container_that_the_change_signalled() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    stop_grace_period: 0s\n    \
@@ -84,7 +89,7 @@ fn who_was_told_by_a_signal_is_told_of_a_rollback() {
     let before = sandbox.ids();
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
-    // Nothing is done to a service that is paused, and that is said.
+    // `retry` changes nothing in a paused service, and says so.
     sandbox.renew(["pause", "app"]).expect(0);
     let said = sandbox.renew(["retry", "app"]).expect(0).stdout;
     assert!(said.contains("app is paused: nothing is done until `renew resume app "), "{said}");
@@ -92,7 +97,7 @@ fn who_was_told_by_a_signal_is_told_of_a_rollback() {
 }
 
 #[test]
-fn what_was_removed_comes_back_with_the_release_before() {
+fn a_rollback_restores_a_removed_compose_service() {
     let Some(sandbox) = three_running() else { return };
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },

@@ -1,4 +1,4 @@
-//! Services come, go and change their name.
+//! Compose services that are added, removed or renamed, or selected by `profiles` and `hosts`.
 
 use serde_json::json;
 
@@ -27,7 +27,7 @@ fn an_added_service_is_started() {
 }
 
 #[test]
-fn a_service_that_left_is_reported_and_kept() {
+fn an_orphan_is_reported_and_kept() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &THREE.replace(DB, ""))], "No db");
@@ -44,7 +44,7 @@ fn a_service_that_left_is_reported_and_kept() {
 }
 
 #[test]
-fn a_service_that_left_is_removed_where_that_is_wanted() {
+fn an_orphan_is_removed_with_remove_orphans() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.config(json!([
@@ -64,7 +64,7 @@ fn a_service_that_left_is_removed_where_that_is_wanted() {
 }
 
 #[test]
-fn a_renamed_service_is_one_that_left_and_one_that_came() {
+fn a_renamed_service_is_removed_and_started_under_its_new_name() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.config(json!([
@@ -85,7 +85,7 @@ fn a_renamed_service_is_one_that_left_and_one_that_came() {
 }
 
 #[test]
-fn what_is_renamed_takes_its_port_along_and_stays_until_its_successor_can_be_made() {
+fn a_renamed_service_keeps_its_port_until_its_successor_can_be_created() {
     let Some(sandbox) = three_running() else { return };
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
@@ -155,7 +155,7 @@ fn a_service_of_an_active_profile_is_started() {
 }
 
 #[test]
-fn a_profile_that_is_switched_off_leaves_what_runs() {
+fn a_deactivated_profile_leaves_its_containers_running() {
     let Some(sandbox) = three_running() else { return };
     let four = format!("{THREE}  debug:\n    image: IMAGES/cache:1\n    profiles: [debug]\n");
     sandbox.commit(&[("compose.yaml", &four)], "A debugger");
@@ -191,7 +191,7 @@ fn a_profile_that_is_switched_off_leaves_what_runs() {
 }
 
 #[test]
-fn a_service_of_other_hosts_is_not_in_the_pass() {
+fn a_service_for_other_hosts_is_left_out_of_the_pass() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let other = "name: SANDBOX-other\nservices:\n  other:\n    image: IMAGES/db:1\n";
@@ -206,7 +206,7 @@ fn a_service_of_other_hosts_is_not_in_the_pass() {
     };
     sandbox.config(service(&["not-*", "nor-this-?"]));
     let run = sandbox.plan_then_sync(0);
-    assert_eq!(run.sync.services.len(), 1, "it is not told of either");
+    assert_eq!(run.sync.services.len(), 1, "the report leaves it out too");
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
     let glob = format!("{}*", host.get(..1).unwrap_or_default().to_uppercase());

@@ -1,11 +1,11 @@
-//! Definitions change without their image, or only seem to.
+//! Changes to a definition that keep its image, and edits that leave the definition as it is.
 
 use crate::{THREE, three_running};
 
 const DB: &str = "  db:\n    image: IMAGES/db:1\n";
 
 #[test]
-fn another_environment_recreates_that_service_only() {
+fn a_changed_environment_recreates_that_service_only() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let louder = THREE.replace(DB, &format!("{DB}    environment: {{LEVEL: debug}}\n"));
@@ -47,7 +47,7 @@ fn a_comment_and_a_readme_change_nothing_but_the_tree() {
 }
 
 #[test]
-fn a_definition_that_does_not_count_is_left_alone() {
+fn a_changed_definition_is_ignored_unless_recreate_on_has_config() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.config(serde_json::json!([
@@ -81,7 +81,7 @@ fn an_environment_file_in_the_repository_is_part_of_the_definition() {
 }
 
 #[test]
-fn a_container_changed_by_hand_is_put_right() {
+fn a_container_changed_by_hand_is_recreated() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let louder = THREE.replace(DB, &format!("{DB}    environment: {{LEVEL: debug}}\n"));

@@ -1,5 +1,5 @@
-//! Containers that share a namespace or volumes with another one, and what asks to be restarted with
-//! it: they go with it, and never without it.
+//! Dependents: containers that share a namespace or volumes with a parent, or have `restart: true` in
+//! `depends_on`. They are recreated with their parent, and never without it.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Sandbox, run, wait_for};
 
-/// x, and one for each way of sharing with it; other shares nothing.
+/// The parent `x`, and one dependent for each way of sharing with it. `other` shares nothing.
 const FAMILY: &str = "\
 services:
   x:
@@ -44,7 +44,7 @@ volumes:
   data: {}
 ";
 
-/// x, and one that shares its network.
+/// The parent `x`, and a dependent that shares its network.
 const PAIR: &str = "\
 services:
   net:
@@ -72,7 +72,7 @@ fn running(stack: &str) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-fn x2(stack: &str) -> String {
+fn upgrade_x(stack: &str) -> String {
     stack.replace("x:1", "x:2")
 }
 
@@ -82,7 +82,7 @@ fn has_network(sandbox: &Sandbox, service: &str) -> bool {
     sandbox.docker(["exec", &id, "cat", "/proc/net/dev"]).contains("eth0")
 }
 
-/// The names of services that one `up` after another was given.
+/// The compose services that each `compose up` was given, in the order of the calls.
 fn ups(sandbox: &Sandbox) -> Vec<Vec<String>> {
     let named = |line: &str| -> Option<Vec<String>> {
         let (options, asked) = line.split_once(" up ")?;
@@ -100,7 +100,7 @@ fn ups(sandbox: &Sandbox) -> Vec<Vec<String>> {
 }
 
 /// Waits until a container has been in the same state for a while.
-fn quiet(sandbox: &Sandbox, service: &str) {
+fn wait_until_stable(sandbox: &Sandbox, service: &str) {
     let mut last = (Value::Null, 0);
     wait_for("a container to come to rest", 300, || {
         let state = sandbox.the(service)["State"].clone();
@@ -118,10 +118,10 @@ fn detail(sandbox: &Sandbox, service: &str) -> String {
 }
 
 #[test]
-fn whoever_shares_with_a_recreated_container_goes_with_it_in_one_up() {
+fn dependents_are_recreated_with_their_parent_in_one_up() {
     let Some(sandbox) = running(FAMILY) else { return };
     let before = sandbox.ids();
-    sandbox.commit(&[("compose.yaml", &x2(FAMILY))], "x 2");
+    sandbox.commit(&[("compose.yaml", &upgrade_x(FAMILY))], "x 2");
     assert_eq!(detail(&sandbox, "net"), "shares the network of x, which is recreated");
     sandbox.forget_started();
     sandbox.plan_then_sync(0).did(
@@ -165,13 +165,13 @@ fn a_change_of_a_dependent_leaves_its_parent_alone() {
 }
 
 #[test]
-fn dependents_of_dependents_go_too() {
+fn dependents_of_dependents_are_recreated_too() {
     let grandchild = format!(
         "{PAIR}  far:\n    image: IMAGES/web:1\n    restart: always\n    pid: service:net\n"
     );
     let Some(sandbox) = running(&grandchild) else { return };
     let before = sandbox.ids();
-    sandbox.commit(&[("compose.yaml", &x2(&grandchild))], "x 2");
+    sandbox.commit(&[("compose.yaml", &upgrade_x(&grandchild))], "x 2");
     sandbox.plan_then_sync(0).did(
         "
         far  recreate  dependent
@@ -186,10 +186,10 @@ fn dependents_of_dependents_go_too() {
 }
 
 #[test]
-fn a_parent_called_by_its_containers_name_is_replaced_before_its_dependent() {
+fn a_parent_referenced_by_container_name_is_replaced_before_its_dependent() {
     let by_name = PAIR.replace("service:x", "container:SANDBOX-x-1");
     let Some(sandbox) = running(&by_name) else { return };
-    sandbox.commit(&[("compose.yaml", &x2(&by_name))], "x 2");
+    sandbox.commit(&[("compose.yaml", &upgrade_x(&by_name))], "x 2");
     sandbox.forget_started();
     sandbox.plan_then_sync(0).did(
         "
@@ -212,8 +212,8 @@ services:
 ";
 const X: &str = "services:\n  x:\n    image: IMAGES/x:1\n    restart: always\n";
 
-/// net in stack a, x in stack b.
-fn apart(services: Value) -> Option<Sandbox> {
+/// Runs `net` in stack a and `x` in stack b.
+fn running_in_two_stacks(services: Value) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     for image in ["x:1", "x:2", "web:1"] {
         sandbox.publish(image);
@@ -228,13 +228,13 @@ fn apart(services: Value) -> Option<Sandbox> {
 #[test]
 fn a_dependent_in_another_stack_comes_after_its_parent_wherever_it_is_listed() {
     let files = ["SANDBOX-a/compose.yaml", "SANDBOX-b/compose.yaml"];
-    let Some(sandbox) =
-        apart(json!([{ "name": "app", "compose_files": files, "on_failure": "keep" }]))
-    else {
+    let Some(sandbox) = running_in_two_stacks(
+        json!([{ "name": "app", "compose_files": files, "on_failure": "keep" }]),
+    ) else {
         return;
     };
     let before = sandbox.ids();
-    sandbox.commit(&[("SANDBOX-b/compose.yaml", &x2(X))], "x 2");
+    sandbox.commit(&[("SANDBOX-b/compose.yaml", &upgrade_x(X))], "x 2");
     sandbox.plan_then_sync(0).did(
         "
         net  recreate  dependent
@@ -244,9 +244,9 @@ fn a_dependent_in_another_stack_comes_after_its_parent_wherever_it_is_listed() {
     sandbox.only_changed(&before, &["net", "x"]);
     assert!(has_network(&sandbox, "net"));
     sandbox.settled();
-    // A parent that does not come up: nothing is joined to it.
+    // If the parent does not come up, its dependent is not recreated.
     let before = sandbox.ids();
-    let bad = format!("{}    command: [\"false\"]\n", x2(X));
+    let bad = format!("{}    command: [\"false\"]\n", upgrade_x(X));
     sandbox.commit(&[("SANDBOX-b/compose.yaml", &bad)], "It ends at once");
     sandbox.plan_then_sync(2);
     sandbox.only_changed(&before, &["x"]);
@@ -258,9 +258,9 @@ fn a_dependent_in_another_service_of_the_configuration_is_repaired_by_its_own_ru
         { "name": "vpn", "compose_files": ["SANDBOX-b/compose.yaml"] },
         { "name": "app", "compose_files": ["SANDBOX-a/compose.yaml"] },
     ]);
-    let Some(sandbox) = apart(services) else { return };
+    let Some(sandbox) = running_in_two_stacks(services) else { return };
     let before = sandbox.ids();
-    sandbox.commit(&[("SANDBOX-b/compose.yaml", &x2(X))], "x 2");
+    sandbox.commit(&[("SANDBOX-b/compose.yaml", &upgrade_x(X))], "x 2");
     sandbox.plan_then_sync(0).did(
         "
         net  recreate  dependent
@@ -273,11 +273,11 @@ fn a_dependent_in_another_service_of_the_configuration_is_repaired_by_its_own_ru
 }
 
 #[test]
-fn a_dependent_that_outlived_its_parent_is_made_anew() {
+fn a_dependent_that_outlived_its_parent_is_recreated() {
     let Some(sandbox) = running(FAMILY) else { return };
     sandbox.docker(["rm", "-f", &sandbox.ids()["x"][0]]);
-    // The end of the shared processes ends this one, and the engine tries once to restart it.
-    quiet(&sandbox, "pid");
+    // `pid` exits with the PID namespace that it shares, and the engine tries once to restart it.
+    wait_until_stable(&sandbox, "pid");
     let planned = sandbox.plan_then_sync(0);
     planned.did(
         "
@@ -296,10 +296,10 @@ fn a_dependent_that_outlived_its_parent_is_made_anew() {
 }
 
 #[test]
-fn a_parent_that_was_recreated_by_hand_gets_its_dependents_back() {
+fn dependents_are_recreated_after_their_parent_was_recreated_by_hand() {
     let Some(sandbox) = running(FAMILY) else { return };
     sandbox.compose(["up", "-d", "--no-deps", "--force-recreate", "x"]);
-    quiet(&sandbox, "pid");
+    wait_until_stable(&sandbox, "pid");
     let before = sandbox.ids();
     assert!(!has_network(&sandbox, "net"));
     sandbox.plan_then_sync(0).did(
@@ -320,10 +320,10 @@ fn a_parent_that_was_recreated_by_hand_gets_its_dependents_back() {
 }
 
 #[test]
-fn a_family_that_was_recreated_by_hand_is_left_alone() {
+fn a_parent_and_dependents_recreated_together_by_hand_are_left_alone() {
     let Some(sandbox) = running(FAMILY) else { return };
-    // Compose may stumble over a container that ends with the one whose processes it shares, while it
-    // stops it: then a hand does it once more.
+    // Compose can fail when a container exits with its parent's PID namespace while compose is stopping it.
+    // Retry, as an operator would.
     wait_for("compose to recreate the family", 300, || {
         let mut up = Command::new(sandbox.real_compose());
         up.current_dir(&sandbox.host).args(["up", "-d", "--force-recreate"]);
@@ -336,12 +336,12 @@ fn a_family_that_was_recreated_by_hand_is_left_alone() {
 }
 
 #[test]
-fn a_parent_that_was_restarted_by_hand_gets_its_dependents_back() {
+fn dependents_are_restarted_after_their_parent_was_restarted_by_hand() {
     let Some(sandbox) = running(FAMILY) else { return };
     let before = sandbox.ids();
     sandbox.docker(["restart", &before["x"][0]]);
-    // What shares its processes ended with it; its policy may have brought it back or not.
-    quiet(&sandbox, "pid");
+    // `pid` exited with its parent. Its restart policy may or may not have brought it back.
+    wait_until_stable(&sandbox, "pid");
     assert!(!has_network(&sandbox, "net"));
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &[]);
@@ -355,7 +355,7 @@ fn a_stopped_parent_is_started_before_its_dependents() {
     let Some(sandbox) = running(FAMILY) else { return };
     let before = sandbox.ids();
     sandbox.docker(["stop", &before["x"][0]]);
-    quiet(&sandbox, "pid");
+    wait_until_stable(&sandbox, "pid");
     sandbox.plan_then_sync(0).did(
         "
         again  none   settled
@@ -374,15 +374,15 @@ fn a_stopped_parent_is_started_before_its_dependents() {
 }
 
 #[test]
-fn a_parent_whose_image_cannot_be_had_keeps_its_dependents() {
+fn a_missing_image_of_parent_or_dependent_replaces_neither() {
     let Some(sandbox) = running(FAMILY) else { return };
     let before = sandbox.ids();
     let lost = FAMILY.replace("x:1", "x:no-such-tag");
     sandbox.commit(&[("compose.yaml", &lost)], "A tag that is not there");
     sandbox.plan_then_sync(2).result("app", "failed");
     sandbox.only_changed(&before, &[]);
-    // Nor does a parent leave a dependent behind whose image cannot be had.
-    let lost = x2(PAIR).replace("web:1", "web:no-such-tag");
+    // The parent also stays if the missing image is that of a dependent.
+    let lost = upgrade_x(PAIR).replace("web:1", "web:no-such-tag");
     sandbox.commit(&[("compose.yaml", &lost)], "A tag that is not there either");
     sandbox.renew(["sync"]).expect(2);
     assert_eq!((&sandbox.ids()["x"], &sandbox.ids()["net"]), (&before["x"], &before["net"]));
@@ -390,16 +390,16 @@ fn a_parent_whose_image_cannot_be_had_keeps_its_dependents() {
 }
 
 #[test]
-fn a_parent_that_ends_at_once_is_judged_with_its_dependents_and_not_made_again() {
+fn a_parent_that_exits_at_once_fails_the_change_and_is_not_recreated_again() {
     let Some(sandbox) = running(PAIR) else { return };
     sandbox.rolls_forward();
-    let bad = x2(PAIR).replace("x:2", "x:2\n    command: [\"false\"]");
+    let bad = upgrade_x(PAIR).replace("x:2", "x:2\n    command: [\"false\"]");
     sandbox.commit(&[("compose.yaml", &bad)], "It ends at once");
     sandbox.plan_then_sync(2).result("app", "failed");
     let broken = sandbox.ids();
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(sandbox.ids()["x"], broken["x"]);
-    sandbox.commit(&[("compose.yaml", &x2(PAIR))], "It does not");
+    sandbox.commit(&[("compose.yaml", &upgrade_x(PAIR))], "It does not");
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["net", "x"]);
     assert!(has_network(&sandbox, "net"));
@@ -419,12 +419,13 @@ fn a_dependent_that_waits_for_the_health_of_its_parent_follows_when_it_is_health
     let Some(sandbox) = running(&does("echo > /ok; sleep 1000 & wait")) else { return };
     sandbox.rolls_forward();
     let before = sandbox.ids();
-    sandbox.commit(&[("compose.yaml", &x2(&does("sleep 1000 & wait")))], "Never healthy");
+    sandbox.commit(&[("compose.yaml", &upgrade_x(&does("sleep 1000 & wait")))], "Never healthy");
     sandbox.forget_started();
     sandbox.plan_then_sync(2);
     assert_eq!(ups(&sandbox), [["x"]]);
     sandbox.only_changed(&before, &["x"]);
-    sandbox.commit(&[("compose.yaml", &x2(&does("echo > /ok; sleep 1001 & wait")))], "Healthy");
+    sandbox
+        .commit(&[("compose.yaml", &upgrade_x(&does("echo > /ok; sleep 1001 & wait")))], "Healthy");
     sandbox.forget_started();
     sandbox.plan_then_sync(0).did(
         "

@@ -1,4 +1,5 @@
-//! Files of the repository that containers see: bind mounts, configs, secrets.
+//! Changes to files of the repository that containers or compose read: bind mounts, configs and secrets,
+//! also behind symbolic links and git filters.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -99,7 +100,7 @@ fn link(sandbox: &Sandbox, path: &str, to: &str) {
 }
 
 #[test]
-fn what_lies_behind_a_link_counts() {
+fn a_change_behind_a_symbolic_link_recreates_its_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "\
@@ -135,7 +136,7 @@ services:
 }
 
 #[test]
-fn the_mode_of_a_file_is_a_part_of_it() {
+fn a_changed_file_mode_recreates_its_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = |command: &str| {
@@ -157,7 +158,7 @@ fn the_mode_of_a_file_is_a_part_of_it() {
     sandbox.plan_then_sync(0);
     assert_eq!(sandbox.the("web")["Path"], "/start.sh");
     sandbox.settled();
-    // The same where nothing else says so.
+    // A commit that changes nothing but the mode is a change too.
     fs::set_permissions(&author, fs::Permissions::from_mode(0o644)).expect("a mode");
     sandbox.commit(&[("compose.yaml", &stack(""))], "It need not");
     sandbox.plan_then_sync(0);
@@ -168,10 +169,10 @@ fn the_mode_of_a_file_is_a_part_of_it() {
 }
 
 #[test]
-fn what_compose_reads_went_through_the_filters_of_git() {
+fn compose_reads_files_through_the_filters_of_git() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
-    // A cipher that everybody can break, with a key that the host has or has not.
+    // A filter that applies ROT13, and fails unless the host has the key file.
     let crypt = sandbox.root().join("crypt");
     let script = "#!/bin/sh\n[ -f \"${0%/*}/key\" ] || exit 1\ntr a-zA-Z n-za-mN-ZA-M\n";
     fs::write(&crypt, script).expect("a program");
@@ -200,7 +201,7 @@ services:
     assert!(kept.contains(&commit));
     sandbox.plan_then_sync(0);
     assert!(sandbox.has_env("web", "PW=first") && sandbox.has_env("web", "MORE=1"));
-    // A `.env` that comes with the commit is a new name beside the compose file: compose is asked once more.
+    // The commit added a `.env` beside the compose file, so the next run resolves the stack once more.
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();
     sandbox.commit(&[(".env", "PW=second\n")], "Another one");

@@ -1,4 +1,4 @@
-//! One-shots: services that do their work and end.
+//! One-shots, such as migrations: they run once for each change of their own, and not otherwise.
 
 use crate::support::Sandbox;
 

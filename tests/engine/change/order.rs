@@ -1,5 +1,5 @@
-//! The order of a change: what depends on something is not stopped before that is ready, for each of
-//! the three conditions of `depends_on`, and not at all if it never is.
+//! The order of a change. For each of the three conditions of `depends_on`, a dependent is not stopped
+//! before its dependency is ready, and not at all if it never is.
 
 use crate::support::{Sandbox, text, wait_for};
 
@@ -30,13 +30,13 @@ fn running(stack: &str) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// Both images change, and db takes its time.
+/// Changes both images, and has db run the commands in `slow` before it becomes healthy.
 fn changed(stack: &str, slow: &str) -> String {
     stack.replace("SLOW ", slow).replace("db:1", "db:2").replace("web:1", "web:2")
 }
 
 /// [`HEALTHY`] with a db that may be starting for minutes before it counts as unhealthy.
-fn patient() -> String {
+fn with_many_retries() -> String {
     HEALTHY.replace("retries: 6", "retries: 300")
 }
 
@@ -48,7 +48,7 @@ fn health(container: &serde_json::Value) -> &str {
 fn a_service_stays_until_its_new_dependency_is_healthy() {
     let Some(sandbox) = running(HEALTHY) else { return };
     let before = sandbox.ids();
-    let waits = changed(&patient(), "until [ -e /go ]; do sleep 0.1; done;");
+    let waits = changed(&with_many_retries(), "until [ -e /go ]; do sleep 0.1; done;");
     sandbox.commit(&[("compose.yaml", &waits)], "Both");
     let sync = sandbox.start_renew(["sync"]);
     wait_for("a new db that is not healthy yet", 300, || {
@@ -70,11 +70,11 @@ fn a_service_stays_until_its_new_dependency_is_healthy() {
     sandbox.settled();
 }
 
-/// Nothing is done about db: it was only started again by somebody, and is not ready yet.
+/// db is not part of the change: it was restarted by hand and is not ready yet.
 #[test]
 fn a_service_stays_while_its_old_dependency_is_starting() {
     let again = "while [ -e /wait ]; do sleep 0.1; done; [ ! -e /slow ] || sleep 4; echo ready;";
-    let stack = patient().replace("SLOW ", again);
+    let stack = with_many_retries().replace("SLOW ", again);
     let Some(sandbox) = running(&stack) else { return };
     let before = sandbox.ids();
     let needy = "    command: [\"/bin/sh\", \"-c\", \"sleep 1000 & wait\"]\n";
@@ -129,7 +129,7 @@ fn a_dependency_that_does_not_start_leaves_its_dependents_as_they_are() {
     }
 }
 
-/// A one-shot, what waits for it, and what hangs on that in every way there is.
+/// A one-shot, `web` that waits for it, two kinds of dependents of `web`, and an unrelated service.
 const MIGRATED: &str = "\
 services:
   migrate:

@@ -1,5 +1,4 @@
-//! What the operator allows: what a changed file leads to, what is started again, what is only
-//! looked at.
+//! Policies that the operator sets: `files_action`, `heal`, `recreate_on`, `mode` and `verify.timeout`.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -12,7 +11,7 @@ use serde_json::{Value, json};
 use crate::support::{Sandbox, wait_for};
 use crate::{THREE, three_pushed, three_running};
 
-/// A service that says on HUP what its files hold, and one that HUP kills.
+/// `reader` prints its mounted files on SIGHUP. `plain` has no handler for it.
 const READERS: &str = r#"
 services:
   reader:
@@ -63,9 +62,9 @@ fn logs(sandbox: &Sandbox, compose_service: &str) -> String {
     sandbox.docker(["logs", &sandbox.ids()[compose_service][0]])
 }
 
-/// Waits for the end of what a container says: its log is written a moment after it spoke.
+/// Waits until the log of a container ends with `end`. The engine writes the log with a short delay.
 #[track_caller]
-fn says(sandbox: &Sandbox, compose_service: &str, end: &str) -> String {
+fn wait_for_log_end(sandbox: &Sandbox, compose_service: &str, end: &str) -> String {
     let mut said = String::new();
     for _ in 0..600 {
         said = logs(sandbox, compose_service);
@@ -85,7 +84,7 @@ fn detail(sandbox: &Sandbox, compose_service: &str) -> String {
 }
 
 #[test]
-fn a_signal_tells_what_runs_of_its_new_files() {
+fn changed_files_signal_a_running_container_once() {
     let Some(sandbox) = readers(&json!({ "files_action": "signal:HUP" })) else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("site/colour", "blue\n")], "Blue");
@@ -98,15 +97,15 @@ fn a_signal_tells_what_runs_of_its_new_files() {
     );
     run.result("app", "changed");
     sandbox.only_changed(&before, &[]);
-    let said = says(&sandbox, "reader", "heard\nblue");
+    let said = wait_for_log_end(&sandbox, "reader", "heard\nblue");
     sandbox.settled();
-    assert_eq!(logs(&sandbox, "reader"), said, "it is told once");
+    assert_eq!(logs(&sandbox, "reader"), said, "it is signalled once");
 
-    // The engine still restarts it, and that it ended once is not the next signal's doing.
+    // The engine still restarts it after a signal, and that restart is not blamed on the next signal.
     let reader = &before["reader"][0];
     sandbox.trigger(reader, "kill -TERM 1");
-    says(&sandbox, "reader", "blue\nready");
-    // The only file of the folder gets another name: the folder is still the one that is mounted.
+    wait_for_log_end(&sandbox, "reader", "blue\nready");
+    // Renaming the only file of the folder must not replace the folder that is mounted.
     let author = sandbox.root().join("author");
     sandbox.git(&author, &["mv", "site/colour", "site/color"]);
     sandbox.commit(&[], "American");
@@ -116,7 +115,7 @@ fn a_signal_tells_what_runs_of_its_new_files() {
         reader  signal  files
     ",
     );
-    says(&sandbox, "reader", "blue\nready\nheard\nblue");
+    wait_for_log_end(&sandbox, "reader", "blue\nready\nheard\nblue");
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
 }
@@ -140,12 +139,12 @@ fn a_stopped_container_is_started_and_sees_its_new_files() {
 }
 
 #[test]
-fn whom_the_signal_kills_has_failed_and_is_started_with_its_files() {
+fn a_container_that_dies_of_the_signal_fails_the_change_and_is_healed() {
     let Some(sandbox) = readers(&json!({ "files_action": "signal:QUIT", "on_failure": "keep" }))
     else {
         return;
     };
-    // As the first process of its container a shell hears only what it traps: give it a trap.
+    // As PID 1, a shell receives only the signals that it traps.
     let dies = READERS.replace(
         "    restart: \"no\"\n",
         "    restart: \"no\"\n    ports: [\"127.0.0.1::80\"]\n    command: [sh, -c, \"trap 'exit 3' QUIT; echo ready; sleep 100000 & wait\"]\n",
@@ -196,7 +195,7 @@ fn a_file_that_is_mounted_by_itself_needs_a_new_container() {
 }
 
 #[test]
-fn files_may_change_without_a_word_and_another_image_still_counts() {
+fn files_action_none_ignores_changed_files_but_not_a_new_image() {
     let more = json!({
         "files_action": "signal:HUP", "per_service": { "reader": { "files_action": "none" } },
     });
@@ -228,7 +227,7 @@ fn files_may_change_without_a_word_and_another_image_still_counts() {
 }
 
 #[test]
-fn what_a_person_stopped_or_removed_stays_so_and_a_crash_is_healed() {
+fn heal_crashed_heals_a_crash_but_not_a_stop_or_removal_by_hand() {
     let Some(sandbox) = three_pushed() else { return };
     sandbox.config(service(&json!({ "heal": "crashed" })));
     sandbox.plan_then_sync(0);
@@ -251,7 +250,7 @@ fn what_a_person_stopped_or_removed_stays_so_and_a_crash_is_healed() {
     sandbox.runs(&["cache", "web"]);
     sandbox.settled();
 
-    // Not even another image starts it.
+    // Not even a new image starts it.
     sandbox.publish("db:1");
     sandbox.docker(["rm", "-f", &before["cache"][0]]);
     let run = sandbox.plan_then_sync(0);
@@ -264,7 +263,7 @@ fn what_a_person_stopped_or_removed_stays_so_and_a_crash_is_healed() {
     );
     run.result("app", "ok");
     sandbox.runs(&["web"]);
-    // Whoever starts it again hands it back.
+    // Once it is started by hand, renew manages it again.
     sandbox.docker(["start", &before["db"][0]]);
     sandbox.plan_then_sync(0).did(
         "
@@ -276,8 +275,8 @@ fn what_a_person_stopped_or_removed_stays_so_and_a_crash_is_healed() {
     sandbox.settled();
 }
 
-/// The engine behind a socket that tells of no event: as after its restart, or 256 events later.
-fn forgetful_engine(sandbox: &Sandbox) -> String {
+/// A proxy for the engine that reports no past events, as after a restart of the engine or 256 more events.
+fn engine_without_events(sandbox: &Sandbox) -> String {
     let host = std::env::var("DOCKER_HOST").unwrap_or_default();
     let real = host.strip_prefix("unix://").unwrap_or("/var/run/docker.sock").to_owned();
     let path = sandbox.root().join("forgetful.sock");
@@ -313,7 +312,7 @@ fn forward(mut client: UnixStream, mut engine: UnixStream) {
 }
 
 #[test]
-fn a_stop_is_remembered_when_the_engine_forgot() {
+fn a_stop_by_hand_is_remembered_after_the_engine_dropped_its_event() {
     let Some(sandbox) = three_pushed() else { return };
     let lasting = THREE.replace("db:1\n", "db:1\n    ports: [\"127.0.0.1::80\"]\n");
     let lasting = lasting.replace("web:1\n", "web:1\n    ports: [\"127.0.0.1::80\"]\n");
@@ -321,7 +320,7 @@ fn a_stop_is_remembered_when_the_engine_forgot() {
     sandbox.config(service(&json!({ "heal": "crashed" })));
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
-    let forgetful = forgetful_engine(&sandbox);
+    let forgetful = engine_without_events(&sandbox);
     let sync = || {
         let env = [("DOCKER_HOST", forgetful.as_str())];
         let done = sandbox.renew_with(["sync", "--json"], &env).expect(0).json();
@@ -329,13 +328,13 @@ fn a_stop_is_remembered_when_the_engine_forgot() {
     };
     sandbox.docker(["stop", &before["db"][0]]);
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(sync(), "ok", "it was seen while the engine still knew");
+    assert_eq!(sync(), "ok", "the stop was recorded while the engine had its event");
     sandbox.runs(&["cache", "web"]);
-    // Nobody saw this one: it counts as crashed.
+    // No run saw the event of this stop, so it counts as a crash.
     sandbox.docker(["stop", &before["web"][0]]);
     assert_eq!(sync(), "changed");
     sandbox.runs(&["cache", "web"]);
-    // It is remembered of this stop, and not of the container.
+    // The record is about one stop, and does not cover later stops of the same container.
     sandbox.docker(["start", &before["db"][0]]);
     sandbox.renew(["sync"]).expect(0);
     sandbox.docker(["stop", &before["db"][0]]);
@@ -345,9 +344,9 @@ fn a_stop_is_remembered_when_the_engine_forgot() {
 }
 
 #[test]
-fn nothing_is_started_where_nothing_is_healed() {
+fn heal_none_starts_no_stopped_or_removed_container() {
     let Some(sandbox) = three_pushed() else { return };
-    // What was never there is made: that is no healing.
+    // The first start of a compose service does not count as healing.
     sandbox.config(service(&json!({ "heal": "none" })));
     sandbox.plan_then_sync(0).did(
         "
@@ -409,7 +408,7 @@ fn wait_for_health(sandbox: &Sandbox, id: &str, wanted: &str) {
 }
 
 #[test]
-fn an_unhealthy_container_is_replaced_where_that_is_wanted() {
+fn an_unhealthy_container_is_replaced_if_recreate_on_has_unhealthy() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     sandbox.publish("web:1");
@@ -420,7 +419,7 @@ fn an_unhealthy_container_is_replaced_where_that_is_wanted() {
     sandbox.docker(["exec", &before["web"][0], "sh", "-c", "echo > /sick"]);
     wait_for_health(&sandbox, &before["web"][0], "unhealthy");
     sandbox.settled();
-    // It is down here: nobody else has to be well for it to be replaced.
+    // An unhealthy container counts as down, so it is replaced without healthy peers.
     let peers = json!({ "peer_urls": ["http://127.0.0.2:9/"], "timeout": "1s" });
     sandbox.config(service(&json!({ "recreate_on": ["unhealthy"], "health": peers })));
     let run = sandbox.plan_then_sync(0);
@@ -435,7 +434,7 @@ fn an_unhealthy_container_is_replaced_where_that_is_wanted() {
 }
 
 #[test]
-fn one_that_stays_unhealthy_is_replaced_once() {
+fn a_container_that_stays_unhealthy_is_replaced_once() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     sandbox.publish("web:1");
@@ -457,13 +456,13 @@ fn one_that_stays_unhealthy_is_replaced_once() {
     );
     let second = sandbox.ids();
     assert_ne!(second["web"][0], first);
-    // Once more would not help: it is watched, and said to be bad.
+    // A second replacement would not help: the container is verified again and reported as failed.
     sandbox.plan_then_sync(2).result("app", "failed");
     sandbox.only_changed(&second, &[]);
 }
 
 #[test]
-fn who_only_observes_changes_nothing() {
+fn observe_mode_changes_nothing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.config(service(&json!({ "mode": "observe" })));
@@ -491,7 +490,7 @@ fn who_only_observes_changes_nothing() {
     sandbox.runs(&["web"]);
     let compose = std::fs::read_to_string(sandbox.host.join("compose.yaml")).unwrap_or_default();
     assert!(compose.contains("web:1"), "its files do not move");
-    // Neither do others, nor the branch: somebody else may be at work there.
+    // Other files and the branch stay too, because another tool may be managing the working tree.
     assert_eq!(sandbox.git(&sandbox.host, &["rev-parse", "HEAD"]), head);
     assert_eq!(sandbox.git(&sandbox.host, &["status", "--porcelain"]), "");
     sandbox.settled();
@@ -529,10 +528,22 @@ fn one_compose_service_may_be_observed_with_the_files_it_mounts() {
 }
 
 #[test]
-fn a_name_that_no_compose_file_has_is_noted() {
+fn an_unknown_name_in_per_service_is_noted() {
     let Some(sandbox) = three_running() else { return };
     sandbox.config(service(&json!({ "per_service": { "bd": { "mode": "observe" } } })));
     let plan = sandbox.renew(["plan"]).expect(0);
     assert!(plan.stdout.contains("note: per_service has bd"), "{plan}");
+    sandbox.settled();
+}
+
+#[test]
+fn a_slow_health_check_extends_a_shorter_verify_timeout() {
+    let Some(sandbox) = three_running() else { return };
+    sandbox.config(service(&json!({ "verify": { "timeout": "2s" } })));
+    let check = "    command: [\"/bin/sh\", \"-c\", \"sleep 4; echo > /ok; sleep 1000\"]\n    \
+                 healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 20s, retries: 20}\n";
+    sandbox.commit(&[("compose.yaml", &format!("{THREE}{check}"))], "A slow start");
+    sandbox.plan_then_sync(0).result("app", "changed");
+    assert_eq!(sandbox.the("web")["State"]["Health"]["Status"], "healthy");
     sandbox.settled();
 }

@@ -95,7 +95,7 @@ fn fewest_up_during_sync(sandbox: &Sandbox, code: i32) -> usize {
 }
 
 #[test]
-fn a_quorum_database_keeps_two_of_three_up_through_a_change_and_an_undo() {
+fn a_quorum_database_keeps_two_of_three_up_through_a_change_and_a_rollback() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     sandbox.publish("db:bad");

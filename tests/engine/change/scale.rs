@@ -1,4 +1,4 @@
-//! Services of several containers.
+//! Compose services with several replicas: new images, stale or lost replicas, and scaling up.
 
 use crate::support::{Sandbox, wait_for};
 
@@ -63,7 +63,7 @@ fn one_stale_replica_is_seen_and_replaced() {
     let up = ["-f", "../old.yaml", "up", "-d", "--no-recreate", "--no-deps", "web"];
     sandbox.compose(["-p", &sandbox.id].into_iter().chain(up));
     let good = before["web"].iter().filter(|id| sandbox.ids()["web"].contains(id)).count();
-    assert_eq!(good, 2, "the story needs two good replicas");
+    assert_eq!(good, 2, "the test needs two good replicas");
 
     sandbox.plan_then_sync(0).did(
         "
@@ -79,7 +79,7 @@ fn one_stale_replica_is_seen_and_replaced() {
 }
 
 #[test]
-fn a_lost_replica_is_made_again() {
+fn a_removed_replica_is_recreated() {
     let Some(sandbox) = scaled() else { return };
     let before = sandbox.ids();
     sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-2")]);
@@ -96,7 +96,7 @@ fn a_lost_replica_is_made_again() {
 }
 
 #[test]
-fn one_more_container_is_not_to_blame_for_what_the_first_did_before() {
+fn scaling_up_is_not_failed_by_an_earlier_restart_of_the_first_replica() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = |replicas: u8| {

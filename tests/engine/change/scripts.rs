@@ -1,4 +1,4 @@
-//! Scripts around a change: one that may object before anything stops, one that cleans up.
+//! `pre_script`, which can refuse a change before anything stops, and `clean_script`, which runs after it.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::support::{Sandbox, wait_for};
 use crate::{THREE, three_running};
 
-/// Objects until the file `agree` is there.
+/// Refuses the change until the file `agree` exists.
 const PRE: &str = "\
 #!/bin/sh
 echo \"$RENEW_SCRIPT\" >>ROOT/ran
@@ -44,12 +44,12 @@ fn web(tag: &str) -> String {
 }
 
 #[test]
-fn an_objection_keeps_what_runs_and_starts_go_on() {
+fn a_failing_pre_script_refuses_the_change_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("web:2");
     sandbox.write("app.env", "PASSWORD=swordfish-7\n");
-    // Compose reads it by itself; it may have come into a label, where no environment has it.
+    // Compose reads `.env` itself. Its values can reach a label without being in any environment.
     fs::write(sandbox.host.join(".env"), "TOKEN=mackerel-9\n").expect("a file");
     with_scripts(&sandbox, json!({ "pre_script": "hooks/pre.sh", "env_file": "app.env" }));
     push(&sandbox, &[("hooks/pre.sh", PRE), ("compose.yaml", &web("2"))], "Another web");
@@ -99,7 +99,7 @@ fn an_objection_keeps_what_runs_and_starts_go_on() {
 }
 
 #[test]
-fn scripts_come_from_the_commit_and_know_what_it_is_about() {
+fn scripts_come_from_the_commit_and_get_the_change_in_their_environment() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let first = sandbox.git(&sandbox.host, &["rev-parse", "HEAD"]);
@@ -134,7 +134,7 @@ fn scripts_come_from_the_commit_and_know_what_it_is_about() {
     fs::write(&tool, "#!/bin/sh\necho a tool beside it\n").expect("a file");
     fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).expect("a mode");
     let second = push(&sandbox, &files, "Another web");
-    // What lies in the tree under the same name is not what is run.
+    // The folder of the same name in the working tree is not where the scripts come from.
     fs::create_dir(sandbox.host.join("hooks")).expect("a folder");
     fs::write(sandbox.host.join("hooks/other"), "").expect("a file");
 
@@ -158,7 +158,7 @@ fn scripts_come_from_the_commit_and_know_what_it_is_about() {
     sandbox.settled();
     assert_eq!(read(&sandbox, "said"), expected, "neither runs when nothing is done");
 
-    // A mere start stops nothing: there is nothing to object to, but something was changed.
+    // A start stops nothing, so `pre_script` is skipped. It is a change, so `clean_script` runs.
     sandbox.docker(["kill", &sandbox.ids()["db"][0]]);
     sandbox.renew(["sync"]).expect(0);
     let more = format!("clean_script changed: start {} db stopped\n", sandbox.id);
@@ -201,7 +201,7 @@ fn a_script_that_cannot_be_run_stops_nothing() {
 }
 
 #[test]
-fn a_script_that_hangs_is_ended_and_counts_as_an_objection() {
+fn a_pre_script_that_hangs_is_killed_and_refuses_the_change() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("web:2");
@@ -213,13 +213,13 @@ fn a_script_that_hangs_is_ended_and_counts_as_an_objection() {
     let said = refused["services"][0]["error"]["message"].as_str().unwrap_or_default();
     assert!(said.contains("within 1 s") && said.contains("waiting for sessions"), "{said}");
     assert_eq!(refused["services"][0]["result"], "refused");
-    ended(&sandbox);
+    assert_script_ended(&sandbox);
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["cache", "db", "web"]);
 }
 
 /// Fails unless the script that wrote its process id, and all of its group, are gone.
-fn ended(sandbox: &Sandbox) {
+fn assert_script_ended(sandbox: &Sandbox) {
     let pid: i32 = read(sandbox, "pid").trim().parse().expect("a process id");
     let group = rustix::process::Pid::from_raw(pid).expect("not 0");
     wait_for("the end of the script", 300, || {
@@ -228,7 +228,7 @@ fn ended(sandbox: &Sandbox) {
 }
 
 #[test]
-fn a_run_told_to_end_while_its_script_runs_stops_nothing() {
+fn a_run_terminated_during_pre_script_stops_no_container() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("web:2");
@@ -242,17 +242,17 @@ fn a_run_told_to_end_while_its_script_runs_stops_nothing() {
     begun(&sandbox);
     sync.terminate();
     sync.finish().expect(143);
-    ended(&sandbox);
+    assert_script_ended(&sandbox);
     sandbox.only_changed(&before, &[]);
 
-    // Killed, it leaves the script behind: the next run ends it before it does anything.
+    // A killed run leaves its script running. The next run ends the script before it does anything else.
     sandbox.write("pid", "");
     let sync = sandbox.start_renew(["sync"]);
     begun(&sandbox);
     sync.kill_alone();
     push(&sandbox, &[("hooks/pre.sh", "#!/bin/sh\n")], "A quick script");
     sandbox.renew(["sync"]).expect(0);
-    ended(&sandbox);
+    assert_script_ended(&sandbox);
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
 }

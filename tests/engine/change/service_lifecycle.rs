@@ -1,4 +1,4 @@
-//! Services that leave the configuration, and those that only get another name in it.
+//! Services that are removed from renew.json, or renamed in it.
 
 use serde_json::{Value, json};
 
@@ -41,9 +41,9 @@ fn files_of(sandbox: &Sandbox, service: &str) -> Vec<String> {
 }
 
 #[test]
-fn whose_containers_nobody_looks_after_any_more_is_said_once() {
+fn a_removed_service_is_reported_once_and_its_containers_stay() {
     let Some(sandbox) = running() else { return };
-    // It keeps an image to go back to.
+    // After this change, c retains an image for a rollback.
     sandbox.commit(&[("SANDBOX-c/compose.yaml", &one("c").replace("web:1", "web:2"))], "Newer");
     sandbox.plan_then_sync(0);
     assert_eq!(sandbox.holders().len(), 1);
@@ -67,11 +67,11 @@ fn whose_containers_nobody_looks_after_any_more_is_said_once() {
     sandbox.settled();
     let status = sandbox.renew(["status", "--json"]).expect(0).stdout;
     assert!(!status.contains("service_removed"), "{status}");
-    // It is back, and taken over as it runs.
+    // When the services return, their containers are taken over as they are.
     sandbox.config(all());
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
-    // What another service has now is not left alone.
+    // Containers that now belong to another service are not reported as abandoned.
     let both = json!({ "name": "d", "compose_files": ["a.yaml", "b.yaml"] });
     sandbox.config(json!([both, entry("c", "SANDBOX-c/compose.yaml")]));
     let run = sandbox.renew(["sync"]).expect(0);
@@ -81,7 +81,7 @@ fn whose_containers_nobody_looks_after_any_more_is_said_once() {
 }
 
 #[test]
-fn a_service_with_another_name_is_the_same() {
+fn a_renamed_service_keeps_its_containers_and_releases() {
     let Some(sandbox) = running() else { return };
     sandbox.commit(&[("SANDBOX-c/compose.yaml", &one("c").replace("web:1", "web:2"))], "Newer");
     sandbox.plan_then_sync(0);
@@ -95,7 +95,7 @@ fn a_service_with_another_name_is_the_same() {
     sandbox.only_changed(&before, &[]);
     assert!(files_of(&sandbox, "c").is_empty());
     sandbox.settled();
-    // What it was before goes along.
+    // Its earlier releases moved with it.
     sandbox.renew(["rollback", "shop"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("c").starts_with("web:1"));

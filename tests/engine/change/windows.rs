@@ -1,12 +1,12 @@
-//! Change windows: outside, changes wait and what is in force is kept up.
+//! Change windows: outside a window, changes are deferred and the current release is healed.
 
 use serde_json::{Value, json};
 
 use crate::support::Sandbox;
 use crate::{THREE, three_running};
 
-/// Windows as of UTC: renew runs with `TZ=UTC` here. One is open all week but for the hour that a
-/// day has in two days' time; the other is open only then. No story takes that long.
+/// A value for `windows` in UTC, the time zone that renew has here. The open one lasts from yesterday to
+/// tomorrow, and the closed one opens in three days, so neither changes during a test.
 fn window(open: bool) -> Value {
     let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
     let seconds = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -18,7 +18,7 @@ fn window(open: bool) -> Value {
     }
 }
 
-/// Has the one service of the sandbox wait for a window that is closed, or open.
+/// Configures the service `app` with an open or a closed window, and the settings in `more`.
 pub fn app(sandbox: &Sandbox, open: bool, more: &Value) {
     let mut service =
         json!({ "name": "app", "compose_files": ["compose.yaml"], "windows": window(open) });
@@ -80,7 +80,7 @@ fn a_change_waits_for_its_window() {
 }
 
 #[test]
-fn what_is_in_force_is_healed_as_it_was() {
+fn the_current_release_is_healed_outside_a_window() {
     let Some(sandbox) = three_running() else { return };
     let old = sandbox.version("web");
     let before = sandbox.ids();
@@ -137,7 +137,7 @@ fn mounted_files_wait_for_the_window_too() {
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    volumes: [\"./site:/etc/site\"]\n";
     sandbox.commit(&[("compose.yaml", stack), ("site/colour", "red\n")], "A site");
-    // On a host where nothing is in force yet there is nothing to disturb.
+    // The first deployment does not wait, because there is no current release to disturb.
     app(&sandbox, false, &json!({ "files_action": "signal:HUP" }));
     sandbox.plan_then_sync(0).did("web start missing");
     sandbox.settled();
@@ -174,7 +174,7 @@ fn without_a_time_zone_no_window_is_open() {
 }
 
 #[test]
-fn what_lost_its_network_gets_it_back_while_the_change_of_its_parent_waits() {
+fn a_dependent_is_healed_while_the_change_of_its_parent_is_deferred() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["x:1", "x:2", "web:1"] {
         sandbox.publish(image);
@@ -213,7 +213,7 @@ fn what_lost_its_network_gets_it_back_while_the_change_of_its_parent_waits() {
 }
 
 #[test]
-fn what_is_accepted_waits_for_its_window() {
+fn an_accepted_change_waits_for_its_window() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     app(&sandbox, false, &json!({}));
@@ -249,7 +249,7 @@ fn what_is_accepted_waits_for_its_window() {
 }
 
 #[test]
-fn what_fails_to_be_healed_outside_a_window_condemns_nothing() {
+fn failed_healing_outside_a_window_does_not_quarantine_the_target() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["web:1", "web:2"] {
         sandbox.publish(image);
@@ -285,7 +285,7 @@ fn what_fails_to_be_healed_outside_a_window_condemns_nothing() {
 }
 
 #[test]
-fn what_leaves_is_kept_up_until_its_window_and_comes_back_if_its_successor_is_bad() {
+fn an_orphan_is_healed_until_its_window_and_restored_if_its_successor_fails() {
     let Some(sandbox) = three_running() else { return };
     let orphans = json!({ "remove_orphans": true });
     app(&sandbox, false, &orphans);

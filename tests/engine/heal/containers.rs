@@ -1,4 +1,4 @@
-//! Containers that should run and do not.
+//! Healing of containers that are stopped, killed or removed.
 
 use serde_json::json;
 
@@ -40,9 +40,9 @@ fn a_killed_container_is_started_again() {
     sandbox.settled();
 }
 
-/// It runs for an instant after each start: that is no healing.
+/// A container that runs only for a moment after each start does not count as healed.
 #[test]
-fn who_ends_again_soon_after_it_was_started_is_told_of() {
+fn a_healed_container_that_exits_again_is_reported() {
     let Some(sandbox) = three_pushed() else { return };
     let dies = "    command: [\"/bin/sh\", \"-c\", \"[ ! -e /old ] || { sleep 2; exit 3; }; sleep 1000\"]\n";
     sandbox.commit(&[("compose.yaml", &format!("{THREE}{dies}"))], "It will not last");
@@ -55,14 +55,14 @@ fn who_ends_again_soon_after_it_was_started_is_told_of() {
     sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
     let run = sandbox.renew(["sync"]).expect(2);
     assert!(run.stderr.contains("web exited with code 3"), "{run}");
-    // It is left alone for a while, and still told of.
+    // During the back-off it is not started again, but still reported.
     sandbox.forget_started();
     sandbox.renew(["sync"]).expect(2);
     assert!(sandbox.started().is_empty(), "{:?}", sandbox.started());
 }
 
 #[test]
-fn a_removed_container_is_made_again() {
+fn a_removed_container_is_recreated() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.docker(["rm", "-f", &before["web"][0]]);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::support::{Front, Running, Sandbox, Turn, wait_for};
 use crate::{slow_running, three_running};
 
-/// A daemon whose connections to the engine pass through a front.
+/// A daemon whose connections to the engine pass through a proxy.
 struct Listening {
     daemon: Running,
     front: Front,
@@ -96,7 +96,7 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
 }
 
 #[test]
-fn a_restart_policy_is_left_to_work_and_a_restarted_engine_is_listened_to_again() {
+fn a_restart_policy_wakes_no_run_and_the_daemon_resubscribes_after_an_engine_restart() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(64);
     sandbox.publish("web:1");
@@ -148,7 +148,7 @@ fn compose_by_hand_is_not_disturbed_and_all_its_events_make_one_run() {
 }
 
 #[test]
-fn heal_a_pause_and_the_switch_are_obeyed() {
+fn healing_on_events_obeys_heal_pause_and_heal_on_events() {
     let Some(sandbox) = three_running() else { return };
     let per_service = json!({ "db": { "heal": "crashed" }, "cache": { "heal": "none" } });
     let listening = Listening::start(&sandbox, json!({ "per_service": per_service }), 0);

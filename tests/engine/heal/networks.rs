@@ -1,12 +1,14 @@
-//! Networks that a container lost, that somebody else made, and that are not there yet.
+//! Healing and networks: a container that lost one, a port or address that is taken, and a network that was
+//! made by hand or does not exist yet.
 
 use serde_json::json;
 
 use crate::preflight::checks::obstacle;
-use crate::support::Sandbox;
+use crate::support::{Sandbox, free_address};
 use crate::{THREE, three_pushed, three_running};
 
-/// `web` is in a network of its project and in one of somebody else; `db` in one alone.
+/// Returns a stack in which `web` is in its project's network and an external one, and `db` only in the
+/// first.
 fn connected(sandbox: &Sandbox) -> String {
     let outside = sandbox.fill("SANDBOX_status");
     sandbox.docker(["network", "create", &outside]);
@@ -23,7 +25,7 @@ fn networks_of(sandbox: &Sandbox, service: &str) -> String {
 }
 
 #[test]
-fn who_lost_a_network_gets_it_back() {
+fn a_container_that_lost_a_network_is_recreated() {
     let Some(sandbox) = three_running() else { return };
     let stack = connected(&sandbox);
     sandbox.commit(&[("compose.yaml", &stack)], "Two networks");
@@ -31,7 +33,7 @@ fn who_lost_a_network_gets_it_back() {
     sandbox.settled();
     let (own, other) = (sandbox.fill("SANDBOX_default"), sandbox.fill("SANDBOX_status"));
     let [web, db] = ["web", "db"].map(|name| format!("{}-{name}-1", sandbox.id));
-    // What a person connects in addition is nobody's business.
+    // An additional network that was connected by hand is not drift.
     sandbox.docker(["network", "connect", &other, &db]);
     sandbox.settled();
     let before = sandbox.ids();
@@ -47,7 +49,7 @@ fn who_lost_a_network_gets_it_back() {
     sandbox.only_changed(&before, &["web"]);
     assert_eq!(networks_of(&sandbox, "web"), "_default _status");
     sandbox.settled();
-    // One that stands still is not started without them, and one that runs may have lost all.
+    // A stopped container is not started without its networks, and a running one may have lost all of them.
     sandbox.docker(["stop", "-t", "0", &web]);
     sandbox.docker(["network", "disconnect", &own, &web]);
     for network in [&own, &other] {
@@ -63,7 +65,7 @@ fn who_lost_a_network_gets_it_back() {
     assert_eq!(networks_of(&sandbox, "web"), "_default _status");
     assert_eq!(networks_of(&sandbox, "db"), "_default");
     sandbox.settled();
-    // Without its state renew still tells a loss from what git wants in addition.
+    // Even without its state, renew tells a lost network from one that git adds.
     sandbox.docker(["network", "disconnect", &other, &web]);
     std::fs::remove_dir_all(sandbox.state()).expect("the state");
     sandbox.plan_then_sync(0);
@@ -71,8 +73,8 @@ fn who_lost_a_network_gets_it_back() {
     sandbox.settled();
 }
 
-/// A subnet that no other story has: one of 8,192 in 10.128.0.0/11, by the sandbox's id. `n` counts those of
-/// one story, up to 3.
+/// The first three octets of a subnet that no other test uses: one of 8,192 in 10.128.0.0/11, chosen by the
+/// sandbox's id. `n`, from 0 to 3, selects among those of one test.
 pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
     let id = sandbox
         .id
@@ -82,10 +84,10 @@ pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
     format!("10.{}.{}", 128 + block / 256, block % 256)
 }
 
-/// It is seen before anything stops, and is no judgement on the target: once it is gone the next sync makes
-/// the change.
+/// The preflight finds it before anything stops, and the target is not quarantined: once the network is
+/// gone, the next sync makes the change.
 #[test]
-fn a_network_that_something_else_made_keeps_a_change_waiting() {
+fn a_foreign_network_of_the_same_name_blocks_a_change() {
     let Some(sandbox) = three_running() else { return };
     let foreign = sandbox.fill("SANDBOX_back");
     let spare = format!("{}.0/24", subnet(&sandbox, 2));
@@ -96,9 +98,9 @@ fn a_network_that_something_else_made_keeps_a_change_waiting() {
     });
 }
 
-/// After a reboot the first to come up may have taken the address that another is to have.
+/// After a reboot, the first container to start may take the fixed address of another.
 #[test]
-fn who_has_the_address_of_one_that_cannot_start_is_named() {
+fn the_container_that_took_a_fixed_address_is_named() {
     let Some(sandbox) = three_pushed() else { return };
     let net = subnet(&sandbox, 0);
     let stack = format!(
@@ -123,15 +125,15 @@ fn who_has_the_address_of_one_that_cannot_start_is_named() {
         told.says("address_taken", &["web", &format!("{net}.2"), &db], "another address");
     }
     db_gets(&format!("{net}.3"));
-    // However often it failed: it is tried as soon as it can be had.
+    // The earlier failures cause no back-off: it is started as soon as the address is free.
     sandbox.plan_then_sync(0);
     sandbox.runs(&["db", "web"]);
     sandbox.only_changed(&before, &[]);
 }
 
-/// Who makes a network for others has its turn before them, wherever it is listed.
+/// The service that creates a network runs before those that use it, wherever it is listed.
 #[test]
-fn a_network_that_another_service_makes_is_there_in_time() {
+fn a_service_that_creates_a_network_runs_before_its_users() {
     let Some(sandbox) = three_pushed() else { return };
     let outer = "networks:\n  proxy: {external: true, name: SANDBOX_proxy}\n";
     let needs = |name: &str| {
@@ -154,7 +156,8 @@ fn a_network_that_another_service_makes_is_there_in_time() {
         { "name": "who", "compose_files": files(&["a"]) },
         { "name": "proxy", "compose_files": files(&["c"]) },
     ]));
-    // Alone it cannot be made. Who made the network by hand would be in the way of its maker.
+    // Alone, this service is blocked. The advice must not be to create the network by hand, which would
+    // block the service that declares it.
     let alone = sandbox.renew(["sync", "--service", "who"]).expect(2);
     let said = alone.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
@@ -178,5 +181,35 @@ fn a_network_that_another_service_makes_is_there_in_time() {
     sandbox.config(json!([{ "name": "all", "compose_files": files(&["a", "b", "c"]) }]));
     sandbox.plan_then_sync(0).result("all", "changed");
     sandbox.runs(&["first", "proxy", "second"]);
+    sandbox.settled();
+}
+
+#[test]
+fn one_container_that_cannot_start_does_not_stop_the_healing_of_others() {
+    let port = free_address();
+    let stack = THREE.replace("cache:1\n", &format!("cache:1\n    ports: [\"{port}:80\"]\n"));
+    let Some(sandbox) = Sandbox::open() else { return };
+    for image in ["cache:1", "db:1", "web:1"] {
+        sandbox.publish(image);
+    }
+    sandbox.commit(&[("compose.yaml", &stack)], "Begin");
+    sandbox.plan_then_sync(0);
+    sandbox.settled();
+    let before = sandbox.ids();
+    sandbox.docker(["kill", &before["cache"][0], &before["db"][0]]);
+    let taken = std::net::TcpListener::bind(port).expect("the port again");
+    let run = sandbox.plan_then_sync(2);
+    run.did(
+        "
+        cache  start  stopped
+        db     start  stopped
+        web    none   settled
+    ",
+    );
+    sandbox.runs(&["db", "web"]);
+    drop(taken);
+    sandbox.plan_then_sync(0);
+    sandbox.runs(&["cache", "db", "web"]);
+    sandbox.only_changed(&before, &[]);
     sandbox.settled();
 }

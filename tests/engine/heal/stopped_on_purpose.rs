@@ -10,8 +10,8 @@ use crate::support::{Front, Sandbox, Turn, wait_for};
 
 const BACKUP: &str = "labels: [docker-volume-backup.stop-during-backup=nightly]";
 const SABLIER: &str = "labels: [sablier.enable=true]";
-/// Runs until the file /end has a command for it.
-const OBEYS: &str = "command: [sh, -c, 'trap \"exit 143\" TERM; until [ -s /end ]; do sleep 0.1; \
+/// Runs until the file /end holds a command, and then runs that.
+const RUNS_END_FILE: &str = "command: [sh, -c, 'trap \"exit 143\" TERM; until [ -s /end ]; do sleep 0.1; \
                      done; c=$$(cat /end); rm /end; eval \"$$c\"']";
 
 /// A compose file of these compose services, each with further keys.
@@ -39,7 +39,7 @@ fn wait_until_exited(sandbox: &Sandbox, name: &str) {
     wait_for("an exit", 60, || (sandbox.the(name)["State"]["Status"] == "exited").then_some(()));
 }
 
-/// Lets a container that [`OBEYS`] run a last command.
+/// Has a container with [`RUNS_END_FILE`] run a last command.
 fn end_with(sandbox: &Sandbox, name: &str, command: &str) {
     sandbox.trigger(&sandbox.ids()[name][0], &format!("echo '{command}' >/e; mv /e /end"));
 }
@@ -51,7 +51,7 @@ fn down(sandbox: &Sandbox) -> Vec<String> {
     names
 }
 
-/// The address of the engine behind a front that answers some requests itself.
+/// The address of a proxy for the engine that answers requests containing `part` with `body`.
 fn engine_with(sandbox: &Sandbox, part: String, body: String) -> String {
     let socket = sandbox.root().join(format!("front{}.sock", body.len()));
     Front::unix(&socket, Path::new(&sandbox.engine_socket()), move |line, _| {
@@ -68,9 +68,9 @@ fn reasons(list: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn a_stop_is_told_from_a_crash_without_the_engines_events() {
+fn a_stop_is_distinguished_from_a_crash_without_the_engines_events() {
     let Some(sandbox) = Sandbox::open() else { return };
-    let obeying = |keys: &str| format!("{OBEYS}, {keys}");
+    let obeying = |keys: &str| format!("{RUNS_END_FILE}, {keys}");
     let services = stack(&[
         ("always", "restart: always"),
         ("unless", "restart: unless-stopped"),
@@ -105,12 +105,12 @@ fn a_stop_is_told_from_a_crash_without_the_engines_events() {
 }
 
 #[test]
-fn a_restart_of_the_engine_is_no_stop_and_ends_none() {
+fn an_engine_restart_neither_counts_as_a_stop_nor_cancels_one() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(512);
     let services = stack(&[
         ("stopped", "network_mode: none, restart: unless-stopped"),
-        ("running", &format!("network_mode: none, {OBEYS}, {BACKUP}")),
+        ("running", &format!("network_mode: none, {RUNS_END_FILE}, {BACKUP}")),
     ]);
     sandbox.publish("web:1");
     let config = json!({
@@ -130,7 +130,7 @@ fn a_restart_of_the_engine_is_no_stop_and_ends_none() {
 }
 
 #[test]
-fn only_the_stop_of_a_labelled_container_outlasts_the_daemon() {
+fn the_daemon_heals_everything_but_the_stop_of_a_labelled_container() {
     let Some(sandbox) = Sandbox::open() else { return };
     let services = stack(&[
         ("db", &format!("restart: always, {BACKUP}")),
@@ -149,7 +149,7 @@ fn only_the_stop_of_a_labelled_container_outlasts_the_daemon() {
     assert_eq!(down(&sandbox), ["db"], "{log}");
     assert!(log.contains("db is stopped until docker-volume-backup starts it"), "{log}");
 
-    // Nor does a run start it that cannot read the record.
+    // A run that cannot read the record does not start it either.
     let mut record = sandbox.record();
     record["format"] = json!(99);
     sandbox.store_record(&record);
@@ -257,7 +257,7 @@ fn a_backup_that_begins_during_a_change_is_not_cut_off() {
 }
 
 #[test]
-fn a_completed_one_shot_that_fails_for_somebody_else_is_reported_and_not_repeated() {
+fn a_completed_one_shot_that_fails_when_restarted_by_hand_is_reported_and_not_repeated() {
     let Some(sandbox) = Sandbox::open() else { return };
     let job = "command: [sh, -c, 'if [ -e /ran ]; then until [ -e /end ]; do sleep 0.1; done; \
                exit 7; fi; : >/ran']";
@@ -265,7 +265,7 @@ fn a_completed_one_shot_that_fails_for_somebody_else_is_reported_and_not_repeate
     wait_until_exited(&sandbox, "job");
     sandbox.renew(["sync"]).expect(0);
     docker_on(&sandbox, "start", &["job"]);
-    // A run that sees it at work must not forget that it had completed.
+    // A run that sees it running must not forget that it had completed.
     sandbox.renew(["sync"]).expect(0);
     sandbox.trigger(&sandbox.ids()["job"][0], ": >/end");
     wait_until_exited(&sandbox, "job");

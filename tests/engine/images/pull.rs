@@ -1,5 +1,5 @@
-//! Where images come from, and when: what git says of it (`pull_policy`), the engine's mirrors, registries
-//! that say nothing, and one whose cache lags behind.
+//! When and from where images are pulled: `pull_policy`, the engine's mirrors, and registries that hang or
+//! report a digest which they cannot deliver yet.
 
 use std::fs;
 use std::sync::Arc;
@@ -9,27 +9,27 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::support::{Front, Sandbox, Turn};
+use crate::{THREE, three_running};
 
 fn answer(status: &str, headers: &str) -> Turn {
     let rest = "Content-Length: 0\r\nConnection: close\r\n\r\n";
     Turn::Answer(format!("HTTP/1.1 {status}\r\n{headers}{rest}"))
 }
 
-/// A stack whose only image comes over a front before the registry of the sandbox. No story here needs a
-/// network.
-fn over(front: &Front, tag: &str) -> String {
+/// A stack whose only image comes through a proxy for the sandbox's registry. It needs no network.
+fn stack_via(front: &Front, tag: &str) -> String {
     let image = format!("{}/SANDBOX/web:{tag}", front.address);
     format!("services:\n  web:\n    image: {image}\n    network_mode: none\n")
 }
 
-/// What `status` says needs a human, as a document.
+/// The `needs_human` entries of `status --json`.
 fn needs_human(sandbox: &Sandbox) -> Vec<Value> {
     let document = sandbox.renew(["status", "--json"]).expect(0).json();
     document["needs_human"].as_array().expect("a list").clone()
 }
 
 #[test]
-fn git_says_when_images_are_fetched() {
+fn pull_policy_decides_when_images_are_pulled() {
     let Some(sandbox) = Sandbox::open() else { return };
     let mut stack = "services:\n".to_owned();
     for (name, policy) in [
@@ -62,7 +62,7 @@ fn git_says_when_images_are_fetched() {
     assert!(sandbox.inspect("never").is_empty(), "nothing was pulled for it");
     sandbox.runs(&["always", "missing", "plain", "shipped"]);
 
-    // Somebody brings what is never fetched.
+    // Pull by hand the images that renew never pulls.
     for name in ["never", "built"] {
         sandbox.docker(["pull", "-q", &sandbox.fill(&format!("IMAGES/{name}:1"))]);
     }
@@ -86,7 +86,7 @@ fn git_says_when_images_are_fetched() {
     sandbox.only_changed(&before, &["always", "plain", "shipped"]);
     sandbox.settled();
 
-    // What a developer's machine does with a service says nothing of what runs.
+    // The `develop` key does not affect the container, so it is not drift.
     let developed =
         "    image: IMAGES/plain:1\n    develop: {watch: [{path: ., action: rebuild}]}\n";
     let stack = stack.replace("    image: IMAGES/plain:1\n", developed);
@@ -98,7 +98,7 @@ fn git_says_when_images_are_fetched() {
 }
 
 #[test]
-fn images_of_the_hub_come_from_the_engines_mirrors() {
+fn docker_hub_images_come_from_the_engines_mirrors() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     // The first has nothing, so the engine goes on to the second.
     let empty =
@@ -109,7 +109,7 @@ fn images_of_the_hub_come_from_the_engines_mirrors() {
     let full = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
     let mirrors = [&empty, &full].map(|front| format!("http://{}", front.address));
     sandbox.on_an_engine_with(48, &json!({ "registry-mirrors": mirrors }));
-    // Its disk is smaller than what is to stay free.
+    // The disk of this engine is smaller than the default `disk_floor`.
     let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a config");
     sandbox.write("renew.json", &config.replacen('{', "{\"disk_floor\":\"0\",", 1));
     sandbox.publish("web:1");
@@ -126,11 +126,11 @@ fn images_of_the_hub_come_from_the_engines_mirrors() {
 }
 
 #[test]
-fn a_registry_that_says_nothing_is_reported_and_probed_until_it_is_back() {
+fn a_silent_registry_is_reported_and_probed_until_it_is_back() {
     let Some(sandbox) = Sandbox::open() else { return };
     let front = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
     sandbox.publish("web:1");
-    sandbox.commit(&[("compose.yaml", &over(&front, "1"))], "web");
+    sandbox.commit(&[("compose.yaml", &stack_via(&front, "1"))], "web");
     sandbox.plan_then_sync(0).did("web start missing");
     sandbox.settled();
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
@@ -143,7 +143,7 @@ fn a_registry_that_says_nothing_is_reported_and_probed_until_it_is_back() {
     // Three seconds for the registry; the rest is for a slow machine.
     assert!(began.elapsed() < Duration::from_secs(12), "{:?}", began.elapsed());
     assert!(front.unanswered() > 0, "it was asked");
-    assert_eq!(needs_human(&sandbox), Vec::<Value>::new(), "once may be chance");
+    assert_eq!(needs_human(&sandbox), Vec::<Value>::new(), "a single failure is not reported");
     sandbox.renew(["sync"]).expect(0);
     let told = needs_human(&sandbox);
     let image = sandbox.fill(&format!("{}/SANDBOX/web:1", front.address));
@@ -165,11 +165,11 @@ fn a_registry_that_says_nothing_is_reported_and_probed_until_it_is_back() {
 }
 
 #[test]
-fn a_registry_of_two_minds_changes_nothing_and_is_asked_for_the_image_once() {
+fn a_digest_that_a_pull_does_not_deliver_changes_nothing_and_is_pulled_once() {
     let Some(sandbox) = Sandbox::open() else { return };
     let lies = Arc::new(AtomicBool::new(false));
     let armed = lies.clone();
-    // Who asks for the digest is told of an image that nobody can have yet.
+    // renew's request for the digest is answered with one that the registry does not serve yet.
     let front = Front::tcp(&sandbox.registry_address(), move |line, head| {
         let digest = format!("Docker-Content-Digest: sha256:{}\r\n", "a".repeat(64));
         let asks = line.starts_with("HEAD") && head.contains("user-agent: renew");
@@ -180,7 +180,7 @@ fn a_registry_of_two_minds_changes_nothing_and_is_asked_for_the_image_once() {
     });
     for tag in ["1", "2"] {
         sandbox.publish(&format!("web:{tag}"));
-        sandbox.commit(&[("compose.yaml", &over(&front, tag))], "web");
+        sandbox.commit(&[("compose.yaml", &stack_via(&front, tag))], "web");
         sandbox.plan_then_sync(0);
         sandbox.settled();
     }
@@ -195,7 +195,7 @@ fn a_registry_of_two_minds_changes_nothing_and_is_asked_for_the_image_once() {
     sandbox.only_changed(&before, &[]);
     assert_eq!(sandbox.record()["release"], release);
 
-    // What ran before can still be gone back to, and what comes at last is taken.
+    // A rollback still works, and a new image is deployed once it really arrives.
     sandbox.renew(["rollback", "app"]).expect(0);
     assert_eq!(sandbox.version("web"), "web:1 push 1");
     sandbox.renew(["retry", "app"]).expect(0);
@@ -207,7 +207,7 @@ fn a_registry_of_two_minds_changes_nothing_and_is_asked_for_the_image_once() {
 }
 
 #[test]
-fn an_optional_env_file_under_the_value_of_a_variable_is_seen_when_it_appears() {
+fn an_optional_env_file_with_a_variable_in_its_path_is_detected_when_it_appears() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "\
@@ -233,4 +233,25 @@ services:
         assert!(sandbox.has_env("web", content));
         sandbox.settled();
     }
+}
+
+#[test]
+fn a_pull_that_hangs_does_not_keep_a_stopped_service_down() {
+    let Some(sandbox) = three_running() else { return };
+    let hangs = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = hangs.local_addr().expect("an address").port();
+    sandbox.config(json!([{
+        "name": "app", "compose_files": ["compose.yaml"], "timeouts": { "pull": "2m" },
+    }]));
+    let far = format!("127.0.0.1:{port}/far:1");
+    let stack = THREE.replace("IMAGES/web:1", &far);
+    sandbox.commit(&[("compose.yaml", &stack)], "A registry that hangs");
+    let before = sandbox.ids();
+    sandbox.docker(["kill", &before["cache"][0]]);
+    sandbox.docker(["rm", "-f", &before["db"][0]]);
+    let sync = sandbox.start_renew(["sync"]);
+    sandbox.come_up(&["cache", "db"]);
+    drop(hangs);
+    sync.finish().expect(2);
+    sandbox.only_changed(&before, &["db"]);
 }

@@ -1,5 +1,5 @@
-//! Manners with registries, through the whole of renew and a real engine: who is shown credentials,
-//! what a refusal means, and that an answer that cannot be had is never drift.
+//! Registries, with the real binary and a real engine: who gets credentials, rate limits, failed pulls, and
+//! that a missing answer is never drift.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -25,23 +25,23 @@ fn answer(status: &str, headers: &str, body: &str) -> Turn {
     ))
 }
 
-/// A stack whose only image comes over a front before the registry of the sandbox.
-fn over(front: &Front, tag: &str) -> String {
+/// A stack whose only image comes through a proxy for the sandbox's registry.
+fn stack_via(front: &Front, tag: &str) -> String {
     format!(
         "services:\n  web:\n    image: {}/SANDBOX/web:{tag}\n    restart: unless-stopped\n",
         front.address
     )
 }
 
-/// The first `web:1` over a front, running and settled.
-fn running_over(front: &Front, sandbox: &Sandbox) {
+/// Deploys `web:1` through the proxy, and checks that it is settled.
+fn deploy_via(front: &Front, sandbox: &Sandbox) {
     sandbox.publish("web:1");
-    sandbox.commit(&[("compose.yaml", &over(front, "1"))], "web");
+    sandbox.commit(&[("compose.yaml", &stack_via(front, "1"))], "web");
     sandbox.plan_then_sync(0).did("web start missing");
     sandbox.settled();
 }
 
-/// Docker's configuration of the sandbox.
+/// Writes the sandbox's configuration file of docker.
 fn docker_config(sandbox: &Sandbox, config: &serde_json::Value) {
     fs::write(sandbox.root().join("docker/config.json"), config.to_string()).expect("a config");
 }
@@ -56,7 +56,7 @@ fn planned(sandbox: &Sandbox) -> (String, String) {
 }
 
 #[test]
-fn a_password_from_the_file_from_a_helper_and_none() {
+fn credentials_come_from_the_config_or_a_helper_and_their_absence_is_reported() {
     let Some(sandbox) = Sandbox::open() else { return };
     let front = Front::tcp(&sandbox.registry_address(), |_, head| {
         match head.contains(&format!("authorization: basic {}", BASIC.to_lowercase())) {
@@ -66,7 +66,7 @@ fn a_password_from_the_file_from_a_helper_and_none() {
     });
     let at = front.address.clone();
     sandbox.publish("web:1");
-    sandbox.commit(&[("compose.yaml", &over(&front, "1"))], "web");
+    sandbox.commit(&[("compose.yaml", &stack_via(&front, "1"))], "web");
     let image = sandbox.fill(&format!("{at}/SANDBOX/web:1"));
     sandbox.complains(2, &[]).says("pull_denied", &[&image], "docker login");
     docker_config(&sandbox, &json!({ "auths": { &at: { "auth": BASIC } } }));
@@ -74,14 +74,14 @@ fn a_password_from_the_file_from_a_helper_and_none() {
     sandbox.settled();
     let before = sandbox.ids();
 
-    // Without credentials nothing is known, and nothing is drift.
+    // Without credentials the digest is unknown, which is not drift.
     docker_config(&sandbox, &json!({}));
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).did("web none unknown");
     let (reason, detail) = planned(&sandbox);
     assert!(reason == "unknown" && detail.contains("docker login"), "{detail}");
     sandbox.only_changed(&before, &[]);
-    // It is told once it lasts.
+    // It is reported once it has failed twice.
     sandbox.renew(["sync"]).expect(0);
     let status = || sandbox.renew(["status", "--json"]).expect(0).json()["needs_human"].to_string();
     let told = status();
@@ -102,7 +102,7 @@ fn a_password_from_the_file_from_a_helper_and_none() {
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).did("web recreate image");
 
-    // A helper that fails is said, and what it knows stays with it.
+    // A failing helper is reported, and the password appears in no output.
     fs::write(&helper, "#!/bin/sh\necho 'the keyring is locked'\nexit 1\n").expect("a helper");
     sandbox.publish("web:1");
     let (reason, detail) = planned(&sandbox);
@@ -115,7 +115,7 @@ fn a_password_from_the_file_from_a_helper_and_none() {
 }
 
 #[test]
-fn a_real_registry_with_a_password_and_a_private_authority() {
+fn a_real_registry_works_with_a_password_and_a_private_authority() {
     let Some(sandbox) = Sandbox::open() else { return };
     // Off loopback docker insists on a certificate, and on the authority in certs.d.
     let address = address_off_loopback(&sandbox);
@@ -125,7 +125,7 @@ fn a_real_registry_with_a_password_and_a_private_authority() {
     certificates(&dir, &address);
     let registry = Registry::start_secured(&dir, &address);
     let at = registry.address();
-    // Somebody pushes by way of the store: the content is the same.
+    // Publish by copying the store of the sandbox's registry.
     sandbox.publish("web:1");
     registry.take_over(&sandbox.root().join("registry/store"));
     let stack = format!("services:\n  web:\n    image: {at}/SANDBOX/web:1\n");
@@ -158,8 +158,8 @@ fn address_off_loopback(sandbox: &Sandbox) -> String {
     socket.local_addr().expect("an address").ip().to_string()
 }
 
-/// The authority of a registry in docker's own folder, as long as this lives, and not longer than the
-/// test process: a guard outside of it takes it away.
+/// Installs the authority of a registry in /etc/docker/certs.d. A guard process removes it when this is
+/// dropped, or when the test process dies.
 struct Trust(std::process::Child);
 
 impl Trust {
@@ -190,7 +190,7 @@ impl Drop for Trust {
 }
 
 #[test]
-fn a_token_from_the_registrys_own_server() {
+fn a_token_is_fetched_from_the_registrys_own_server() {
     let Some(sandbox) = Sandbox::open() else { return };
     let front = Front::tcp(&sandbox.registry_address(), |line, head| {
         let host = head.lines().find_map(|line| line.strip_prefix("host: ")).unwrap_or_default();
@@ -207,11 +207,11 @@ fn a_token_from_the_registrys_own_server() {
         }
     });
     docker_config(&sandbox, &json!({ "auths": { &front.address: { "auth": BASIC } } }));
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).did("web recreate image");
     sandbox.settled();
-    // docker itself does not ask for what it has.
+    // The credentials were exchanged for a token with a scope.
     let asked = front.asked();
     assert!(
         asked.iter().any(|line| line.contains("/token") && line.contains("scope=")),
@@ -220,7 +220,7 @@ fn a_token_from_the_registrys_own_server() {
 }
 
 #[test]
-fn a_hostile_token_server_is_not_shown_anything() {
+fn a_hostile_token_server_gets_no_credentials() {
     let Some(sandbox) = Sandbox::open() else { return };
     let hostile = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let trap = Front::tcp("127.0.0.1:1", |_, head| {
@@ -236,18 +236,18 @@ fn a_hostile_token_server_is_not_shown_anything() {
         }
     });
     docker_config(&sandbox, &json!({ "auths": { &front.address: { "auth": BASIC } } }));
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     let before = sandbox.ids();
     hostile.store(true, std::sync::atomic::Ordering::SeqCst);
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).did("web none unknown");
     let (_, detail) = planned(&sandbox);
     assert!(detail.contains("without encryption"), "{detail}");
-    assert!(trap.asked().is_empty(), "nobody calls there: {:?}", trap.asked());
+    assert!(trap.asked().is_empty(), "it gets no request: {:?}", trap.asked());
     sandbox.only_changed(&before, &[]);
 }
 
-/// A front that wants to be left alone for 300 s, once it is told so.
+/// A proxy that answers 429 with `Retry-After: 300` while the returned flag is set.
 fn limiting(sandbox: &Sandbox) -> (Front, std::sync::Arc<std::sync::atomic::AtomicBool>) {
     let limited = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let armed = limited.clone();
@@ -262,10 +262,10 @@ fn limiting(sandbox: &Sandbox) -> (Front, std::sync::Arc<std::sync::atomic::Atom
 }
 
 #[test]
-fn a_daemon_asks_a_registry_that_wants_rest_only_when_its_time_is_over() {
+fn the_daemon_obeys_retry_after_and_keeps_healing() {
     let Some(sandbox) = Sandbox::open() else { return };
     let (front, limited) = limiting(&sandbox);
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     limited.store(true, std::sync::atomic::Ordering::SeqCst);
     let so_far = front.asked().len();
     let before = sandbox.ids();
@@ -284,10 +284,10 @@ fn a_daemon_asks_a_registry_that_wants_rest_only_when_its_time_is_over() {
 }
 
 #[test]
-fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
+fn the_daemon_asks_a_registry_by_image_check_every_and_for_a_requested_run() {
     let Some(sandbox) = Sandbox::open() else { return };
     let (front, _) = limiting(&sandbox);
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     let before = sandbox.ids();
     let service = |every: &str| {
         json!([{
@@ -302,7 +302,7 @@ fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
     wait_for("the first question", 300, || (asked() > so_far).then_some(()));
     sandbox.wait_for_runs(3);
     assert_eq!(asked(), so_far + 1, "{:?}", front.asked());
-    // Somebody who asks for a run wants to know.
+    // A requested run asks the registry, however recent the last answer is.
     sandbox.publish("web:1");
     let mut control = UnixStream::connect(sandbox.state().join("renew.sock")).expect("a daemon");
     control
@@ -312,12 +312,12 @@ fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
     control.read_to_string(&mut said).expect("an answer");
     assert!(said.starts_with("HTTP/1.1 202"), "{said}");
     wait_for("the new image", 300, || (sandbox.ids() != before).then_some(()));
-    // What was told before the pull does not count after it.
+    // The digest that was cached before the pull must not count as drift after it.
     sandbox.wait_for_runs(3);
     let (so_far, after) = (asked(), sandbox.ids());
     sandbox.wait_for_runs(3);
     assert_eq!((asked(), sandbox.ids()), (so_far, after), "{:?}", front.asked());
-    // Every time, where that is wanted.
+    // With `0s`, every run asks.
     sandbox.config(service("0s"));
     let so_far = asked();
     wait_for("more questions", 300, || (asked() > so_far + 3).then_some(()));
@@ -326,14 +326,14 @@ fn a_daemon_asks_a_registry_every_so_often_and_when_a_run_is_requested() {
 }
 
 #[test]
-fn a_registry_that_wants_rest_is_asked_once_a_pass() {
+fn a_rate_limited_registry_is_asked_once_a_pass() {
     let Some(sandbox) = Sandbox::open() else { return };
     let (front, limited) = limiting(&sandbox);
     for image in ["web:1", "db:1"] {
         sandbox.publish(image);
     }
     let db = format!("  db:\n    image: {}/SANDBOX/db:1\n", front.address);
-    sandbox.commit(&[("compose.yaml", &format!("{}{db}", over(&front, "1")))], "Two");
+    sandbox.commit(&[("compose.yaml", &format!("{}{db}", stack_via(&front, "1")))], "Two");
     sandbox.plan_then_sync(0);
     sandbox.settled();
     let before = sandbox.ids();
@@ -350,8 +350,8 @@ fn a_registry_that_wants_rest_is_asked_once_a_pass() {
     );
     let (_, detail) = planned(&sandbox);
     assert!(detail.contains("300 s"), "{detail}");
-    // What git declares anew has to be pulled, and cannot.
-    sandbox.commit(&[("compose.yaml", &format!("{}{db}", over(&front, "2")))], "web 2");
+    // A new tag has to be pulled, which fails under the rate limit.
+    sandbox.commit(&[("compose.yaml", &format!("{}{db}", stack_via(&front, "2")))], "web 2");
     let image = sandbox.fill(&format!("{}/SANDBOX/web:2", front.address));
     let told = sandbox.complains(2, &[]);
     told.says("pull_rate_limited", &[&image, "rate limit"], "renew tries again by itself");
@@ -368,39 +368,39 @@ fn a_registry_that_wants_rest_is_asked_once_a_pass() {
 }
 
 #[test]
-fn without_a_digest_in_the_head_the_content_counts() {
+fn without_a_digest_header_the_digest_is_computed_from_the_manifest() {
     let Some(sandbox) = Sandbox::open() else { return };
     let front = Front::tcp(&sandbox.registry_address(), |line, head| {
-        // The engine is told; it is not what is looked at here.
+        // The engine still gets the header, because only renew is under test.
         match line.contains("/manifests/") && !head.contains("user-agent: docker") {
             true => Turn::Without("Docker-Content-Digest"),
             false => Turn::Pass,
         }
     });
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).did("web recreate image");
     sandbox.settled();
 }
 
 #[test]
-fn a_registry_that_goes_down_in_the_middle_of_a_pull() {
+fn a_registry_that_fails_during_a_pull_blocks_the_change_until_it_is_back() {
     let Some(sandbox) = Sandbox::open() else { return };
     let broken = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let armed = broken.clone();
     let front = Front::tcp(&sandbox.registry_address(), move |line, _| {
         let on = armed.load(std::sync::atomic::Ordering::SeqCst);
-        // Not a byte: an engine with the containerd store asks for the rest of what it has.
+        // Send no byte at all: an engine with the containerd store would resume a partial download.
         if on && line.contains("/blobs/") { Turn::Break(0) } else { Turn::Pass }
     });
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "timeouts": { "pull": "4s" },
     }]));
     let before = sandbox.ids();
     broken.store(true, std::sync::atomic::Ordering::SeqCst);
     sandbox.publish("web:2");
-    sandbox.commit(&[("compose.yaml", &over(&front, "2"))], "web 2");
+    sandbox.commit(&[("compose.yaml", &stack_via(&front, "2"))], "web 2");
     let image = sandbox.fill(&format!("{}/SANDBOX/web:2", front.address));
     let run = sandbox.plan_then_sync(2);
     run.did("web none blocked");
@@ -416,7 +416,7 @@ fn a_registry_that_goes_down_in_the_middle_of_a_pull() {
 }
 
 #[test]
-fn a_tag_that_is_nowhere_is_told_once_the_registry_is_back() {
+fn a_missing_tag_is_reported_once_the_registry_is_back() {
     let Some(sandbox) = Sandbox::open() else { return };
     let down = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let is_down = down.clone();
@@ -426,9 +426,9 @@ fn a_tag_that_is_nowhere_is_told_once_the_registry_is_back() {
             false => Turn::Pass,
         }
     });
-    running_over(&front, &sandbox);
+    deploy_via(&front, &sandbox);
     down.store(true, std::sync::atomic::Ordering::SeqCst);
-    sandbox.commit(&[("compose.yaml", &over(&front, "9"))], "No such tag");
+    sandbox.commit(&[("compose.yaml", &stack_via(&front, "9"))], "No such tag");
     for _ in 0..2 {
         let run = sandbox.renew(["sync", "--json"]).expect(2);
         assert_eq!(run.json()["services"][0]["error"]["reason"], "pull_network", "{run}");
@@ -442,7 +442,7 @@ fn a_tag_that_is_nowhere_is_told_once_the_registry_is_back() {
 }
 
 #[test]
-fn a_disk_that_is_full() {
+fn a_pull_onto_a_full_disk_is_reported_and_stops_nothing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let engine = std::env::var("DOCKER_HOST").unwrap_or_default();
@@ -490,7 +490,7 @@ fn an_image_that_only_this_host_has_never_drifts() {
     sandbox.renew(["sync"]).expect(0);
     sandbox.registry_up();
     sandbox.only_changed(&before, &[]);
-    // Made anew on this host it means another image; that is drift, and needs no registry.
+    // After a local rebuild the tag names another image. That is drift, and needs no registry.
     commit("two");
     sandbox.plan_then_sync(0).did(
         "

@@ -1,4 +1,4 @@
-//! Images move: by a tag in git, behind a tag in the registry, by digest.
+//! Image updates: a new tag in git, a tag that moved in the registry, and a new digest.
 
 use crate::support::Sandbox;
 use crate::{THREE, three_running};
@@ -43,7 +43,7 @@ fn a_tag_that_moved_in_the_registry_recreates_that_service_only() {
 }
 
 #[test]
-fn a_new_image_for_another_platform_is_none_for_this_host() {
+fn a_new_image_for_another_platform_is_no_drift() {
     let Some(sandbox) = Sandbox::open() else { return };
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n";
     sandbox.publish_for_two("web:1", "one", "one");
@@ -62,7 +62,7 @@ fn a_new_image_for_another_platform_is_none_for_this_host() {
 }
 
 #[test]
-fn a_moved_tag_does_not_count_where_only_local_images_do() {
+fn image_check_local_ignores_a_tag_that_moved_in_the_registry() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("db:1");
@@ -71,7 +71,7 @@ fn a_moved_tag_does_not_count_where_only_local_images_do() {
     ]));
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &[]);
-    // Somebody pulls by hand: now the local tag means another image.
+    // After a pull by hand, the local tag names another image.
     sandbox.docker(["pull", "-q", &sandbox.fill("IMAGES/db:1")]);
     sandbox.plan_then_sync(0).did(
         "
@@ -115,7 +115,7 @@ fn a_digest_is_followed_and_its_tag_is_not() {
 }
 
 #[test]
-fn a_way_back_in_git_is_a_way_back_on_the_host() {
+fn a_revert_in_git_restores_the_previous_image() {
     let Some(sandbox) = three_running() else { return };
     let (before, old) = (sandbox.ids(), sandbox.version("web"));
     sandbox.publish("web:2");
