@@ -1,4 +1,5 @@
-//! Stories of stacks that mount the git directory or the state directory, or have compose open what is no file.
+//! Stacks that mount the git directory or the state directory, or make compose open something other than a
+//! regular file.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -42,7 +43,7 @@ fn a_writable_mount_of_the_repository_waits_for_a_person() {
 }
 
 #[test]
-fn what_ran_with_such_a_mount_before_is_left_alone_and_healed() {
+fn a_writable_mount_of_the_repository_is_taken_over_and_healed() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &web("volumes: ['.:/app']"))], "Writable");
@@ -64,7 +65,7 @@ fn no_way_of_writing_a_mount_hides_it() {
         symlink(target, author.join(link)).expect("a link");
     }
     symlink(&sandbox.host, sandbox.root().join("local")).expect("a link");
-    // What a service says, and what it can do to which directory.
+    // The keys of a compose service, and the access that they give to which directory.
     let cases = [
         ("volumes: ['./.git/config:/x']", "write the git"),
         ("volumes: ['${PWD}:/x:rw']", "write the git"),
@@ -103,7 +104,7 @@ fn no_way_of_writing_a_mount_hides_it() {
 }
 
 #[test]
-fn compose_is_not_sent_to_read_what_is_no_file() {
+fn an_input_of_compose_that_is_not_a_regular_file_is_refused() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let pipe = sandbox.root().join("pipe");

@@ -1,4 +1,5 @@
-//! What a contained stack must not reach through links and optional files that change after the check.
+//! A contained stack must not reach host files through links, or through optional files that change after
+//! the check.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -20,7 +21,7 @@ fn contained() -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// Replaces a path of the author's clone with a link. The next commit takes it along.
+/// Replaces a path of the author's clone with a link, which the next commit includes.
 fn link(sandbox: &Sandbox, path: &str, target: impl AsRef<Path>) {
     let path = sandbox.root().join("author").join(path);
     let _ = fs::remove_dir_all(&path);
@@ -37,7 +38,7 @@ fn is_refused(sandbox: &Sandbox, words: &str) {
 }
 
 #[test]
-fn inputs_and_mounts_that_others_than_the_commit_decide_are_refused() {
+fn inputs_and_mounts_that_can_change_without_a_commit_are_refused() {
     let Some(sandbox) = contained() else { return };
     let web = format!("{WEB}    volumes:\n      - ./data:/data\n");
     let part = "services: {two: {image: 'IMAGES/web:1', cap_add: ['${WORD}']}}\n";
@@ -67,7 +68,7 @@ fn inputs_and_mounts_that_others_than_the_commit_decide_are_refused() {
 fn a_link_that_appears_after_the_check_reaches_no_container() {
     let Some(sandbox) = contained() else { return };
     let late = sandbox.host.join("data/late.env");
-    // The target of the second mount makes the optional file look like no input.
+    // The target of the second mount hides that the optional file is an input.
     let stack = format!(
         "{WEB}    env_file: [{{path: data/late.env, required: false}}]\n    \
          volumes: ['./data:/data', '{}']\n",
@@ -122,7 +123,7 @@ fn a_commit_does_not_redirect_the_mount_of_an_old_container_or_volume() {
 }
 
 #[test]
-fn two_links_on_the_way_of_a_mount_do_not_change_at_once() {
+fn a_commit_that_changes_two_links_in_the_path_of_a_mount_is_refused() {
     let Some(sandbox) = contained() else { return };
     link(&sandbox, "current", "v1");
     let stack = format!("{WEB}    volumes: ['./current:/current:ro']\n");

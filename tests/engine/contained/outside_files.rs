@@ -1,4 +1,4 @@
-//! What a commit may lead to: files of its own tree, by links too, and nothing outside of it.
+//! Compose and scripts may read files of the commit's own tree, also through links, and nothing outside it.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::{THREE, three_running};
 
-/// The stack with one more line for `web`, which is the last of it.
+/// The stack with one more line for `web`, its last compose service.
 fn with(line: &str) -> String {
     format!("{THREE}    {line}\n")
 }
@@ -48,7 +48,7 @@ fn no_link_leads_compose_or_a_script_out_of_the_tree() {
         fs::remove_file(author.join(name)).expect("the link");
     }
 
-    // Within the tree links are followed as by hand, and what containers mount may lie anywhere.
+    // Links within the tree are followed as compose follows them, and mounts may lead anywhere.
     fs::create_dir(author.join("real")).expect("a folder");
     link("compose.yaml", "real/stack.yaml");
     link("app.env", "real/app.env");
@@ -80,7 +80,7 @@ fn devices_and_pipes_that_a_stack_names_are_not_opened() {
     let pipe = sandbox.root().join("pipe");
     let mode = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
     rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, mode).expect("a pipe");
-    // To read the one never ends, to open the other waits for who writes.
+    // Reading `/dev/zero` never ends, and opening the pipe blocks until it has a writer.
     let stack = format!(
         "{THREE}    devices:\n      - /dev/zero\nx-files:\n  - {0}\n  - ./dev/zero\n",
         pipe.display()

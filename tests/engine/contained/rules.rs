@@ -1,5 +1,5 @@
-//! What a commit may ask of the host: with `contained` nothing but what is listed, in whatever way the compose files
-//! put it.
+//! With `contained`, a commit gets only the host access that `allow` lists, however the compose files
+//! express the request.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -18,8 +18,8 @@ services:
     image: IMAGES/web:1
 ";
 
-/// What services may ask for: a name, the key with its value, what that refers to, and how it is refused. `OUT` is a
-/// folder of the host beside the repository.
+/// Requests for host access: the name of a compose service, its key and value, the top-level definition
+/// that it refers to, and the entry named in the refusal. `OUT` is a host folder beside the repository.
 const ASKING: &[(&str, &str, &str, &str)] = &[
     ("rights", "privileged: true", "", "privileged"),
     ("net", "network_mode: host", "", "host_network"),
@@ -73,7 +73,7 @@ const ASKING: &[(&str, &str, &str, &str)] = &[
     ("config", "configs: [c]", "configs: {c: {file: OUT/secret.env}}", "path:OUT/secret.env"),
 ];
 
-/// How the same can be written so that it is not where one looks for it.
+/// The ways of writing a request that could hide it from the check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     Plainly,
@@ -108,7 +108,7 @@ fn allow(sandbox: &Sandbox, asks: &[&str], more: &Value) {
     sandbox.config(json!([service]));
 }
 
-/// Puts the folder beside the repository into a text.
+/// Replaces `OUT` with the folder that holds the repository.
 fn out(sandbox: &Sandbox, text: &str) -> String {
     let root = fs::canonicalize(sandbox.root()).expect("a folder");
     text.replace("OUT", &root.display().to_string())
@@ -135,7 +135,7 @@ fn refused_for(planned: &BTreeMap<String, (String, String)>, name: &str, ask: &s
 }
 
 #[test]
-fn what_is_not_allowed_is_refused_until_it_is() {
+fn host_access_is_refused_until_it_is_allowed() {
     let Some(sandbox) = contained() else { return };
     sandbox.commit(&[("compose.yaml", STACK)], "Two services");
     sandbox.plan_then_sync(0);
@@ -155,7 +155,7 @@ fn what_is_not_allowed_is_refused_until_it_is() {
     let file = fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
     assert!(!file.contains("cap_add"), "the files wait with the change: {file}");
 
-    // What is in force is healed all the same.
+    // The current release is still healed.
     sandbox.docker(["rm", "-f", &before["web"][0]]);
     let run = sandbox.plan_then_sync(3);
     run.result("app", "refused").did("db none settled\n web start missing");
@@ -182,7 +182,7 @@ fn a_file_that_is_included_through_the_working_tree_hides_nothing() {
 }
 
 #[test]
-fn a_path_that_leaves_the_tree_only_outside_the_export_gets_nothing() {
+fn a_path_that_leaves_the_working_tree_but_not_the_export_is_not_read() {
     let Some(sandbox) = contained() else { return };
     let up = "/..".repeat(sandbox.host.components().count() + 1);
     let stack = format!(
@@ -227,7 +227,7 @@ fn no_way_of_writing_hides_what_is_asked_for() {
     }
 }
 
-/// The files of a stack in which every service of [`ASKING`] is written in one way, and one that asks for nothing.
+/// The files of a stack with every request of [`ASKING`] written in one way, and a service without any.
 fn written(sandbox: &Sandbox, way: Way) -> Vec<(&'static str, String)> {
     let (mut tops, mut services, mut hidden) = (String::new(), String::new(), String::new());
     let mut sections: BTreeMap<&str, String> = BTreeMap::new();
@@ -327,7 +327,7 @@ fn files_from_outside_of_the_tree_are_named() {
 }
 
 #[test]
-fn what_somebody_else_made_is_not_its_own() {
+fn a_volume_or_container_made_by_others_is_refused() {
     let Some(sandbox) = contained() else { return };
     let (volume, other) = (format!("{}_data", sandbox.id), format!("{}-other", sandbox.id));
     let image = sandbox.fill("IMAGES/web:1");
@@ -390,11 +390,11 @@ fn no_trick_of_yaml_hides_an_env_file() {
     let anything = json!(["docker_socket", "path:/"]);
     assert_eq!(asks(&format!("include: [in/part.yaml]\n{web}")), anything);
     let scalars = "    command: |2\n        keep\n      this\n\n    labels:\n      a: >-\n        x\n        y\n";
-    assert_eq!(asks(&format!("{web}{scalars}")), json!([]), "what is plain is read as it is");
+    assert_eq!(asks(&format!("{web}{scalars}")), json!([]), "block scalars ask for nothing");
 }
 
 #[test]
-fn scripts_of_the_commit_run_only_where_they_may() {
+fn scripts_of_the_commit_run_only_if_allowed() {
     let Some(sandbox) = contained() else { return };
     let ran = sandbox.root().join("ran");
     let script = format!("#!/bin/sh\necho \"$RENEW_SCRIPT\" >>{}\n", ran.display());
@@ -409,7 +409,7 @@ fn scripts_of_the_commit_run_only_where_they_may() {
     allow(&sandbox, &[], &hook);
     sandbox.docker(["kill", &sandbox.ids()["db"][0]]);
     sandbox.plan_then_sync(0).did("db start stopped\n web none settled");
-    assert!(!ran.exists(), "what is down is started, and no script runs for it");
+    assert!(!ran.exists(), "healing runs no script");
 }
 
 #[test]

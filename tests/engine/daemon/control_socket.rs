@@ -1,5 +1,5 @@
-//! The control socket of a running daemon: asked by hand, by `renew status`, by a second daemon, and
-//! after the first was killed.
+//! The daemon's control socket: direct requests, `renew status`, a second daemon, and a stale socket after
+//! a kill.
 
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::support::{Running, Sandbox, wait_for};
 use crate::three_pushed;
 
-/// One service that is due in months.
-fn seldom(sandbox: &Sandbox) {
+/// Configures one service with a yearly schedule, so that only requests start runs.
+fn configure_yearly(sandbox: &Sandbox) {
     let config = json!({
         "repo": { "dir": "SANDBOX" }, "state_dir": "state",
         "defaults": { "verify": { "soak": "0s", "timeout": "20s" } },
@@ -23,7 +23,7 @@ fn socket(sandbox: &Sandbox) -> PathBuf {
     sandbox.root().join("state/renew.sock")
 }
 
-/// The status line and the document that one request is answered with.
+/// Sends a request, and returns the status line and the JSON of the answer.
 fn ask(sandbox: &Sandbox, request: &str) -> (String, Value) {
     let answer = sandbox.control(request, "");
     (answer.head.lines().next().expect("a status line").to_owned(), answer.json())
@@ -35,7 +35,7 @@ fn daemon(sandbox: &Sandbox) -> Running {
     daemon
 }
 
-/// What the daemon says of its service.
+/// The daemon's status entry for its service.
 fn app(sandbox: &Sandbox) -> Value {
     let (line, status) = ask(sandbox, "GET /status");
     assert_eq!(line, "HTTP/1.1 200 OK");
@@ -43,9 +43,9 @@ fn app(sandbox: &Sandbox) -> Value {
 }
 
 #[test]
-fn a_run_is_asked_for_and_its_outcome_is_told() {
+fn a_requested_run_reports_its_result() {
     let Some(sandbox) = three_pushed() else { return };
-    seldom(&sandbox);
+    configure_yearly(&sandbox);
     let daemon = daemon(&sandbox);
     let (line, health) = ask(&sandbox, "GET /health");
     assert_eq!((line.as_str(), &health["ok"]), ("HTTP/1.1 200 OK", &json!(true)), "{health}");
@@ -83,9 +83,9 @@ fn a_run_is_asked_for_and_its_outcome_is_told() {
 }
 
 #[test]
-fn a_configuration_is_loaded_when_it_is_asked_for_and_a_bad_one_is_told() {
+fn a_reload_takes_a_valid_configuration_and_rejects_a_broken_one() {
     let Some(sandbox) = three_pushed() else { return };
-    seldom(&sandbox);
+    configure_yearly(&sandbox);
     let text = std::fs::read_to_string(sandbox.root().join("renew.json")).expect("a file");
     let good = text.replacen('{', "{\"log_format\":\"json\",", 1);
     sandbox.write("renew.json", &good);
@@ -116,9 +116,9 @@ fn a_configuration_is_loaded_when_it_is_asked_for_and_a_bad_one_is_told() {
 }
 
 #[test]
-fn a_second_daemon_takes_nothing_from_the_first_and_all_from_a_dead_one() {
+fn a_second_daemon_is_refused_and_a_stale_socket_is_replaced() {
     let Some(sandbox) = three_pushed() else { return };
-    seldom(&sandbox);
+    configure_yearly(&sandbox);
     let first = daemon(&sandbox);
     let second = sandbox.renew(["run"]).expect(1);
     assert!(second.stderr.contains("another renew listens on"), "{second}");

@@ -1,12 +1,12 @@
-//! The daemon on a real engine: it follows git by its schedule, loads its configuration anew, and
-//! stops without leaving anything behind.
+//! The daemon on a real engine: it follows git on its schedule, reloads its configuration, and stops
+//! cleanly.
 
 use serde_json::{Value, json};
 
 use crate::support::{Running, Sandbox, wait_for};
 use crate::{SLOW, THREE, slow_running, three_pushed};
 
-/// A configuration with one service that is due every second, and with more on top.
+/// Configures one service that is due every second. `more` adds or replaces top-level keys.
 fn every_second(sandbox: &Sandbox, more: &Value) {
     let mut config = json!({
         "repo": { "dir": "SANDBOX" }, "state_dir": "state", "run_on_start": true,
@@ -19,7 +19,7 @@ fn every_second(sandbox: &Sandbox, more: &Value) {
     sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
 }
 
-fn stops(daemon: Running) -> String {
+fn stop_and_read_log(daemon: Running) -> String {
     daemon.terminate();
     let output = daemon.finish().expect(0);
     assert!(output.stderr.trim_end().ends_with("stopped"), "{output}");
@@ -27,7 +27,7 @@ fn stops(daemon: Running) -> String {
 }
 
 #[test]
-fn it_follows_git_and_heals_and_says_only_what_it_does() {
+fn the_daemon_follows_git_heals_and_logs_each_action_once() {
     let Some(sandbox) = three_pushed() else { return };
     sandbox.publish("web:2");
     every_second(&sandbox, &json!({}));
@@ -39,11 +39,11 @@ fn it_follows_git_and_heals_and_says_only_what_it_does() {
     sandbox.only_changed(&before, &["web"]);
     sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
     sandbox.come_up(&["db"]);
-    // A sync beside it does no harm: it waits, or says who works.
+    // A concurrent sync does no harm: it waits, or names the holder of the lock.
     let beside = sandbox.renew(["sync", "--json"]);
     assert!([0, 1].contains(&beside.code), "{beside}");
     sandbox.wait_for_runs(3);
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     let lines: Vec<&str> = said.lines().filter(|line| line.contains("app: ")).collect();
     let told = |what: &str| lines.iter().filter(|line| line.contains(what)).count();
     assert_eq!((told("start web"), told("recreate web"), told("start db")), (1, 1, 2), "{said}");
@@ -52,18 +52,18 @@ fn it_follows_git_and_heals_and_says_only_what_it_does() {
 }
 
 #[test]
-fn another_configuration_is_taken_up_and_a_broken_one_is_not() {
+fn a_changed_configuration_is_loaded_and_a_broken_one_is_not() {
     let Some(sandbox) = three_pushed() else { return };
     every_second(&sandbox, &json!({}));
     let daemon = sandbox.start_renew(["run"]);
     sandbox.come_up(&["cache", "db", "web"]);
-    // Broken: said once, and the last good one goes on.
+    // A broken file is reported once, and the last valid one stays in use.
     sandbox.write("renew.json", "{ \"services\": [");
     daemon.wait_for_log("does not load");
     sandbox.wait_for_runs(10);
     sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
     sandbox.come_up(&["db"]);
-    // Mended, with one service more.
+    // A valid file again, with one more service.
     sandbox
         .commit(&[("side/compose.yaml", "services: {extra: {image: IMAGES/cache:1}}\n")], "Side");
     every_second(
@@ -75,13 +75,13 @@ fn another_configuration_is_taken_up_and_a_broken_one_is_not() {
         ] }),
     );
     sandbox.come_up(&["extra"]);
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     assert_eq!(said.matches("does not load").count(), 1, "{said}");
     assert!(said.contains("is loaded: 2 services"), "{said}");
 }
 
-/// The configuration that a commit brings, with these services of one compose service each.
-fn of_services(sandbox: &Sandbox, names: &[&str]) -> String {
+/// A renew.json to commit, with these services of one compose service each.
+fn config_with(sandbox: &Sandbox, names: &[&str]) -> String {
     let service = |name: &&str| {
         json!({
             "name": name, "compose_files": [format!("{name}/compose.yaml")],
@@ -96,8 +96,8 @@ fn of_services(sandbox: &Sandbox, names: &[&str]) -> String {
     config.to_string()
 }
 
-/// From now on `renew.json` is the one in the repository.
-fn take_the_repositorys(sandbox: &Sandbox) {
+/// Makes `renew.json` a link to the one in the repository.
+fn use_repository_config(sandbox: &Sandbox) {
     sandbox.host_pull();
     let here = sandbox.root().join("renew.json");
     let _ = std::fs::remove_file(&here);
@@ -105,7 +105,7 @@ fn take_the_repositorys(sandbox: &Sandbox) {
 }
 
 #[test]
-fn what_comes_with_another_configuration_is_done_as_that_says_by_all_services() {
+fn a_commit_that_changes_the_configuration_is_handled_under_the_new_one_by_all_services() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let names = ["four", "one", "three", "two"];
@@ -119,10 +119,10 @@ fn what_comes_with_another_configuration_is_done_as_that_says_by_all_services() 
         let files: Vec<_> = files.iter().map(|(a, b)| (a.as_str(), b.as_str())).collect();
         sandbox.commit(&files, level);
     };
-    let applies = of_services(&sandbox, &names).replacen('{', "{\"workers\":4,", 1);
+    let applies = config_with(&sandbox, &names).replacen('{', "{\"workers\":4,", 1);
     let observes = applies.replace("\"schedule\"", "\"mode\":\"observe\",\"schedule\"");
     push("a", &applies);
-    take_the_repositorys(&sandbox);
+    use_repository_config(&sandbox);
     let daemon = sandbox.start_renew(["run"]);
     sandbox.come_up(&names);
     let before = sandbox.ids();
@@ -133,11 +133,11 @@ fn what_comes_with_another_configuration_is_done_as_that_says_by_all_services() 
     });
     sandbox.wait_for_runs(4);
     sandbox.only_changed(&before, &[]);
-    stops(daemon);
+    stop_and_read_log(daemon);
 }
 
 #[test]
-fn a_configuration_in_the_repository_moves_with_it() {
+fn a_configuration_in_the_repository_follows_its_commits() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = |name: &str| {
@@ -149,14 +149,14 @@ fn a_configuration_in_the_repository_moves_with_it() {
         let files: Vec<_> = files.iter().map(|(a, b)| (a.as_str(), b.as_str())).collect();
         sandbox.commit(&files, "Another configuration");
     };
-    push(&["one"], &of_services(&sandbox, &["one"]));
-    take_the_repositorys(&sandbox);
+    push(&["one"], &config_with(&sandbox, &["one"]));
+    use_repository_config(&sandbox);
     let daemon = sandbox.start_renew(["run"]);
     sandbox.come_up(&["one"]);
-    push(&["one", "two"], &of_services(&sandbox, &["one", "two"]));
+    push(&["one", "two"], &config_with(&sandbox, &["one", "two"]));
     sandbox.come_up(&["one", "two"]);
-    // One that does not load: what it said before goes on, and the next push mends it.
-    let broken = of_services(&sandbox, &["one", "two"]).replace("[{", "[,{");
+    // With a broken file the previous configuration stays in use, and the next push can fix it.
+    let broken = config_with(&sandbox, &["one", "two"]).replace("[{", "[,{");
     push(&[], &broken);
     wait_for("the broken file", 300, || {
         let text = std::fs::read_to_string(sandbox.host.join("renew.json"));
@@ -165,20 +165,20 @@ fn a_configuration_in_the_repository_moves_with_it() {
     daemon.wait_for_log("does not load");
     sandbox.docker(["rm", "-f", &sandbox.ids()["two"][0]]);
     sandbox.come_up(&["one", "two"]);
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     assert!(said.contains("does not load"), "{said}");
-    // Broken at the start.
+    // The daemon starts while the file is broken.
     sandbox.docker(["rm", "-f", &sandbox.ids()["one"][0]]);
     let daemon = sandbox.start_renew(["run"]);
     sandbox.come_up(&["one", "two"]);
-    push(&["three"], &of_services(&sandbox, &["one", "two", "three"]));
+    push(&["three"], &config_with(&sandbox, &["one", "two", "three"]));
     sandbox.come_up(&["one", "two", "three"]);
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     assert!(said.contains("working from a copy"), "{said}");
     assert!(said.contains("is loaded: 3 services"), "{said}");
 }
 
-/// A stack for each of these compose services.
+/// Pushes a stack for each of these compose services.
 fn push_each(sandbox: &Sandbox, names: &[&str]) {
     let stack = |name: &&str| {
         let text = format!("services: {{{name}: {{image: IMAGES/{name}:1}}}}\n");
@@ -189,8 +189,8 @@ fn push_each(sandbox: &Sandbox, names: &[&str]) {
     sandbox.commit(&files, "A stack each");
 }
 
-/// A service for each of them.
-fn each(names: &[&str], schedule: &str) -> Value {
+/// The `services` for the stacks of [`push_each`].
+fn services_for(names: &[&str], schedule: &str) -> Value {
     let service = |name: &&str| {
         json!({
             "name": name, "compose_files": [format!("{name}/compose.yaml")],
@@ -205,7 +205,7 @@ fn a_remote_that_hangs_keeps_no_service_down() {
     let Some(sandbox) = three_pushed() else { return };
     let names = ["cache", "db", "web"];
     push_each(&sandbox, &names);
-    let mut config = each(&names, "@every 5s");
+    let mut config = services_for(&names, "@every 5s");
     config["workers"] = json!(3);
     every_second(&sandbox, &config);
     sandbox.renew(["sync"]).expect(0);
@@ -227,7 +227,7 @@ fn a_remote_that_hangs_keeps_no_service_down() {
     let told = status["daemon"]["services"].as_array().expect("services").iter();
     let reasons: Vec<&Value> = told.map(|one| &one["last"]["error"]["reason"]).collect();
     assert!(reasons.iter().all(|reason| **reason != "git_lock"), "{reasons:?}");
-    stops(daemon);
+    stop_and_read_log(daemon);
 }
 
 #[test]
@@ -237,14 +237,14 @@ fn on_a_fresh_host_one_run_clones_and_the_others_find_it() {
     push_each(&sandbox, &names);
     let remote = sandbox.git(&sandbox.host, &["remote", "get-url", "origin"]);
     std::fs::remove_dir_all(&sandbox.host).expect("a fresh host");
-    let mut config = each(&names, "@yearly");
+    let mut config = services_for(&names, "@yearly");
     config["repo"] = json!({ "dir": "SANDBOX", "url": format!("file://{remote}") });
     config["workers"] = json!(3);
     every_second(&sandbox, &config);
     let daemon = sandbox.start_renew(["run"]);
-    // At the start and never again this year.
+    // With a yearly schedule, only the runs at the start can have done this.
     sandbox.come_up(&names);
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     assert_eq!(said.matches("cloning ").count(), 1, "{said}");
     assert!(!said.contains("WARN"), "{said}");
 }
@@ -252,7 +252,7 @@ fn on_a_fresh_host_one_run_clones_and_the_others_find_it() {
 #[test]
 fn a_pull_that_hangs_keeps_no_other_service_waiting() {
     let Some(sandbox) = three_pushed() else { return };
-    // One start is all that has to fit into the time for which the pull hangs.
+    // Deploy first, so that only one start has to happen before the pull times out.
     sandbox.renew(["sync"]).expect(0);
     sandbox.docker(["kill", &sandbox.ids()["db"][0]]);
     let hangs = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -274,24 +274,24 @@ fn a_pull_that_hangs_keeps_no_other_service_waiting() {
     let status = sandbox.renew(["status", "--json"]).expect(0).json();
     let far = &status["daemon"]["services"][0];
     assert!(far["running"].is_object() && far["last"].is_null(), "far hangs: {status:#}");
-    // Its deadline frees the worker, and what is wrong is told.
+    // The timeout of the pull frees the worker, and the failure is reported.
     wait_for("the end of the run that hangs", 300, || {
         let status = sandbox.renew(["status", "--json"]).expect(0).json();
         (status["daemon"]["services"][0]["last"]["result"] == "failed").then_some(())
     });
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     assert!(said.contains("ticks skipped: 1"), "{said}");
     drop(hangs);
 }
 
 #[test]
-fn a_stop_lets_a_change_come_to_its_end_and_a_second_one_does_not() {
+fn the_first_sigterm_lets_a_change_finish_and_the_second_does_not() {
     let Some(sandbox) = slow_running() else { return };
     every_second(&sandbox, &json!({}));
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
     let daemon = sandbox.start_renew(["run"]);
     sandbox.wait_for_recreate("web");
-    let said = stops(daemon);
+    let said = stop_and_read_log(daemon);
     assert!(said.contains("waiting for app"), "{said}");
     assert!(sandbox.version("web").starts_with("web:2 "), "the change was finished");
     sandbox.runs(&["db", "web"]);
@@ -302,7 +302,7 @@ fn a_stop_lets_a_change_come_to_its_end_and_a_second_one_does_not() {
     sandbox.wait_for_recreate("web");
     daemon.terminate();
     daemon.wait_for_log("waiting for app");
-    stops(daemon);
+    stop_and_read_log(daemon);
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("web").starts_with("web:1 "));
     sandbox.settled();
@@ -313,7 +313,7 @@ fn syncs_beside_a_daemon_wait_for_its_first_clone() {
     let Some(sandbox) = three_pushed() else { return };
     let remote = sandbox.git(&sandbox.host, &["remote", "get-url", "origin"]);
     let repo = json!({ "dir": "SANDBOX", "url": format!("file://{remote}") });
-    // With the second, the folder exists before the clone.
+    // With the second `state_dir`, the folder of the repository exists before the clone.
     for state_dir in ["state", "SANDBOX/.renew"] {
         std::fs::remove_dir_all(&sandbox.host).expect("a fresh host");
         let more =
@@ -322,7 +322,8 @@ fn syncs_beside_a_daemon_wait_for_its_first_clone() {
         let daemon = sandbox.start_renew(["run"]);
         daemon.wait_for_log("runs: 1 service");
         let syncs = [(); 3].map(|()| sandbox.start_renew(["sync"]));
-        let said = syncs.map(|sync| sync.finish().expect(0).stderr).concat() + &stops(daemon);
+        let said =
+            syncs.map(|sync| sync.finish().expect(0).stderr).concat() + &stop_and_read_log(daemon);
         assert_eq!(said.matches("cloning ").count(), 1, "{said}");
         assert_eq!(sandbox.git(&sandbox.host, &["status", "--porcelain"]), "");
     }

@@ -1,4 +1,4 @@
-//! A host with little memory: the daemon, and every git and compose it starts, in 64 MiB together.
+//! The daemon, with every git and compose process that it starts, works within 64 MiB of memory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,15 +11,15 @@ use crate::{THREE, three_pushed};
 
 const LIMIT_BYTES: u64 = 64 << 20;
 
-/// A cgroup that has this much memory, and nothing to swap to.
-struct Small {
+/// A cgroup that is limited to [`LIMIT_BYTES`], without swap.
+struct LimitedCgroup {
     dir: PathBuf,
-    /// Of cgroup v2 (otherwise v1).
+    /// Whether this is cgroup v2 rather than v1.
     unified: bool,
 }
 
-impl Small {
-    fn make(sandbox: &Sandbox) -> Small {
+impl LimitedCgroup {
+    fn make(sandbox: &Sandbox) -> LimitedCgroup {
         let root = Path::new("/sys/fs/cgroup");
         let unified = root.join("cgroup.controllers").exists();
         let dir = if unified { root.to_owned() } else { root.join("memory") }.join(&sandbox.id);
@@ -35,10 +35,10 @@ impl Small {
             fs::write(dir.join("memory.limit_in_bytes"), &limit).expect("a limit");
             let _ = fs::write(dir.join("memory.memsw.limit_in_bytes"), limit);
         }
-        Small { dir, unified }
+        LimitedCgroup { dir, unified }
     }
 
-    /// The same command in there.
+    /// Wraps a command so that it runs in the cgroup.
     fn within(&self, command: &Command) -> Command {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", r#"echo $$ >"$0/cgroup.procs" && exec "$@""#]).arg(&self.dir);
@@ -48,7 +48,7 @@ impl Small {
         shell
     }
 
-    /// How many processes were killed for want of memory.
+    /// The number of processes that the OOM killer has ended.
     fn killed(&self) -> u64 {
         let name = if self.unified { "memory.events" } else { "memory.oom_control" };
         let text = fs::read_to_string(self.dir.join(name)).expect("its events");
@@ -57,9 +57,9 @@ impl Small {
     }
 }
 
-impl Drop for Small {
+impl Drop for LimitedCgroup {
     fn drop(&mut self) {
-        // Its last processes end a moment after they were told to.
+        // The cgroup cannot be removed until its last process has exited.
         for _ in 0..100 {
             if fs::remove_dir(&self.dir).is_ok() {
                 return;
@@ -70,7 +70,7 @@ impl Drop for Small {
 }
 
 #[test]
-fn a_daemon_and_all_it_starts_get_along_with_64_mebibytes() {
+fn the_daemon_and_its_children_fit_into_64_mebibytes() {
     let Some(sandbox) = three_pushed() else { return };
     sandbox.publish("web:2");
     let config = json!({
@@ -79,14 +79,14 @@ fn a_daemon_and_all_it_starts_get_along_with_64_mebibytes() {
         "services": [{ "name": "app", "compose_files": ["compose.yaml"], "schedule": "@every 1s" }],
     });
     sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
-    let small = Small::make(&sandbox);
+    let small = LimitedCgroup::make(&sandbox);
     let daemon = Running::start(small.within(&sandbox.renew_command(&["run"], &[])));
     sandbox.come_up(&["cache", "db", "web"]);
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
     sandbox.comes_up_as("web", "web:2");
     sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
     sandbox.come_up(&["db"]);
-    assert_eq!(small.killed(), 0, "somebody was killed for want of memory");
+    assert_eq!(small.killed(), 0, "the OOM killer ended a process");
     daemon.terminate();
     daemon.finish().expect(0);
     sandbox.renew(["sync"]).expect(0);

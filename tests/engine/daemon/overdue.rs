@@ -1,4 +1,4 @@
-//! A run that never lets go of its service: for a while others are skipped, and then somebody is told.
+//! A run that never releases the lock of its service: other runs are skipped at first, and later fail.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Waiting holds no worker. Each wait here lasts until the story ends it, so speed does not matter.
+//! A parked run holds no worker. Each wait here lasts until the test ends it, so timing does not matter.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use crate::support::{Front, Sandbox, Turn, wait_for};
 
-/// A container that is good at once.
+/// Keys for a container that passes verification at once.
 const PLAIN: &str = "network_mode: none";
-/// A container that is starting until [`release`].
+/// Keys for a container whose health is `starting` until [`make_healthy`].
 const HELD: &str = "healthcheck: {test: [CMD, cat, /ok], interval: 1s, start_period: 1h}";
 
 fn host() -> Option<Sandbox> {
@@ -42,7 +42,7 @@ fn one_worker(sandbox: &Sandbox, soak: &str, services: &[Value]) {
     sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
 }
 
-fn release(sandbox: &Sandbox, name: &str) {
+fn make_healthy(sandbox: &Sandbox, name: &str) {
     sandbox.trigger(&sandbox.ids()[name][0], "echo > /ok");
 }
 
@@ -118,10 +118,10 @@ fn neither_a_pull_nor_the_repository_lock_holds_the_only_worker() {
     let skipped = || live(&sandbox, 2)["skipped"].as_u64().expect("a count");
     let before = skipped();
     wait_for("b to wait for the lock", 300, || (skipped() > before + 2).then_some(()));
-    release(&sandbox, "a");
+    make_healthy(&sandbox, "a");
     wait_for("the verdict on a", 300, || live(&sandbox, 1)["last"].is_object().then_some(()));
     drop((lock, withheld));
-    // Its only run has waited for the network.
+    // `guest` has only one run, which must have waited for the network of `far`.
     sandbox.come_up(&["far", "guest"]);
     daemon.terminate();
     daemon.finish().expect(0);
@@ -142,7 +142,7 @@ fn a_sync_rolls_one_service_back_while_another_is_watched_and_keeps_a_related_on
     sync.wait_for_log("rolling back");
     sandbox.come_up(&["a", "c"]);
     assert!(sandbox.inspect("b").is_empty(), "b uses the network of a, which has no verdict yet");
-    release(&sandbox, "a");
+    make_healthy(&sandbox, "a");
     let output = sync.finish().expect(2);
     assert_eq!(results(&output.json()), ["changed", "changed", "rolled_back"], "{output}");
     assert!(!output.stderr.contains("/3]"), "progress is for a terminal: {output}");
@@ -168,7 +168,7 @@ fn a_stop_waits_for_a_watched_change_and_cancels_the_other_runs() {
     sync.wait_for_log("running pre_script");
     sync.terminate();
     sync.wait_for_log("stopping once the change is made");
-    release(&sandbox, "a");
+    make_healthy(&sandbox, "a");
     let output = sync.finish().expect(143);
     assert_eq!(results(&output.json())[0], "changed", "{output}");
     assert!(sandbox.root().join("clean").exists(), "clean_script ran: {output}");
@@ -186,7 +186,7 @@ fn the_stacks_of_one_service_start_together_and_a_terminal_shows_progress() {
     one_worker(&sandbox, "0s", &[both, service("c")]);
     let sync = sandbox.start_renew(["sync"]);
     sandbox.come_up(&["a", "b", "c"]);
-    release(&sandbox, "a");
+    make_healthy(&sandbox, "a");
     sync.finish().expect(0);
 
     sandbox.docker(["rm", "-f", &sandbox.ids()["c"][0]]);
@@ -290,7 +290,7 @@ fn a_reload_beside_a_parked_run_loses_no_state() {
     one_worker(&sandbox, "0s", &[renamed, service("added")]);
     sandbox.come_up(&["added"]);
     sandbox.wait_for_runs(2);
-    release(&sandbox, "a");
+    make_healthy(&sandbox, "a");
     daemon.wait_for_log("a was renamed to renamed and keeps its state");
     daemon.terminate();
     let log = daemon.finish().expect(0).stderr;

@@ -1,4 +1,4 @@
-//! The cost of a settled round in requests, processes and opened files, and the limits of sharing.
+//! The cost of a settled round in requests, processes and opened files, and when runs may not share a look.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +22,7 @@ fn push(sandbox: &Sandbox, n: usize, version: &str) {
     sandbox.commit(&[(&format!("SANDBOX-{n}/compose.yaml"), &text)], "A version");
 }
 
-/// A host with so many services. Its daemon plays one round, at its start.
+/// A settled host with this many services. Its daemon runs one round, at its start.
 fn settled_host(stacks: usize, workers: usize) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("web:1");
@@ -39,7 +39,7 @@ fn settled_host(stacks: usize, workers: usize) -> Option<Sandbox> {
     });
     sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
     sandbox.renew(["sync"]).expect(0);
-    // A file that was just written is not kept in memory, and neither is its service shared.
+    // renew caches no file that was just written, and its service shares no look, so let the files age.
     sandbox.write("synced", "");
     let synced =
         sandbox.root().join("synced").metadata().and_then(|meta| meta.modified()).expect("a time");
@@ -103,7 +103,7 @@ impl Trace {
 }
 
 #[test]
-fn a_settled_round_asks_every_question_once() {
+fn a_settled_round_makes_each_request_once() {
     // With two workers some runs wait for the look, and the others begin after it.
     let Some(sandbox) = settled_host(STACKS, 2) else { return };
     let (sync, trace) = Trace::of(&sandbox, "sync");
@@ -168,7 +168,7 @@ fn a_run_with_work_asks_the_remote_and_the_engine_again() {
 }
 
 #[test]
-fn every_change_of_a_remembered_tree_is_seen() {
+fn every_change_of_a_cached_working_tree_is_detected() {
     let Some(sandbox) = settled_host(1, 1) else { return };
     let (gits, file) = (sandbox.records_git_calls(), sandbox.host.join("docs/note"));
     let git = |args: &[&str]| sandbox.git(&sandbox.host, args);

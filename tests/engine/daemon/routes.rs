@@ -1,4 +1,4 @@
-//! Steering over the control socket: each command gets a run id, and its outcome is an event.
+//! Commands over the control socket: each gets a run id, and its outcome is an event.
 
 use std::os::unix::fs::PermissionsExt;
 use std::thread;
@@ -79,7 +79,7 @@ fn every_command_does_what_its_counterpart_on_the_command_line_does() {
 }
 
 #[test]
-fn a_hundred_readers_are_answered_and_an_order_waits_while_a_run_hangs() {
+fn a_hundred_readers_are_answered_and_a_command_is_queued_while_a_run_hangs() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     push(&sandbox, "hostname: one");

@@ -69,7 +69,7 @@ fn a_delivery_deploys_and_hostile_requests_are_only_counted() {
     assert_eq!(ask(address, "POST /hook", &signature("2"), "2").json()["services"], json!(["app"]));
     wait_for_changes(&sandbox, 2.0);
     assert_eq!(Answer::exchange(&slow[0], "").status, 408);
-    assert!(count(&sandbox, "slow") >= 36.0, "there is room for 64");
+    assert!(count(&sandbox, "slow") >= 36.0, "at most 64 connections are kept");
     let counts = ["accepted", "replayed", "forged", "oversized", "not_found", "invalid"];
     assert_eq!(counts.map(|result| count(&sandbox, result)), [2.0, 4.0, 201.0, 1.0, 2.0, 1.0]);
 

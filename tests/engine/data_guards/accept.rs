@@ -1,4 +1,4 @@
-//! `renew accept`: a person lets the next run do what is refused, exactly this and once.
+//! `renew accept` lets the next run apply a refused change: exactly that change, and only once.
 
 use std::fs;
 
@@ -48,7 +48,7 @@ fn colour(sandbox: &Sandbox) -> String {
     sandbox.docker(["network", "inspect", "-f", "{{.Labels.colour}}", &network])
 }
 
-/// Fails unless every service is on the project's network, and can be reached by its name there.
+/// Fails unless all three compose services run and are connected to the project's network.
 #[track_caller]
 fn connected(sandbox: &Sandbox) {
     let network = format!("{}_default", sandbox.id);
@@ -62,7 +62,7 @@ const ALL_REFUSED: &str = "
     db     none  refused
     web    none  refused
 ";
-const ALL_ANEW: &str = "
+const ALL_RECREATED: &str = "
     cache  recreate  config
     db     recreate  config
     web    recreate  config
@@ -82,7 +82,7 @@ fn a_changed_network_is_applied_to_the_whole_stack_once_it_is_accepted() {
     assert!(said.contains("app: accepted: topology: network default"), "{said}");
     sandbox.only_changed(&before, &[]);
     assert_eq!(colour(&sandbox), "<no value>", "accepting changes nothing by itself");
-    sandbox.plan_then_sync(0).did(ALL_ANEW).result("app", "changed");
+    sandbox.plan_then_sync(0).did(ALL_RECREATED).result("app", "changed");
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
@@ -95,21 +95,21 @@ fn a_changed_network_is_applied_to_the_whole_stack_once_it_is_accepted() {
 }
 
 #[test]
-fn what_was_pushed_after_it_is_not_accepted() {
+fn an_acceptance_does_not_cover_a_later_commit() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "blue"))], "A blue one");
     sandbox.plan_then_sync(3).did(ALL_REFUSED);
-    // Not even when the first comes back: it was looked at and let go.
+    // Nor does it cover the first change again: the acceptance was dropped when the target differed.
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "Red after all");
     sandbox.plan_then_sync(3).did(ALL_REFUSED);
     sandbox.only_changed(&before, &[]);
 }
 
 #[test]
-fn a_network_that_somebody_else_uses_stays_and_nothing_stops() {
+fn a_network_used_by_a_foreign_container_is_not_recreated_and_nothing_stops() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     let (network, image) = (format!("{}_default", sandbox.id), sandbox.fill("IMAGES/web:1"));
@@ -123,7 +123,7 @@ fn a_network_that_somebody_else_uses_stays_and_nothing_stops() {
     assert_eq!(["cache", "db", "web"].map(started), since, "nothing stopped");
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["rm", "-f", "-v", &stranger]);
-    sandbox.plan_then_sync(0).did(ALL_ANEW);
+    sandbox.plan_then_sync(0).did(ALL_RECREATED);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
@@ -144,20 +144,20 @@ fn the_peers_are_asked_before_the_whole_stack_stops() {
     sandbox.plan_then_sync(3).did(ALL_REFUSED);
     sandbox.only_changed(&before, &[]);
     connected(&sandbox);
-    // What is down has nobody to wait for.
+    // A stopped container is healed without healthy peers.
     sandbox.docker(["kill", &before["db"][0]]);
     sandbox.plan_then_sync(3).did("cache none refused\n db start stopped\n web none refused");
     sandbox.only_changed(&before, &[]);
-    // Refused by the peers, it stays accepted.
+    // The acceptance outlasts the refusal by the gate.
     sandbox.config(json!([app]));
-    sandbox.plan_then_sync(0).did(ALL_ANEW);
+    sandbox.plan_then_sync(0).did(ALL_RECREATED);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     sandbox.settled();
 }
 
 #[test]
-fn a_sync_killed_between_two_networks_is_taken_up_again() {
+fn a_sync_killed_while_recreating_a_network_is_resumed() {
     let Some(sandbox) = running() else { return };
     let deaf = STACK.replace(
         "    depends_on: [db]\n",
@@ -179,7 +179,7 @@ fn a_sync_killed_between_two_networks_is_taken_up_again() {
 }
 
 #[test]
-fn a_network_that_is_gone_is_made_again() {
+fn a_removed_network_is_recreated() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     for service in ["web", "db", "cache"] {
@@ -196,13 +196,13 @@ fn a_network_that_is_gone_is_made_again() {
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
     sandbox.settled();
-    // Nobody is left who could mind another definition of it.
+    // A changed definition needs no acceptance once the network is gone.
     for service in ["web", "db", "cache"] {
         sandbox.docker(["stop", "-t", "1", &sandbox.ids()[service][0]]);
     }
     sandbox.docker(["network", "rm", &format!("{}_default", sandbox.id)]);
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
-    sandbox.plan_then_sync(0).did(ALL_ANEW);
+    sandbox.plan_then_sync(0).did(ALL_RECREATED);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
@@ -210,7 +210,7 @@ fn a_network_that_is_gone_is_made_again() {
 }
 
 #[test]
-fn a_changed_volume_stays_as_it_is_and_the_rest_goes_on() {
+fn an_accepted_change_of_a_volume_definition_keeps_the_volume() {
     let Some(sandbox) = running() else { return };
     let volume = format!("{}_data", sandbox.id);
     let made = || sandbox.docker(["volume", "inspect", "-f", "{{.CreatedAt}}", &volume]);
@@ -247,7 +247,7 @@ fn a_changed_volume_stays_as_it_is_and_the_rest_goes_on() {
 }
 
 #[test]
-fn a_renamed_volume_is_taken_once_it_is_accepted_and_the_old_one_stays() {
+fn a_renamed_volume_is_used_once_accepted_and_the_old_one_stays() {
     let Some(sandbox) = running() else { return };
     let renamed = STACK.replace("data:", "other:").replace("- data:/data", "- other:/data");
     sandbox.commit(&[("compose.yaml", &renamed)], "Another volume");
@@ -261,7 +261,7 @@ fn a_renamed_volume_is_taken_once_it_is_accepted_and_the_old_one_stays() {
     assert_eq!(sandbox.in_volume("SANDBOX_data", "file"), "kept");
     keeps(&sandbox, &["/scratch"]);
     sandbox.settled();
-    // The way back is one as well.
+    // The way back is a rename too, and needs its own acceptance.
     sandbox.commit(&[("compose.yaml", STACK)], "Back");
     sandbox.plan_then_sync(3);
     sandbox.renew(["accept", "app"]).expect(0);
@@ -271,7 +271,7 @@ fn a_renamed_volume_is_taken_once_it_is_accepted_and_the_old_one_stays() {
 }
 
 #[test]
-fn what_cannot_be_accepted_is_said() {
+fn accept_fails_for_bad_arguments_and_an_unresolvable_stack() {
     let Some(sandbox) = running() else { return };
     let unknown = sandbox.renew(["accept", "ap"]).expect(1);
     assert!(unknown.stderr.contains("did you mean `app`?"), "{unknown}");

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::support::Sandbox;
 use crate::{SLOW, slow_running};
 
-/// A database with data in a volume of the project, in one without a name, and in a folder.
+/// A database with data in a named volume, an anonymous volume and a bind mount.
 const DATA: &str = "\
 services:
   db:
@@ -74,8 +74,8 @@ impl Sandbox {
         self.docker(["run", "--rm", "--network", "none", "-v", &mount, &image, "cat", &file])
     }
 
-    /// Fails unless the change that is pushed is refused for `db` alone, in these words, and nothing
-    /// at all changes.
+    /// Pushes `compose`, and fails unless the change is refused for `db` alone, with these words, and no
+    /// container changes.
     #[track_caller]
     pub fn refuses(&self, compose: &str, words: &[&str]) {
         let before = self.ids();
@@ -97,7 +97,7 @@ impl Sandbox {
 }
 
 #[test]
-fn another_image_and_another_definition_keep_the_data() {
+fn a_new_image_and_a_changed_definition_keep_the_data() {
     let Some(sandbox) = written() else { return };
     let newer = DATA.replace("db:1", "db:2");
     sandbox.commit(&[("compose.yaml", &newer)], "db 2");
@@ -140,14 +140,14 @@ fn a_mount_that_would_move_or_go_is_refused() {
     sandbox.refuses(&in_memory, &["/scratch is anonymous volume", "and would be a tmpfs"]);
     assert!(!sandbox.host.join("other").exists(), "nothing was made for it");
     keeps(&sandbox, &PLACES);
-    // Back as it was, nothing is refused any more.
+    // After a revert, nothing is refused any more.
     sandbox.commit(&[("compose.yaml", DATA)], "Never mind");
     sandbox.plan_then_sync(0);
     sandbox.settled();
 }
 
 #[test]
-fn what_is_down_comes_back_as_it_was_while_its_change_is_refused() {
+fn the_current_release_is_healed_while_its_change_is_refused() {
     let Some(sandbox) = written() else { return };
     let renamed = DATA.replace("- data:/data", "- other:/data").replace("  data:\n", "  other:\n");
     sandbox.refuses(&renamed.replace("db:1", "db:2"), &["mount_moved: /data is"]);
@@ -162,7 +162,7 @@ fn what_is_down_comes_back_as_it_was_while_its_change_is_refused() {
 }
 
 #[test]
-fn volumes_of_an_image_are_no_false_alarm() {
+fn a_volume_of_the_image_is_refused_only_if_it_would_be_lost() {
     let Some(sandbox) = written() else { return };
     let id = sandbox.ids()["db"][0].clone();
     for (tag, volume) in [("v", "VOLUME /kept"), ("w", "VOLUME /kept"), ("x", "VOLUME /other")] {
@@ -184,7 +184,7 @@ fn volumes_of_an_image_are_no_false_alarm() {
 }
 
 #[test]
-fn a_service_that_leaves_the_stack_leaves_its_data() {
+fn a_removed_orphan_leaves_its_data() {
     let Some(sandbox) = written() else { return };
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
@@ -194,7 +194,7 @@ fn a_service_that_leaves_the_stack_leaves_its_data() {
     sandbox.commit(&[("compose.yaml", without)], "No database any more");
     sandbox.plan_then_sync(0).did("db remove orphan\n web none settled");
     sandbox.settled();
-    // The volume without a name as well, which nobody else removes: not even the end of the sandbox.
+    // The anonymous volume stays too. It is removed here because the sandbox's cleanup would miss it.
     let mut scratch = mounts.as_array().expect("mounts").iter();
     let scratch = scratch.find(|mount| mount["Destination"] == "/scratch").expect("a volume");
     sandbox.docker(["volume", "rm", scratch["Name"].as_str().expect("a name")]);
@@ -235,7 +235,7 @@ fn a_killed_change_loses_nothing() {
     sandbox.settled();
 }
 
-/// Somebody else's checkout of the same name runs the same project from elsewhere.
+/// A sandbox in which the same project was started by hand from another checkout of the same name.
 fn started_elsewhere() -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     for image in ["db:1", "db:2", "web:1"] {
@@ -275,7 +275,7 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
             "/files is ",
         ],
     );
-    // What stands still is started, what is not there is not made.
+    // A stopped container is started while the change is refused.
     sandbox.docker(["stop", "-t", "0", &before["web"][0]]);
     sandbox.plan_then_sync(3).did("db none refused\n web start stopped");
     sandbox.only_changed(&before, &[]);
@@ -288,7 +288,7 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
     let old = sandbox.root().join("home").join(&sandbox.id).join("files/file");
     assert_eq!(fs::read_to_string(old).expect("the old file"), "kept\n");
     sandbox.settled();
-    // What is left comes over when it has to change.
+    // The remaining container moves to this checkout with its next change.
     let another = newer.replace("web:1", "db:2");
     sandbox.commit(&[("compose.yaml", &another)], "Another web");
     sandbox.plan_then_sync(0).did("db none settled\n web recreate image");

@@ -1,5 +1,5 @@
-//! A compose project that gets another name: to docker that is another project with new, empty volumes, so
-//! nothing of it happens before a person accepts it, and then all of it does.
+//! A renamed compose project. To docker it is a new project with empty volumes, so nothing changes before
+//! `renew accept`, and then the whole project moves.
 
 use std::fs;
 
@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use crate::heal::networks::subnet;
 use crate::support::{Sandbox, free_address, label};
 
-/// A database with data in every kind of mount, and a server with a port of the host, in a network with fixed
-/// addresses.
+/// A database with data in every kind of mount, and a server with a published port, in a network with a
+/// fixed subnet.
 const STACK: &str = "\
 services:
   db:
@@ -94,7 +94,7 @@ fn rename(sandbox: &Sandbox, way: &str, stack: &str) {
 }
 
 #[test]
-fn another_name_for_a_project_waits_for_a_person() {
+fn a_project_rename_is_refused_until_it_is_accepted() {
     for way in WAYS {
         let Some((sandbox, stack)) = running() else { return };
         let before = sandbox.ids();
@@ -103,7 +103,7 @@ fn another_name_for_a_project_waits_for_a_person() {
         let run = sandbox.plan_then_sync(3);
         run.did(refused).result("app", "refused");
         sandbox.only_changed(&before, &[]);
-        // What is in force is kept up as it was.
+        // The current release is healed under the old name.
         sandbox.docker(["rm", "-f", &before["web"][0]]);
         sandbox.docker(["kill", &before["db"][0]]);
         let run = sandbox.renew(["sync"]).expect(3);
@@ -134,7 +134,7 @@ fn another_name_for_a_project_waits_for_a_person() {
 }
 
 #[test]
-fn a_project_that_goes_bad_under_its_new_name_has_its_old_one_again() {
+fn a_failed_project_rename_is_rolled_back_to_the_old_name() {
     let Some((sandbox, stack)) = running() else { return };
     let name = |text: &str| format!("name: SANDBOX-new\n{text}");
     let bad = stack.replace("web:1\n", "web:2\n    command: [\"false\"]\n");
@@ -153,7 +153,7 @@ fn a_project_that_goes_bad_under_its_new_name_has_its_old_one_again() {
     sandbox.plan_then_sync(0);
     assert_eq!(projects(&sandbox), ["db-new", "web-new"]);
     sandbox.settled();
-    // And back by hand.
+    // `renew rollback` also returns to the old name.
     sandbox.renew(["rollback", "app"]).expect(0);
     let run = sandbox.renew(["sync"]).expect(0);
     assert_eq!(projects(&sandbox), ["db-old", "web-old"], "{run}");
@@ -162,7 +162,7 @@ fn a_project_that_goes_bad_under_its_new_name_has_its_old_one_again() {
 }
 
 #[test]
-fn nothing_leaves_while_something_cannot_take_its_place() {
+fn the_old_project_stays_while_the_new_one_is_blocked_or_refused() {
     let Some((sandbox, stack)) = running() else { return };
     let before = sandbox.ids();
     let lost = format!("name: SANDBOX-new\n{}", stack.replace("web:1", "web:none"));
@@ -170,7 +170,7 @@ fn nothing_leaves_while_something_cannot_take_its_place() {
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(2);
     sandbox.only_changed(&before, &[]);
-    // Nor while the peers, or a script, want it to stay.
+    // It also stays while the gate or `pre_script` refuses the change.
     let named = format!("name: SANDBOX-new\n{stack}");
     let script = ("no.sh", "#!/bin/sh\nexit 1\n");
     sandbox.commit(&[("SANDBOX-old/compose.yaml", &named), script], "An image that is here");
@@ -188,9 +188,9 @@ fn nothing_leaves_while_something_cannot_take_its_place() {
     sandbox.settled();
 }
 
-/// A project without a name of its own has that of the folder of the checkout.
+/// A project without a `name` is named after the folder of the checkout.
 #[test]
-fn a_checkout_that_moves_takes_its_containers_along_once_it_is_accepted() {
+fn a_moved_checkout_renames_its_project_once_accepted() {
     let Some(sandbox) = crate::three_running() else { return };
     let before = sandbox.ids();
     let moved = sandbox.root().join(sandbox.fill("SANDBOX-new"));
@@ -214,7 +214,7 @@ fn one(name: &str) -> String {
 }
 
 #[test]
-fn only_the_stack_with_another_name_moves() {
+fn only_the_renamed_stack_moves() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.config(json!([{
@@ -236,7 +236,7 @@ fn only_the_stack_with_another_name_moves() {
     sandbox.settled();
 }
 
-/// Each of them moves by itself, and neither takes the other's containers for orphans meanwhile.
+/// Each is accepted separately, and meanwhile neither takes the other's containers for orphans.
 #[test]
 fn two_services_of_one_project_move_one_by_one() {
     let Some(sandbox) = Sandbox::open() else { return };
@@ -267,7 +267,7 @@ fn two_services_of_one_project_move_one_by_one() {
 }
 
 #[test]
-fn a_service_that_moves_between_stacks_is_no_project_with_another_name() {
+fn a_compose_service_that_moves_between_stacks_is_not_a_project_rename() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let files = ["SANDBOX-old/all.yaml", "SANDBOX-new/all.yaml"];

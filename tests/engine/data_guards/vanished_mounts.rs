@@ -1,5 +1,5 @@
-//! A disk or share that is away: nothing stops for a change, no empty folder takes its place, and
-//! the change arrives once it is back.
+//! A mounted disk or share that is unavailable: no container stops for a change, no empty folder takes its
+//! place, and the change is applied once it is back.
 
 use std::fs;
 use std::path::PathBuf;
@@ -124,7 +124,7 @@ fn folders_that_are_new_or_come_with_the_commit_block_nothing() {
     let more = format!("{mounts}, '{}/new:/new'", sandbox.root().display());
     sandbox.commit(&[("compose.yaml", &web(2, &more, "")), ("conf/a", "2")], "Update");
     sandbox.plan_then_sync(0).did("web recreate image");
-    // A fresh start.
+    // With the container removed too, a missing data folder counts as a fresh start.
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     fs::remove_dir_all(sandbox.host.join("data")).expect("to delete it");
     sandbox.plan_then_sync(0).did("web start missing");
@@ -150,7 +150,7 @@ fn a_volume_that_fails_to_mount_is_tried_again() {
     assert!(sandbox.version("web").starts_with("web:2 "));
 }
 
-/// An overlay stands for a network file system: only mounting it shows that it is away.
+/// An overlay stands in for a network file system: only a mount attempt shows that it is unavailable.
 #[test]
 fn a_volume_that_neither_version_can_mount_quarantines_nothing() {
     let Some(sandbox) = published() else { return };
@@ -186,7 +186,7 @@ fn a_new_compose_service_puts_no_empty_folder_in_place_of_the_share() {
 }
 
 #[test]
-fn a_share_that_leaves_in_probation_is_no_evidence() {
+fn a_share_that_vanishes_in_probation_quarantines_nothing() {
     let Some(sandbox) = published() else { return };
     let share = Share::new(&sandbox);
     let mount = format!("'{}:/photos'", share.0.display());

@@ -1,4 +1,5 @@
-//! What a run writes down: proof of what it did before it was killed, and nothing when nothing changed.
+//! What a run records: its attempt, which lets the next run recognise a change after a kill, and nothing
+//! when it is settled.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -57,7 +58,7 @@ fn a_sync_killed_after_the_change_does_not_change_it_again() {
 }
 
 #[test]
-fn what_was_brought_in_step_by_hand_is_not_made_anew() {
+fn a_change_applied_by_hand_is_not_repeated() {
     let Some(sandbox) = slow() else { return };
     sandbox.commit(&[("compose.yaml", &SLOW.replace("info", "debug"))], "Louder");
     sandbox.host_pull();
@@ -66,7 +67,7 @@ fn what_was_brought_in_step_by_hand_is_not_made_anew() {
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
-    // And without its dependencies, which compose 2.26 gives another label.
+    // The same with `--no-deps`, for which compose 2.26 sets a different label.
     sandbox.commit(&[("compose.yaml", &SLOW.replace("info", "warn"))], "Quieter");
     sandbox.host_pull();
     sandbox.compose(["up", "-d", "--no-deps", "web"]);
@@ -74,7 +75,7 @@ fn what_was_brought_in_step_by_hand_is_not_made_anew() {
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
-    // What is really otherwise is put right.
+    // A container that really differs from the target is recreated.
     sandbox.write("other.yaml", &sandbox.fill(&SLOW.replace("info", "mine")));
     let dir = sandbox.host.display().to_string();
     let up = ["--project-directory", &dir, "-f", "../other.yaml", "-p", &sandbox.id, "up", "-d"];
@@ -89,7 +90,7 @@ fn what_was_brought_in_step_by_hand_is_not_made_anew() {
 }
 
 #[test]
-fn without_a_place_to_write_nothing_is_changed_but_what_stopped_is_started() {
+fn unwritable_state_blocks_changes_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.docker(["kill", &before["db"][0]]);
@@ -141,15 +142,15 @@ fn an_env_file_outside_the_repository_is_noticed_when_it_changes() {
 }
 
 #[test]
-fn a_half_made_container_is_not_taken_for_what_is_declared_later() {
+fn a_container_that_never_started_is_not_taken_for_a_later_target() {
     let Some(sandbox) = three_running() else { return };
     sandbox.rolls_forward();
     let with = |level: &str| format!("{THREE}    environment: {{LEVEL: {level}}}\n");
-    // Nothing can tell before that the image has no such program.
+    // The preflight cannot detect that the image has no such program.
     let bad = format!("{}    command: [\"/no/such/program\"]\n", with("info"));
     sandbox.commit(&[("compose.yaml", &bad)], "A program that is not there");
     sandbox.plan_then_sync(2).result("app", "failed");
-    assert_eq!(sandbox.the("web")["State"]["Status"], "created", "the story needs one");
+    assert_eq!(sandbox.the("web")["State"]["Status"], "created", "the test needs such a container");
     sandbox.commit(&[("compose.yaml", &with("debug"))], "Its own program, and louder");
     sandbox.plan_then_sync(0);
     sandbox.runs(&["web"]);

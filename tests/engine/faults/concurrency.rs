@@ -1,4 +1,4 @@
-//! Two runs at once.
+//! Concurrent syncs of one service: only one of them makes the change.
 
 use crate::{SLOW, slow_running};
 

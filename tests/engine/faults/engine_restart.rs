@@ -1,5 +1,5 @@
-//! An engine that ends while something is changed, in whatever way, and comes back: what it says then is
-//! no evidence against a target, and what is bad by itself is found out all the same.
+//! The engine is stopped or killed during a change, and comes back. That quarantines no good target, and a
+//! bad target is still detected.
 
 use std::fs;
 
@@ -27,7 +27,7 @@ const STAYS: &str = "    command: [\"sleep\", \"100000\"]\n";
 const BAD: &str = "    command: [/bin/sh, -c, '[ ! -e /flags/bad ] || exit 3; \
     : >/flags/$$HOSTNAME; exec sleep 100000']\n    volumes: ['../flags:/flags']\n";
 
-/// A database that comes up at once when it is made, and at its fifth try when it is started again.
+/// A database that comes up at once when it is created, but only at the fifth try after a restart.
 const FLAKY: &str = "\
 db:1
     command:
@@ -56,7 +56,7 @@ fn running_on_its_own_engine() -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// The `web` of a release, once there is one that has run.
+/// Waits until the `web` container of a release has been started, and returns it.
 fn comes_up(sandbox: &Sandbox, release: &str) -> Value {
     wait_for(&format!("a web of release {release}"), 300, || {
         let is_it = |one: &Value| label(one, "release").is_some_and(|is| is == release);
@@ -65,14 +65,14 @@ fn comes_up(sandbox: &Sandbox, release: &str) -> Value {
     })
 }
 
-/// Ends the engine while a sync watches a release, which fails at each start from then on.
-fn turns_bad_without_its_engine(sandbox: &Sandbox, release: &str, signal: Signal) -> Output {
+/// Stops the engine while a sync verifies a release. From then on the release fails at each start.
+fn break_release_during_engine_restart(sandbox: &Sandbox, release: &str, signal: Signal) -> Output {
     let flags = sandbox.root().join("flags");
     let _ = fs::remove_dir_all(&flags);
     fs::create_dir(&flags).expect("a folder");
     let sync = sandbox.start_renew(["sync"]);
     let web = comes_up(sandbox, release);
-    // Renew does not see the soak end, however long the engine takes.
+    // renew is suspended, so that the soak cannot end however long the engine takes.
     sync.suspended(|| {
         wait_for("its start", 120, || flags.join(&text(&web, "/Id")[..12]).exists().then_some(()));
         sandbox.write("flags/bad", "");
@@ -93,9 +93,9 @@ fn quarantine(sandbox: &Sandbox) -> Value {
 }
 
 #[test]
-fn a_target_is_not_condemned_for_an_engine_that_ends() {
+fn an_engine_restart_quarantines_no_good_target_and_hides_no_bad_one() {
     let Some(sandbox) = running_on_its_own_engine() else { return };
-    // An upgrade of docker, the same with the whole host going down, and an engine that is killed.
+    // Three cases: an upgrade of docker, a shutdown of the host, and a killed engine.
     let ways = [(Signal::TERM, false), (Signal::TERM, true), (Signal::KILL, false)];
     for (at, (signal, told)) in ways.into_iter().enumerate() {
         let (number, image) = ((at + 2).to_string(), format!("web:{}", 2 - at % 2));
@@ -117,8 +117,8 @@ fn a_target_is_not_condemned_for_an_engine_that_ends() {
         sandbox.settled();
     }
 
-    // A good release goes down with its host, soon after its change. What ends with a code of its own, and
-    // what fails until all others are there again, is no worse for it.
+    // The host shuts down during the probation of a good release. Neither the exit code of `web` at the
+    // shutdown nor the failed starts of `db` after the boot count against it.
     let down = "    command: [\"/bin/sh\", \"-c\", \"trap 'exit 1' TERM; sleep 100000 & wait\"]\n";
     let stack = release(&LONE.replace(STAYS, down).replace("db:1\n", FLAKY), "boot");
     sandbox.commit(&[("compose.yaml", &stack)], "A good release");
@@ -126,7 +126,7 @@ fn a_target_is_not_condemned_for_an_engine_that_ends() {
     sandbox.own_engine().end(Signal::TERM);
     assert_eq!(quarantine(&sandbox), Value::Null);
     sandbox.own_engine().start();
-    wait_for("the database to have found its feet", 300, || {
+    wait_for("the database to stay up", 300, || {
         let db = sandbox.the("db");
         let restarts = db["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && text(&db, "/State/Status") == "running").then_some(())
@@ -136,20 +136,20 @@ fn a_target_is_not_condemned_for_an_engine_that_ends() {
     assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"), "{output}");
     sandbox.runs(&["db", "web"]);
 
-    // One that ends by itself is found out by the next look at it.
+    // A release that exits by itself is detected by the next run.
     let stack = release(&LONE.replace(STAYS, BAD), "bad");
     sandbox.commit(&[("compose.yaml", &stack)], "A bad release");
-    let output = turns_bad_without_its_engine(&sandbox, "bad", Signal::TERM);
+    let output = break_release_during_engine_restart(&sandbox, "bad", Signal::TERM);
     assert_eq!(quarantine(&sandbox), Value::Null, "{output}");
     let output = sandbox.renew(["sync"]).expect(2);
     assert_ne!(quarantine(&sandbox), Value::Null, "{output}");
     sandbox.runs(&["db", "web"]);
     assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"));
 
-    // One that the engine itself starts over and over has one more try when all others are there.
+    // A release that the engine restarts in a loop is quarantined only for a while, and gets another try.
     let again = format!("{}    restart: always\n", release(&LONE.replace(STAYS, BAD), "again"));
     sandbox.commit(&[("compose.yaml", &again)], "A bad release that is started again");
-    turns_bad_without_its_engine(&sandbox, "again", Signal::KILL);
+    break_release_during_engine_restart(&sandbox, "again", Signal::KILL);
     let output = sandbox.renew(["sync"]).expect(2);
     assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"), "{output}");
     let failed = &quarantine(&sandbox)[&sandbox.id]["web"];

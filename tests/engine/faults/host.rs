@@ -1,5 +1,6 @@
-//! What may happen to the host around a run: the disk of the state, the engine, the clock, and people
-//! who work on the same containers. At most two runs later all is well, and nothing healthy was hurt.
+//! Faults of the host: a full or damaged state directory, a dead or frozen engine, a wrong clock, and an
+//! operator who works on the same containers. renew recovers within two runs and harms no healthy
+//! container.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use serde_json::json;
 use crate::support::{Freeze, Running, Sandbox, run, wait_for};
 use crate::{SLOW, THREE, slow_running, three_running};
 
-/// A disk of its own below a folder.
+/// A small tmpfs, mounted on a folder until it is dropped.
 struct SmallDisk {
     at: PathBuf,
 }
@@ -33,13 +34,13 @@ impl SmallDisk {
         sh(&format!("mount -o 'remount,{how}' '{}'", self.at.display()));
     }
 
-    /// Leaves not a byte, or so many.
+    /// Fills the disk, except for `but_bytes`.
     fn fill(&self, but_bytes: u64) {
         let filler = self.at.join("filler");
         sh(&format!("cat /dev/zero >'{}' 2>/dev/null || :", filler.display()));
         let file = fs::File::options().write(true).open(&filler).expect("the filler");
         let bytes = file.metadata().expect("its size").len();
-        file.set_len(bytes.saturating_sub(but_bytes)).expect("to make room");
+        file.set_len(bytes.saturating_sub(but_bytes)).expect("to free some space");
     }
 
     fn free(&self) {
@@ -64,7 +65,7 @@ fn read(path: &Path) -> Vec<u8> {
     fs::read(path).expect("a file")
 }
 
-/// What is in the state directory, without what only says who is at work.
+/// The records and temporary files in the state directory, without the locks.
 fn state(sandbox: &Sandbox) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for folder in ["services", "tmp", "running"] {
@@ -76,8 +77,8 @@ fn state(sandbox: &Sandbox) -> Vec<(PathBuf, Vec<u8>)> {
     found
 }
 
-/// A push, a dead container, and no place to write a line: what is dead is started, what runs stays,
-/// and no record is touched.
+/// Pushes a change and kills a container while the state is unwritable. Fails unless that container is
+/// started, the others stay, and no record is touched.
 #[track_caller]
 fn heals_without_writing(sandbox: &Sandbox, turn: &str) {
     let before = sandbox.ids();
@@ -87,16 +88,16 @@ fn heals_without_writing(sandbox: &Sandbox, turn: &str) {
     sandbox.commit(&[("compose.yaml", &stack)], "Another web");
     sandbox.docker(["kill", &before["db"][0]]);
     let output = sandbox.renew(["sync"]);
-    assert!([1, 2].contains(&output.code), "it must be told\n{output}");
+    assert!([1, 2].contains(&output.code), "the failure must be reported\n{output}");
     let state_dir = sandbox.state().display().to_string();
-    assert!(output.stderr.contains(&state_dir), "where must be told\n{output}");
+    assert!(output.stderr.contains(&state_dir), "the path must be named\n{output}");
     sandbox.runs(&["cache", "db", "web"]);
     sandbox.only_changed(&before, &[]);
-    assert!(state(sandbox) == kept, "no file may be other than before, or be left\n{output}");
+    assert!(state(sandbox) == kept, "no file may be changed or left behind\n{output}");
 }
 
 #[test]
-fn a_state_directory_that_is_full_or_read_only() {
+fn a_full_or_read_only_state_directory_blocks_changes_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let disk = SmallDisk::under(&sandbox, sandbox.state(), 512);
     sandbox.settled();
@@ -168,23 +169,23 @@ fn a_daemon_that_can_write_nothing_heals_and_listens_once_it_can() {
 }
 
 #[test]
-fn a_working_tree_whose_disk_is_full() {
+fn a_full_working_tree_disk_blocks_changes_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let disk = SmallDisk::under(&sandbox, sandbox.host.clone(), 2048);
     sandbox.git(&sandbox.host, &["config", "core.excludesFile", "/dev/null"]);
     fs::write(sandbox.host.join(".git/info/exclude"), "filler\n").expect("a file");
     sandbox.publish("web:2");
-    // Much of nothing is little as an object, and much in the tree.
+    // Zeros compress to a small git object, but need their full size in the working tree.
     let big = "0".repeat(300 << 10);
     let stack = THREE.replace("web:1", "web:2");
     sandbox.commit(&[("compose.yaml", &stack), ("big", &big)], "Another web, and much to write");
-    // No room for what is fetched; then none for what is checked out.
+    // First the fetch runs out of space, then the checkout.
     for but_bytes in [0, 100 << 10] {
         disk.fill(but_bytes);
         sandbox.docker(["kill", &before["db"][0]]);
         let output = sandbox.renew(["sync"]);
-        assert!([1, 2].contains(&output.code), "it must be told\n{output}");
+        assert!([1, 2].contains(&output.code), "the failure must be reported\n{output}");
         sandbox.only_changed(&before, &[]);
         sandbox.runs(&["cache", "db", "web"]);
         disk.free();
@@ -197,7 +198,7 @@ fn a_working_tree_whose_disk_is_full() {
 }
 
 #[test]
-fn a_state_directory_that_is_deleted_in_the_middle_of_a_run() {
+fn a_state_directory_deleted_during_a_run_fails_only_that_run() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.config(json!([{
@@ -218,7 +219,7 @@ fn a_state_directory_that_is_deleted_in_the_middle_of_a_run() {
 }
 
 #[test]
-fn a_record_that_lost_or_changed_a_byte_is_lost_and_restarts_nothing() {
+fn a_corrupt_record_is_set_aside_and_restarts_nothing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let record = sandbox.state().join("services/app.json");
@@ -229,7 +230,7 @@ fn a_record_that_lost_or_changed_a_byte_is_lost_and_restarts_nothing() {
         text[at] = if text[at] == b'7' { b'8' } else { b'7' };
         text
     };
-    // That no byte at all gets through is shown in src/state/checksum.rs.
+    // The tests in src/state/checksum.rs cover a change of every single byte.
     let mut texts = vec![Vec::new(), whole[..1].to_vec(), whole[..half].to_vec(), vec![0; half]];
     texts.extend([
         whole[..whole.len() - 2].to_vec(),
@@ -241,7 +242,7 @@ fn a_record_that_lost_or_changed_a_byte_is_lost_and_restarts_nothing() {
         let _ = fs::remove_file(record.with_extension("json.corrupt"));
         fs::write(&record, &text).expect("a broken record");
         let output = sandbox.renew(["sync"]).expect(0);
-        assert!(output.stderr.contains("app.json is broken"), "it must be told\n{output}");
+        assert!(output.stderr.contains("app.json is broken"), "it must be reported\n{output}");
         sandbox.only_changed(&before, &[]);
         assert_eq!(read(&record.with_extension("json.corrupt")), text, "it is kept for a person");
         sandbox.settled();
@@ -249,12 +250,12 @@ fn a_record_that_lost_or_changed_a_byte_is_lost_and_restarts_nothing() {
 }
 
 #[test]
-fn other_broken_files_of_the_state_are_made_anew() {
+fn other_corrupt_state_files_are_rebuilt_or_removed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let cache = sandbox.state().join("cache/app.0.json");
     let mut text = read(&cache);
-    // Such as a letter in the name of an image, in a file that still parses.
+    // Change one letter of an image name, so that the file still parses.
     let at = text.windows(5).position(|part| part == b"web:1").expect("the image");
     text[at] = b'v';
     for text in [text, b"{".to_vec(), Vec::new()] {
@@ -314,8 +315,8 @@ fn set_up_timeout(sandbox: &Sandbox, timeout: &str) {
     sandbox.write("renew.json", &text.replacen('{', "{\"disk_floor\":\"0\",", 1));
 }
 
-/// A sandbox with an engine of its own, in which a new web is being made.
-fn in_the_middle_on_its_own_engine() -> Option<(Sandbox, Running)> {
+/// A sandbox with a private engine, and a sync that is recreating `web`.
+fn mid_change_on_its_own_engine() -> Option<(Sandbox, Running)> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_a_small_engine(48);
     set_up_timeout(&sandbox, "5m");
@@ -333,9 +334,9 @@ fn in_the_middle_on_its_own_engine() -> Option<(Sandbox, Running)> {
     Some((sandbox, sync))
 }
 
-/// At most two runs later the new version runs, once, and nothing tells of what happened.
+/// Fails unless the new version runs after at most two syncs, without leftover containers.
 #[track_caller]
-fn is_well_two_runs_later(sandbox: &Sandbox) {
+fn assert_recovers_within_two_runs(sandbox: &Sandbox) {
     let first = sandbox.renew(["sync"]);
     if first.code != 0 {
         sandbox.renew(["sync"]).expect(0);
@@ -347,21 +348,21 @@ fn is_well_two_runs_later(sandbox: &Sandbox) {
 }
 
 #[test]
-fn an_engine_that_dies_in_the_middle_and_comes_back() {
-    let Some((mut sandbox, sync)) = in_the_middle_on_its_own_engine() else { return };
+fn a_change_recovers_from_an_engine_that_dies() {
+    let Some((mut sandbox, sync)) = mid_change_on_its_own_engine() else { return };
     sandbox.kill_engine();
     sync.finish().expect(2);
-    // It is still gone.
+    // The engine is still down.
     sandbox.forget_reported();
     let output = sandbox.renew(["sync"]).expect(2);
     assert!(output.stderr.contains("docker.sock"), "{output}");
     sandbox.on_a_small_engine(48);
-    is_well_two_runs_later(&sandbox);
+    assert_recovers_within_two_runs(&sandbox);
 }
 
 #[test]
-fn an_engine_that_freezes_in_the_middle_and_goes_on() {
-    let Some((sandbox, sync)) = in_the_middle_on_its_own_engine() else { return };
+fn a_change_times_out_on_a_frozen_engine_and_recovers() {
+    let Some((sandbox, sync)) = mid_change_on_its_own_engine() else { return };
     sandbox.freeze_engine(Freeze::Begin);
     let begin = Instant::now();
     sync.finish().expect(2);
@@ -370,28 +371,28 @@ fn an_engine_that_freezes_in_the_middle_and_goes_on() {
     sandbox.renew(["sync"]).expect(2);
     assert!(begin.elapsed() < Duration::from_secs(120), "and so has a run that finds it frozen");
     sandbox.freeze_engine(Freeze::End);
-    is_well_two_runs_later(&sandbox);
+    assert_recovers_within_two_runs(&sandbox);
 }
 
 #[test]
-fn an_operator_who_runs_compose_at_the_same_time() {
+fn a_change_recovers_from_a_concurrent_compose_up() {
     let Some(sandbox) = slow_running() else { return };
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
     let sync = sandbox.start_renew(["sync"]);
     sandbox.wait_for_recreate("web");
-    // In the middle of ours, and again at once: it is in our way as we are in its.
+    // The operator's compose and renew's get in each other's way, several times.
     for _ in 0..3 {
         let mut up = Command::new(sandbox.real_compose());
         up.current_dir(&sandbox.host).args(["up", "-d", "--no-deps", "--force-recreate", "web"]);
         run(up);
     }
     sync.finish();
-    is_well_two_runs_later(&sandbox);
+    assert_recovers_within_two_runs(&sandbox);
     assert_eq!(sandbox.ids()["db"], db, "db has no part in this");
 }
 
-/// Sets the time of change of everything below a folder, git's own files included.
+/// Sets the modification time of everything below a folder, including git's own files.
 fn set_times(dir: &Path, to: SystemTime) {
     for entry in fs::read_dir(dir).expect("a folder").flatten() {
         let path = entry.path();
@@ -404,19 +405,19 @@ fn set_times(dir: &Path, to: SystemTime) {
 }
 
 #[test]
-fn a_clock_that_was_a_year_off() {
+fn a_clock_that_was_a_year_off_disturbs_neither_changes_nor_healing() {
     let Some(sandbox) = three_running() else { return };
     let record = sandbox.state().join("services/app.json");
     let year = Duration::from_secs(365 * 24 * 3600);
     let now = SystemTime::now();
-    // To a clock that was set right, what was written before is of next year, or of last year.
+    // Once the clock is corrected, the earlier files are dated in the future or the past.
     for (turn, then, stamp) in [("2", now + year, "2199-01-01"), ("3", now - year, "2019-01-01")] {
         let before = sandbox.ids();
         let text: serde_json::Value = serde_json::from_slice(&read(&record)).expect("a record");
         let at = text["at"].as_str().expect("a time").to_owned();
         let mut text = String::from_utf8(read(&record)).expect("a text");
-        // Without its seal, which is for bytes that change by themselves.
-        text.replace_range(..text.find("\",").expect("a seal") + 2, "{");
+        // Drop the checksum, or the edited record would count as corrupt.
+        text.replace_range(..text.find("\",").expect("a checksum") + 2, "{");
         let other = at.replacen(&at[..10], stamp, 1);
         fs::write(&record, text.replace(&at, &other)).expect("a record");
         set_times(&sandbox.state(), then);

@@ -1,4 +1,4 @@
-//! The world is not as it should be: no remote, no registry, no engine.
+//! An unreachable remote, registry or engine, a missing image, and local work in the way of a checkout.
 
 use crate::support::Sandbox;
 use crate::{THREE, three_running};
@@ -46,18 +46,18 @@ fn an_image_that_is_not_there_stops_nothing() {
 }
 
 #[test]
-fn an_engine_that_does_not_answer_is_said() {
+fn an_unreachable_engine_is_reported_with_its_address() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let nowhere = format!("unix://{}", sandbox.root().join("no.sock").display());
     let output = sandbox.renew_with(["sync"], &[("DOCKER_HOST", &nowhere)]).expect(2);
-    assert!(output.stderr.contains("no.sock"), "which engine was asked must be said\n{output}");
+    assert!(output.stderr.contains("no.sock"), "the engine must be named\n{output}");
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
 }
 
 #[test]
-fn an_untracked_file_in_the_way_stops_the_move_but_not_the_healing() {
+fn an_untracked_file_in_the_way_blocks_the_checkout_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let stray = format!("{}/notes", sandbox.fill("SANDBOX"));
@@ -92,7 +92,7 @@ fn an_untracked_file_in_the_way_stops_the_move_but_not_the_healing() {
 }
 
 #[test]
-fn local_edits_are_saved_before_git_takes_the_file_back() {
+fn local_edits_are_saved_before_the_file_is_reset() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let host = sandbox.root().join(sandbox.fill("SANDBOX"));
@@ -108,7 +108,7 @@ fn local_edits_are_saved_before_git_takes_the_file_back() {
     assert_eq!(sandbox.git(&host, &["status", "--porcelain"]), "");
     sandbox.settled();
 
-    // It is named until somebody deletes it, and the command that is given shows it.
+    // `status` lists the saved work until its reference is deleted, with a command that shows it.
     let status = sandbox.renew(["status", "--json"]).expect(0).json();
     assert_eq!(status["put_aside"][0]["reference"], refs.trim());
     assert_eq!(status["put_aside"][0]["edited"][0], "compose.yaml");
@@ -129,9 +129,9 @@ fn local_edits_are_saved_before_git_takes_the_file_back() {
     assert!(!status.stdout.contains("Put aside"), "{status}");
 }
 
-/// It is told once with who mounts the file; every content of it is kept.
+/// The warning names the container that mounts the file. Each distinct content is saved.
 #[test]
-fn a_program_that_writes_a_tracked_file_is_told_once() {
+fn a_container_that_writes_a_tracked_file_is_reported_once() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    volumes: [\"./conf:/conf\"]\n  db: {image: IMAGES/web:1}\n";

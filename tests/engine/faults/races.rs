@@ -1,4 +1,4 @@
-//! What was so when a run began and is not so any more once it comes to act on it.
+//! Health endpoints whose state at the moment of a change differs from what a run saw earlier.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::support::{Endpoint, Front, Sandbox, Turn};
 use crate::{THREE, three_running};
 
 #[test]
-fn a_peer_that_goes_down_during_a_pull_keeps_what_runs_running() {
+fn a_peer_that_goes_down_during_a_pull_refuses_the_change() {
     let Some(sandbox) = Sandbox::open() else { return };
     let peer = Endpoint::at("127.0.0.2");
     let going = peer.clone();
@@ -40,7 +40,7 @@ fn a_peer_that_goes_down_during_a_pull_keeps_what_runs_running() {
 }
 
 #[test]
-fn an_own_address_that_was_silent_already_says_nothing_about_a_change() {
+fn a_local_url_that_already_failed_before_a_change_does_not_fail_it() {
     let Some(sandbox) = three_running() else { return };
     let own = Endpoint::at("127.0.0.1");
     sandbox.config(json!([{

@@ -1,4 +1,5 @@
-//! A fleet of three hosts: the gap that a quorum leaves, and the slot that stops a bad version.
+//! The brake in a fleet of three hosts: a host keeps its lease slot after a failed change, which stops a
+//! bad version from reaching the others. A quorum alone does not even keep hosts from changing at once.
 
 use std::fs;
 
@@ -15,7 +16,7 @@ fn with_lease(mut settings: Value) -> Option<(ThreeHosts, EtcdCluster)> {
     Some((hosts, etcd))
 }
 
-/// Hosts with a lease, to which an image that dies was pushed.
+/// Hosts with a lease, and a pushed change to an image that crashes.
 fn with_bad_image() -> Option<(ThreeHosts, EtcdCluster)> {
     let (hosts, etcd) = with_lease(json!({}))?;
     hosts.sandbox.publish("web:bad");
@@ -24,7 +25,7 @@ fn with_bad_image() -> Option<(ThreeHosts, EtcdCluster)> {
 }
 
 #[track_caller]
-fn attention(hosts: &ThreeHosts, host: &str, reason: &str) -> Value {
+fn needs_human(hosts: &ThreeHosts, host: &str, reason: &str) -> Value {
     let status = hosts.renew(host, &["status", "--json"]).json();
     let mut all = status["needs_human"].as_array().into_iter().flatten();
     all.find(|one| one["reason"] == reason).unwrap_or_else(|| panic!("{status:#}")).clone()
@@ -67,7 +68,7 @@ fn a_bad_image_is_tried_once_in_the_fleet_and_its_fix_reaches_all() {
     let id = etcd.holders("app").concat();
     for host in HOSTS {
         let reason = if host == first { "lease_kept" } else { "lease_taken" };
-        let line = attention(&hosts, host, reason);
+        let line = needs_human(&hosts, host, reason);
         let message = text(&line, "/message");
         assert!(message.contains(&id) && message.contains("change of web failed"), "{line}");
         assert!(line["since"].is_string() && (host == first || message.contains(" since 20")));
@@ -138,7 +139,7 @@ fn a_kept_slot_is_freed_by_hand_or_with_its_service() {
     hosts.renew("b", &["sync"]).expect(3);
     hosts.renew("b", &["unlock", "app"]).expect(0);
     assert_eq!(etcd.holders("app").len(), 1, "b had no slot");
-    let line = attention(&hosts, "b", "lease_taken");
+    let line = needs_human(&hosts, "b", "lease_taken");
     let command = text(&line, "/resolution").split('`').nth(1).expect("a command");
     hosts.renew("b", &command.split(' ').skip(1).collect::<Vec<_>>()).expect(0);
 
@@ -155,7 +156,7 @@ fn a_kept_slot_is_freed_by_hand_or_with_its_service() {
     let other = json!({ "name": "other", "compose_files": ["other.yaml"], "mode": "observe" });
     hosts.configure("b", &other);
     hosts.renew("b", &["sync"]).expect(0);
-    attention(&hosts, "b", "lease_unreleased");
+    needs_human(&hosts, "b", "lease_unreleased");
     etcd.heal();
     hosts.renew("b", &["sync"]).expect(0);
     assert_eq!((hosts.journal("b"), etcd.holders("app").len()), (None, 0));
@@ -201,7 +202,7 @@ fn a_version_that_exits_in_its_probation_stops_the_hosts_that_do_not_have_it_yet
     hosts.sandbox.trigger(&web, "kill -USR1 1");
     hosts.sandbox.docker(["wait", &web]);
     hosts.renew("a", &["sync"]).expect(2);
-    attention(&hosts, "a", "lease_kept");
+    needs_human(&hosts, "a", "lease_kept");
     hosts.renew("b", &["sync"]).expect(3);
     assert_eq!(hosts.log(), ["down a", "up a", "died a", "up a"]);
 }
@@ -260,7 +261,7 @@ fn a_braked_host_creates_no_new_compose_service_while_it_pulls() {
                  new: { image: 'IMAGES/web:1', network_mode: none }\n";
     hosts.commit("compose.yaml", stack);
     hosts.renew("b", &["sync"]).expect(3);
-    attention(&hosts, "b", "lease_taken");
+    needs_human(&hosts, "b", "lease_taken");
     assert_eq!(hosts.sandbox.inspect("new").len(), 0);
 }
 

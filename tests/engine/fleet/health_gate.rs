@@ -1,4 +1,4 @@
-//! Peers that must be healthy before a running container stops.
+//! The health gate: enough peers must be healthy before a running container stops.
 
 use serde_json::json;
 
@@ -14,7 +14,7 @@ fn web(tag: &str) -> String {
 }
 
 #[test]
-fn too_few_healthy_peers_keep_what_runs_running_and_starts_go_on() {
+fn too_few_healthy_peers_refuse_a_change_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let peer = Endpoint::at("127.0.0.2");
@@ -60,13 +60,13 @@ fn a_service_that_is_down_here_needs_no_peers() {
     for tag in ["2", "3"] {
         sandbox.publish(&format!("web:{tag}"));
     }
-    // It never answered: that proves nothing, and the peers decide.
+    // A `local_url` that has never answered does not prove that the service is down, so the peers decide.
     own.says(0);
     peer.says(500);
     sandbox.commit(&[("compose.yaml", &web("2"))], "Another web");
     sandbox.renew(["sync"]).expect(3);
     sandbox.only_changed(&before, &[]);
-    // It answers, which is remembered; then it does not.
+    // Once renew has seen it answer, its failure means that the service is down.
     own.says(200);
     sandbox.renew(["sync"]).expect(3);
     own.says(0);
@@ -101,7 +101,7 @@ fn dependents_stay_with_a_refused_parent_and_a_cut_off_one_needs_no_peers() {
     );
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["net", "x"]);
-    // What lost its network gets it back, while the change of another is still refused.
+    // A dependent that lost its network is healed, while the change of `other` is still refused.
     sandbox.docker(["restart", &before["x"][0]]);
     let other = stack.replace("other:\n    image: IMAGES/x:1", "other:\n    image: IMAGES/x:2");
     sandbox.commit(&[("compose.yaml", &other)], "x 1 again");

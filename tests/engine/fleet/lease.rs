@@ -1,5 +1,5 @@
 //! The lease against a real etcd: lost members, lost answers, killed runs and TLS. Debian has no
-//! FleetLock server, so one story scripts it.
+//! FleetLock server, so one test uses a scripted one.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,8 +11,8 @@ use crate::support::{
     wait_for,
 };
 
-/// A `pre_script` runs while its host has the slot. This one notes that, and then objects, so that
-/// the same change needs the slot again and again. If it finds `../die`, it kills renew.
+/// A `pre_script`, which runs while its host holds the slot. It logs that and then refuses the change, so
+/// that every run needs the slot again. If it finds `../die`, it kills renew.
 const INSIDE: &str = "#!/bin/sh
 host=$(basename \"$(dirname \"$PWD\")\")
 echo down $host >>SHARED/log
@@ -21,7 +21,7 @@ sleep 0.1
 echo up $host >>SHARED/log
 exit 1
 ";
-/// The reason with which a run ends that got the slot.
+/// The `reason` of a run that got the slot.
 const GRANTED: &str = "pre_script";
 
 fn with_pending_change(members: usize) -> Option<(ThreeHosts, EtcdCluster)> {
@@ -113,7 +113,7 @@ fn no_slot_is_held_twice_wherever_a_run_is_killed() {
         }
         assert!(
             held.is_empty() || hosts.log().len() == inside,
-            "trial {trial}: {held:?} was robbed"
+            "trial {trial}: {held:?} lost its slot"
         );
         etcd.heal();
         wait_for("every slot to be given back", 240, || {
@@ -145,9 +145,10 @@ fn one_lost_member_is_survived_and_two_stop_only_changes_of_working_services() {
 }
 
 #[test]
-fn a_member_that_is_lost_in_the_middle_of_a_request_costs_nothing() {
+fn a_member_lost_during_a_request_neither_fails_the_run_nor_leaks_a_slot() {
     let Some((hosts, etcd)) = with_pending_change(3) else { return };
-    // The first member takes the read and never gets the write, or makes it and never answers.
+    // The first member answers the read. It then either never gets the write, or applies it and never
+    // answers.
     for is_written in [false, true] {
         let first = Front::tcp(&etcd.addresses[0].to_string(), move |line, _| {
             match (line.ends_with("/txn"), is_written) {
@@ -206,7 +207,7 @@ fn slots_are_counted_and_a_lost_or_late_write_leaks_none() {
     wait_for("the late write", 120, || arrivals.try_recv().ok());
     assert_eq!(etcd.holders("late").len(), 0);
 
-    // A plan asks nothing. A change that is no longer wanted frees its slot; then nobody asks.
+    // A plan sends no request. A reverted change frees its slot, and after that no host sends any.
     let asked = front.asked().len();
     hosts.renew("c", &["plan"]).expect(0);
     hosts.push("1", 0);
@@ -247,8 +248,8 @@ fn tls_takes_a_private_authority_and_a_client_certificate() {
     assert_eq!((hosts.log().len(), hosts.journal("a")), (0, None), "etcd wants a certificate");
 }
 
-/// A FleetLock server with one slot, which knows a host by the base path of its address. Like one
-/// of the real servers, it frees the slot whoever asks.
+/// A FleetLock server with one slot, which identifies a host by the base path of its URL. Like one of the
+/// real servers, it lets any host free the slot.
 fn careless_fleetlock() -> Front {
     let holder = Mutex::new(None);
     Front::tcp("", move |line, _| {

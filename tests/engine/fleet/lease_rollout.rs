@@ -24,7 +24,7 @@ fn two_hosts_are_never_down_at_once() {
                     || trial % 2 == 0 && journal["slots"][0]["granted"] == true
             })
         });
-        // This spreads the kills over the change. The story holds for any delay.
+        // This spreads the kills over the change. The test holds for any delay.
         std::thread::sleep(Duration::from_millis((trial as u64 - 1) * 137 % 1500));
         let (killed, others): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.0 == holder);
         killed.into_iter().for_each(|(_, run)| run.kill_alone());

@@ -1,5 +1,5 @@
-//! A repository that is much larger than its stacks: only what compose can read is laid out for it, and what
-//! comes of it is as by hand.
+//! A repository that is much larger than its stacks: the export holds only what compose can read, the
+//! containers match those of a manual `compose up`, and memory stays bounded.
 
 use std::fs;
 use std::io::Write;
@@ -24,7 +24,7 @@ services:
       - {path: conf/none.env, required: false}
 "#;
 
-/// Has every `compose config` that renew starts write down how many files there are for it.
+/// Makes every `compose config` that renew starts log the number of files in its export.
 fn count_files(sandbox: &Sandbox) {
     let plugin = sandbox.root().join("docker/cli-plugins/docker-compose");
     let wrapper = fs::read_to_string(&plugin).expect("the wrapper");
@@ -37,7 +37,7 @@ fn count_files(sandbox: &Sandbox) {
 }
 
 #[test]
-fn of_a_large_repository_what_is_read_is_laid_out() {
+fn the_export_of_a_large_repository_holds_only_what_compose_reads() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let author = sandbox.root().join("author");
@@ -63,7 +63,7 @@ fn of_a_large_repository_what_is_read_is_laid_out() {
     let counted = fs::read_to_string(sandbox.root().join("counted")).expect("counts");
     let most = counted.lines().filter_map(|line| line.trim().parse::<usize>().ok()).max();
     assert!(most.is_some_and(|most| (5..50).contains(&most)), "{counted}");
-    // A script finds all of it beside itself.
+    // A script gets an export of the whole commit.
     let script = "#!/bin/sh\ntest \"$(cat \"$(dirname \"$0\")\"/data/*.bin | wc -c)\" -gt 20000\n";
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "pre_script": "check.sh" }
@@ -77,7 +77,7 @@ fn of_a_large_repository_what_is_read_is_laid_out() {
 const FILE_BYTES: usize = 20_000;
 const MEMORY_MAX_BYTES: u64 = 30_000_000;
 
-/// Puts a commit into the remote with that much below `data`, in small files that all differ.
+/// Adds a commit to the remote with this many megabytes below `data`, in small files that all differ.
 fn import(sandbox: &Sandbox, megabytes: usize) {
     let mut git = Command::new("git");
     git.current_dir(sandbox.root().join("remote.git")).args(["fast-import", "--quiet"]);
@@ -94,8 +94,8 @@ fn import(sandbox: &Sandbox, megabytes: usize) {
     assert!(git.wait().expect("git to end").success());
 }
 
-/// Runs renew, and gives the most memory that it had, without its children and its own code, in bytes.
-/// The kernel keeps that mark until the process ends, so only its last moment can be missed.
+/// Runs renew, and returns its peak memory in bytes, without its children and its own code. The kernel
+/// keeps the peak until the process exits, so polling can miss only its last moment.
 fn peak_of(sandbox: &Sandbox, command: &str) -> u64 {
     let renew = sandbox.start_renew([command]);
     let status = format!("/proc/{}/status", renew.pid().as_raw_nonzero());
@@ -117,11 +117,11 @@ fn peak_of(sandbox: &Sandbox, command: &str) -> u64 {
     peak
 }
 
-/// `REPO_MB` says how large.
+/// `REPO_MB` sets the size of the repository.
 #[test]
 fn a_large_repository_is_not_held_in_memory() {
     let Some(sandbox) = Sandbox::open() else { return };
-    // More than the bound, or to hold all of it would pass.
+    // The default exceeds the bound, or a renew that loads the whole repository would pass.
     let megabytes = std::env::var("REPO_MB").map_or(48, |it| it.parse().expect("a number"));
     sandbox.publish("web:1");
     sandbox.config(json!([
@@ -129,7 +129,7 @@ fn a_large_repository_is_not_held_in_memory() {
     ]));
     let stack = "services:\n  \
         web: {image: 'IMAGES/web:1', network_mode: none, volumes: ['./data:/data:ro']}\n";
-    // For a script, all of the commit is laid out.
+    // With a script, the whole commit is exported.
     let script = "#!/bin/sh\nfind \"$(dirname \"$0\")/data\" -type f | wc -l >../counted\n";
     sandbox.commit(&[("compose.yaml", stack), ("count.sh", script)], "A stack");
     import(&sandbox, megabytes);

@@ -1,4 +1,5 @@
-//! Trouble with the repository never keeps a service down, and is mended where it can be.
+//! Problems with the repository never keep a service down: a silent remote, git locks and damaged objects.
+//! Submodules and git LFS are either supported or refused.
 
 use std::fs;
 use std::net::TcpListener;
@@ -23,7 +24,7 @@ fn configure(sandbox: &Sandbox) {
 }
 
 #[test]
-fn a_server_that_never_answers_keeps_nothing_down() {
+fn a_remote_that_never_answers_does_not_block_healing() {
     let Some(sandbox) = three_running() else { return };
     configure(&sandbox);
     let before = sandbox.ids();
@@ -46,7 +47,7 @@ fn a_server_that_never_answers_keeps_nothing_down() {
 }
 
 #[test]
-fn a_lock_of_git_keeps_nothing_down() {
+fn a_git_lock_does_not_block_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("web:2");
@@ -65,14 +66,14 @@ fn a_lock_of_git_keeps_nothing_down() {
 }
 
 #[test]
-fn files_that_cannot_move_keep_nothing_down_and_what_runs_as_it_is() {
+fn a_git_lock_blocks_a_pending_change_but_not_healing() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
-    // Held back, because its image is not there yet.
+    // The change fails at first, because its image does not exist yet.
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "Web 2");
     sandbox.plan_then_sync(2);
     sandbox.publish("web:2");
-    // What needs no pull is not started before one.
+    // Pull by hand, or the run would heal early, ahead of its own pull.
     sandbox.docker(["pull", &sandbox.fill("IMAGES/web:2")]);
     let lock = sandbox.host.join(".git/index.lock");
     fs::write(&lock, "").expect("a lock");
@@ -89,7 +90,7 @@ fn files_that_cannot_move_keep_nothing_down_and_what_runs_as_it_is() {
 }
 
 #[test]
-fn a_damaged_file_of_the_target_is_had_again() {
+fn a_damaged_git_object_is_fetched_again() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("web:2");
@@ -118,7 +119,7 @@ fn mounting(path: &str) -> String {
     )
 }
 
-/// Pushes a submodule, which no clone here could bring.
+/// Pushes a submodule whose commit exists nowhere.
 fn add_submodule(sandbox: &Sandbox, path: &str) {
     let author = sandbox.root().join("author");
     let entry = format!("160000,{},{path}", "1".repeat(40));
@@ -189,7 +190,7 @@ fn a_submodule_that_was_checked_out_by_hand_is_refused_too() {
 }
 
 #[test]
-fn what_a_submodule_has_is_a_part_of_the_stack() {
+fn files_of_an_enabled_submodule_are_deployed_and_rolled_back() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a config");
@@ -207,7 +208,7 @@ fn what_a_submodule_has_is_a_part_of_the_stack() {
     sandbox.git(&author, &[&local[..], &["add", "../part", "lib/x"]].concat());
     let mounting = mounting("lib/x/conf");
     sandbox.commit(&[("compose.yaml", &mounting)], "Use it");
-    // Whoever can push could name any repository of this machine.
+    // Local submodule URLs are refused, or whoever can push could read any repository of the host.
     let run = sandbox.plan_then_sync(1);
     assert!(run.output.stdout.contains("protocol.file.allow"), "{}", run.output);
     sandbox.only_changed(&before, &[]);
@@ -224,7 +225,7 @@ fn what_a_submodule_has_is_a_part_of_the_stack() {
     sandbox.git(&author, &[&local[..], &["update", "--remote", "lib/x"]].concat());
     sandbox.commit(&[], "A newer part");
     assert_eq!(web_changes("files").trim(), "two");
-    // What turns out bad goes back with it.
+    // A rollback also restores the files of the submodule.
     publish("three");
     sandbox.git(&author, &[&local[..], &["update", "--remote", "lib/x"]].concat());
     let bad = mounting.replace("web:1", "web:1\n    command: [/bin/false]");
@@ -240,7 +241,7 @@ fn what_a_submodule_has_is_a_part_of_the_stack() {
 }
 
 #[test]
-fn large_files_come_where_git_has_their_storage() {
+fn git_lfs_files_are_deployed_if_git_lfs_is_installed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let author = sandbox.root().join("author");
@@ -267,14 +268,14 @@ fn large_files_come_where_git_has_their_storage() {
     assert_eq!(web_changes("files"), "two");
     let clean = ["-c", "filter.lfs.clean=git-lfs clean -- %f", "status", "--porcelain"];
     assert_eq!(sandbox.git(&sandbox.host, &clean), "");
-    // One that its storage does not have keeps down who needs it, and nobody else.
+    // An object that is missing from the storage fails the change, and stops no container.
     sandbox.commit(&[("art/a, [b].png", "three")], "A picture that gets lost");
     let storage = sandbox.root().join("remote.git/lfs");
     fs::rename(&storage, sandbox.root().join("lost")).expect("to lose it");
     let output = sandbox.renew(["sync"]).expect(1);
     assert!(output.stderr.contains("in git LFS is not available"), "{output}");
     sandbox.runs(&["cache", "db", "web"]);
-    // The standalone agent of git lfs makes an empty one.
+    // The standalone agent of git lfs has created an empty storage meanwhile.
     fs::remove_dir_all(&storage).expect("no storage");
     fs::rename(sandbox.root().join("lost"), &storage).expect("to find it");
     assert_eq!(web_changes("files"), "three");
@@ -282,10 +283,10 @@ fn large_files_come_where_git_has_their_storage() {
 }
 
 #[test]
-fn a_file_in_large_file_storage_is_refused_where_a_service_uses_it() {
+fn a_mounted_git_lfs_file_is_refused_without_git_lfs() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
-    // As where nobody ever ran `git lfs install`.
+    // As on a host where `git lfs install` was never run.
     for (key, value) in [("process", ""), ("smudge", ""), ("required", "false")] {
         sandbox.git(&sandbox.host, &["config", &format!("filter.lfs.{key}"), value]);
     }

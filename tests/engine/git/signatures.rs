@@ -1,4 +1,5 @@
-//! Only commits that were signed by somebody who may, and only steps forward.
+//! With `repo.allowed_signers`, only signed fast-forward commits are deployed. A clone that another user
+//! can change is not followed.
 
 use serde_json::json;
 use std::fs;
@@ -8,7 +9,7 @@ use std::process::Command;
 use crate::support::Sandbox;
 use crate::{THREE, three_pushed, three_running};
 
-/// Makes a key, lets the host trust it, and gives the path of the private half.
+/// Creates a key, makes the host trust it, and returns the path of the private key.
 fn trusted_key(sandbox: &Sandbox) -> String {
     let key = sandbox.root().join("key");
     #[expect(clippy::disallowed_methods, reason = "a test makes its own key")]
@@ -75,7 +76,7 @@ fn only_signed_steps_forward_are_deployed() {
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
 
-    // An old signed commit, played again by whoever can push, is not a step forward.
+    // An old signed commit, replayed by whoever can push, is not a fast-forward.
     let now = sandbox.ids();
     sandbox.commit(&[("notes", "more\n")], "One more");
     sandbox.plan_then_sync(0);
@@ -86,17 +87,18 @@ fn only_signed_steps_forward_are_deployed() {
 }
 
 #[test]
-fn nothing_unsigned_begins_on_a_fresh_host() {
+fn an_unsigned_commit_is_not_deployed_on_a_fresh_host() {
     let Some(sandbox) = three_pushed() else { return };
     trusted_key(&sandbox);
-    // What an operator checked out is not vouched for by being checked out.
+    // A commit that an operator checked out needs a signature too.
     sandbox.host_pull();
     let output = sandbox.renew(["sync"]).expect(1);
     assert!(output.stderr.contains("is not signed"), "{output}");
     assert!(sandbox.ids().is_empty(), "{:?}", sandbox.ids());
 }
 
-/// Root cloned into the folder of a user, who could put another repository there. What runs is healed all the same.
+/// Root cloned into the folder of a user, who could put another repository there. The current release is
+/// still healed.
 #[test]
 fn a_clone_that_somebody_else_could_change_is_read_and_not_followed() {
     let Some(sandbox) = three_running() else { return };
@@ -104,7 +106,7 @@ fn a_clone_that_somebody_else_could_change_is_read_and_not_followed() {
     let nobody = 65534;
     std::os::unix::fs::chown(sandbox.host.join(".git"), Some(nobody), Some(nobody)).expect("chown");
     fs::set_permissions(sandbox.root(), fs::Permissions::from_mode(0o755)).expect("chmod");
-    // Whoever owns the repository says what its branch is.
+    // The owner of the repository controls where its branch points.
     sandbox.publish("web:9");
     let more = format!("{}  more:\n    image: IMAGES/web:9\n", THREE.replace("web:1", "web:9"));
     sandbox.commit(&[("compose.yaml", &more)], "Not followed");

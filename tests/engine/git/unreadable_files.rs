@@ -46,7 +46,7 @@ fn read_in(sandbox: &Sandbox, name: &str, path: &str) -> String {
     sandbox.docker(["exec", &sandbox.ids()[name][0], "cat", path])
 }
 
-/// A container takes its mounted folder away from the owner of the tree with this command.
+/// `taking` is a command that changes the owner of a mounted folder or file, as a container might.
 fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     let Some(sandbox) = two_running() else { return };
     let commit = |files: &[(&str, &str)]| {
@@ -119,7 +119,7 @@ impl Drop for Disk<'_> {
 }
 
 #[test]
-fn a_full_disk_holds_up_the_healing_of_no_service() {
+fn a_full_disk_blocks_the_healing_of_no_service() {
     let Some(sandbox) = two_running() else { return };
     shell(&sandbox, "cp -a SANDBOX copy; mount -t tmpfs -o size=4m,mode=755 tmpfs SANDBOX");
     let _disk = Disk(&sandbox);

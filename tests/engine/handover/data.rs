@@ -1,12 +1,13 @@
-//! Data that changes hands: whoever takes it over begins only once the one before has ended. Two that write
-//! the same at a time would ruin it.
+//! Handover of data: a container that takes over a volume or folder starts only after the previous one has
+//! stopped. Two concurrent writers would corrupt it.
 
 use serde_json::json;
 
 use crate::support::{Sandbox, text};
 
-/// Leaves a lock in its data while it runs, as databases do, and tells if there is one already.
-const GUARDS: &str = "trap 'rm /data/lock; exit' TERM; [ ! -e /data/lock ] || echo two >>/data/two; \
+/// Holds a lock file in its data while it runs, as databases do, and creates `two` if the lock already
+/// exists.
+const LOCKING_SCRIPT: &str = "trap 'rm /data/lock; exit' TERM; [ ! -e /data/lock ] || echo two >>/data/two; \
                       echo >/data/lock; while :; do sleep 0.1; done";
 
 fn one(name: &str, volumes: &str) -> String {
@@ -16,7 +17,7 @@ fn one(name: &str, volumes: &str) -> String {
     };
     format!(
         "  {name}:\n    image: IMAGES/db:1\n    restart: unless-stopped\n    stop_grace_period: 20s\n    \
-         command: [\"/bin/sh\", \"-c\", \"mkdir -p /data; {GUARDS}\"]\n{volumes}"
+         command: [\"/bin/sh\", \"-c\", \"mkdir -p /data; {LOCKING_SCRIPT}\"]\n{volumes}"
     )
 }
 
@@ -25,16 +26,16 @@ fn stack(services: &[(&str, &str)]) -> String {
     format!("services:\n{services}volumes: {{data: , other: }}\n")
 }
 
-/// Fails unless the one that has the data now has it for itself, and always had.
+/// Fails unless `service` holds the lock on its data, and no two containers ever held it at once.
 #[track_caller]
-fn alone(sandbox: &Sandbox, service: &str, what: &str) {
+fn assert_sole_writer(sandbox: &Sandbox, service: &str, what: &str) {
     let id = text(&sandbox.the(service), "/Id").to_owned();
     let said = sandbox.docker(["exec", &id, "sh", "-c", "ls /data"]);
     assert_eq!(said, "lock", "{what}: what {service} has");
 }
 
 #[test]
-fn nobody_takes_data_over_that_another_one_still_writes() {
+fn data_is_handed_over_only_after_its_writer_has_stopped() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     sandbox.config(json!([
@@ -60,7 +61,7 @@ fn nobody_takes_data_over_that_another_one_still_writes() {
         sandbox.renew(["accept", "app"]).expect(0);
         let run = sandbox.renew(["sync"]).expect(0);
         for service in who {
-            alone(&sandbox, service, &format!("{what}\n{run}"));
+            assert_sole_writer(&sandbox, service, &format!("{what}\n{run}"));
         }
         sandbox.settled();
     }
@@ -85,18 +86,18 @@ fn data_is_handed_over_also_under_another_path() {
         sandbox.commit(&[("compose.yaml", &text)], who);
         sandbox.renew(["accept", "app"]).expect(0);
         let run = sandbox.renew(["sync"]).expect(0);
-        alone(&sandbox, who, &run.to_string());
+        assert_sole_writer(&sandbox, who, &run.to_string());
     }
 }
 
 #[test]
-fn data_of_one_that_stays_is_waited_for() {
+fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     sandbox.commit(&[("compose.yaml", &stack(&[("b", "data")]))], "Begin");
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
-    // Nobody declares b any more, and it is kept.
+    // b becomes an orphan, and keeps running.
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data")]))], "Another name");
     let run = sandbox.plan_then_sync(2);
     run.did("a none blocked\n b none orphan");
@@ -106,10 +107,10 @@ fn data_of_one_that_stays_is_waited_for() {
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data"), ("b", "other")]))], "Both");
     sandbox.plan_then_sync(2).did("a none blocked\n b none refused");
     sandbox.only_changed(&before, &[]);
-    alone(&sandbox, "b", "as it ran");
+    assert_sole_writer(&sandbox, "b", "as it ran");
     sandbox.docker(["rm", "-f", &before["b"][0]]);
     sandbox.renew(["sync"]).expect(0);
-    // One that is to give its data up waits for a person.
+    // Taking the data away from a needs `renew accept`.
     sandbox
         .commit(&[("compose.yaml", &stack(&[("c", "data"), ("a", ""), ("b", "other")]))], "To c");
     let before = sandbox.ids();
@@ -117,7 +118,7 @@ fn data_of_one_that_stays_is_waited_for() {
     sandbox.only_changed(&before, &[]);
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.plan_then_sync(0).did("a recreate config\n b none settled\n c start missing");
-    // Several may write the same if that is meant.
+    // Several containers may write the same data if the target declares that.
     let shared = stack(&[("a", ""), ("b", "other"), ("c", "data"), ("d", "data")]);
     sandbox.commit(&[("compose.yaml", &shared)], "Shared");
     let run = sandbox.plan_then_sync(0);
@@ -126,7 +127,7 @@ fn data_of_one_that_stays_is_waited_for() {
 }
 
 #[test]
-fn data_goes_from_one_service_to_another_in_turn() {
+fn data_is_handed_over_between_two_services() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     let external = |text: String| {
@@ -151,14 +152,14 @@ fn data_goes_from_one_service_to_another_in_turn() {
             sandbox.renew(["accept", name]).expect(0);
         }
         let run = sandbox.renew(["sync"]).expect(0);
-        alone(&sandbox, who, &format!("{what}: {run}"));
+        assert_sole_writer(&sandbox, who, &format!("{what}: {run}"));
         sandbox.settled();
     }
 }
 
-/// Nobody declares b any more, and it runs on: that is no reason to leave a down.
+/// b is an orphan that keeps running, which is no reason to leave a down.
 #[test]
-fn who_shared_data_with_one_that_left_comes_back() {
+fn a_container_that_shares_data_with_an_orphan_is_healed() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data"), ("b", "data")]))], "Shared");
@@ -170,9 +171,9 @@ fn who_shared_data_with_one_that_left_comes_back() {
     sandbox.settled();
 }
 
-/// What needs no image starts before others are pulled, but not on the data of one that still runs.
+/// Containers whose image is present start before the pulls, but not on data that a running one uses.
 #[test]
-fn data_is_not_taken_over_while_an_image_comes() {
+fn data_is_not_handed_over_early_during_a_pull() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1"] {
         sandbox.publish(image);
@@ -187,6 +188,6 @@ fn data_is_not_taken_over_while_an_image_comes() {
     sandbox.commit(&[("compose.yaml", &more)], "Another name, and a new image");
     sandbox.renew(["accept", "app"]).expect(0);
     let run = sandbox.renew(["sync"]).expect(0);
-    alone(&sandbox, "a", &run.to_string());
+    assert_sole_writer(&sandbox, "a", &run.to_string());
     sandbox.settled();
 }

@@ -1,5 +1,5 @@
-//! What changes hands between two services of the configuration does so in one pass, whichever is listed
-//! first, and nothing goes before its successor can be made.
+//! Handover of ports and container names between services of renew.json. It takes one pass in either order
+//! of the services, and no container stops before its successor can be created.
 
 use serde_json::json;
 
@@ -28,8 +28,8 @@ fn push(sandbox: &Sandbox, what: &str, one: &Services<'_>, two: &Services<'_>) {
     sandbox.commit(&[("one/compose.yaml", &one), ("two/compose.yaml", &two)], what);
 }
 
-/// Who publishes these ports; `-` is nobody.
-fn who_have(sandbox: &Sandbox, ports: [&str; 2]) -> String {
+/// The compose services that publish these ports, with `-` for none.
+fn port_owners(sandbox: &Sandbox, ports: [&str; 2]) -> String {
     let has = |port| match who_has(sandbox, port) {
         nobody if nobody.is_empty() => "-".to_owned(),
         who => who,
@@ -38,13 +38,13 @@ fn who_have(sandbox: &Sandbox, ports: [&str; 2]) -> String {
 }
 
 #[test]
-fn what_one_service_gives_up_another_has_in_the_same_pass() {
+fn a_port_or_name_is_handed_over_in_one_pass() {
     for order in [["one", "two"], ["two", "one"]] {
         let Some(sandbox) = host(order) else { return };
         let [p, q] = [(), ()].map(|()| free_address().to_string());
         let (p, q) = (p.as_str(), q.as_str());
         let idle = ("b", "", "", "");
-        let plays: [(&str, Services<'_>, Services<'_>, &str); 6] = [
+        let steps: [(&str, Services<'_>, Services<'_>, &str); 6] = [
             ("begin", vec![("a", p, "x", "")], vec![("b", q, "", "")], "a b"),
             ("it moves", vec![("a", "", "x", "")], vec![("b", p, "", "")], "b -"),
             ("and back", vec![("a", p, "x", "")], vec![("b", "", "", "")], "a -"),
@@ -52,17 +52,17 @@ fn what_one_service_gives_up_another_has_in_the_same_pass() {
             ("it has gone from git", vec![("c", "", "", "")], vec![idle, ("d", p, "y", "")], "d -"),
             ("both have one", vec![("c", q, "", "")], vec![idle, ("d", p, "", "")], "d c"),
         ];
-        // The other way round a few are enough.
+        // A few steps are enough for the reverse order.
         let short = ["begin", "it moves", "it has gone from git"];
-        let plays = plays.iter().filter(|play| order[0] == "one" || short.contains(&play.0));
-        for (what, one, two, expected) in plays {
+        let steps = steps.iter().filter(|step| order[0] == "one" || short.contains(&step.0));
+        for (what, one, two, expected) in steps {
             push(&sandbox, what, one, two);
             if *what == "begin" {
-                // Of two that need one image the plan cannot know who fetches it.
+                // If two services need the same image, the plan cannot know which of them pulls it.
                 sandbox.renew(["sync"]).expect(0);
             }
             let run = sandbox.plan_then_sync(0);
-            let found = who_have(&sandbox, [p, q]);
+            let found = port_owners(&sandbox, [p, q]);
             assert_eq!(found, *expected, "{order:?}, {what}\n{}", run.output);
             sandbox.settled();
         }
@@ -70,7 +70,7 @@ fn what_one_service_gives_up_another_has_in_the_same_pass() {
 }
 
 #[test]
-fn the_other_one_has_its_turn_though_only_one_is_asked_for() {
+fn a_handover_runs_both_services_when_only_one_is_selected() {
     for asked in ["one", "two"] {
         let Some(sandbox) = host(["one", "two"]) else { return };
         let port = free_address().to_string();
@@ -84,8 +84,8 @@ fn the_other_one_has_its_turn_though_only_one_is_asked_for() {
 }
 
 #[test]
-fn nothing_goes_before_its_successor_can_be_made() {
-    // It stays without it, or has gone from git.
+fn a_port_is_kept_until_its_successor_can_be_created() {
+    // The holder either stays without the port, or is removed from git.
     for (order, name) in [(["one", "two"], "a"), (["two", "one"], "c")] {
         let stays = vec![(name, "", "", "")];
         let Some(sandbox) = host(order) else { return };
@@ -114,9 +114,9 @@ fn nothing_goes_before_its_successor_can_be_made() {
     }
 }
 
-/// Of two that swap neither can come first: both stay as they are, and are told.
+/// In a swap neither service can go first, so both stay as they are and report it.
 #[test]
-fn two_services_that_swap_keep_what_they_have() {
+fn two_services_that_swap_ports_are_both_blocked() {
     let Some(sandbox) = host(["one", "two"]) else { return };
     let [p, q] = [(), ()].map(|()| free_address().to_string());
     push(&sandbox, "Begin", &vec![("a", &p, "", "")], &vec![("b", &q, "", "")]);
@@ -130,12 +130,12 @@ fn two_services_that_swap_keep_what_they_have() {
     sandbox.renew(["sync"]).expect(0);
     push(&sandbox, "And the other", &vec![("a", &q, "", "")], &vec![("b", &p, "", "")]);
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(who_have(&sandbox, [&p, &q]), "b a");
+    assert_eq!(port_owners(&sandbox, [&p, &q]), "b a");
 }
 
-/// Both are due every second, each by itself, and see a push at the same time.
+/// Both services are due every second, independently, and see a push at the same time.
 #[test]
-fn under_the_daemon_it_changes_hands_as_well() {
+fn a_handover_works_under_the_daemon() {
     let Some(sandbox) = host(["one", "two"]) else { return };
     let [p, q] = [(), ()].map(|()| free_address().to_string());
     let text = std::fs::read_to_string(sandbox.root().join("renew.json")).expect("it is there");
@@ -152,22 +152,22 @@ fn under_the_daemon_it_changes_hands_as_well() {
     ] {
         push(&sandbox, what, &vec![("a", one, "", "")], &vec![("b", two, "", "")]);
         wait_for(&format!("{what}: {expected}"), 300, || {
-            (who_have(&sandbox, [&p, &q]) == expected).then_some(())
+            (port_owners(&sandbox, [&p, &q]) == expected).then_some(())
         });
     }
     daemon.terminate();
     let said = daemon.finish().expect(0).stderr;
-    // Nobody is in trouble meanwhile, but for the two whose first push had not come.
+    // The only expected problem is that the compose files are missing before the first push.
     let trouble = said.lines().filter(|line| line.contains("WARN") && !line.contains("goes on"));
     assert_eq!(trouble.filter(|line| !line.contains("has no file")).count(), 0, "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();
 }
 
-/// Three services, each with one compose service or none: a list of ports that it publishes, and an image.
+/// For each of three services, the ports that its compose service publishes, and its image.
 type Host<'a> = [(&'a [&'a str], &'a str); 3];
 
-/// What hangs together goes together, or stays. Numbers are ports; `gone` is an image that nobody has.
+/// Handovers that depend on each other all happen, or none does. `gone` is an image that does not exist.
 #[test]
 fn a_chain_of_services_moves_as_a_whole_or_not_at_all() {
     let Some(sandbox) = Sandbox::open() else { return };
@@ -181,7 +181,7 @@ fn a_chain_of_services_moves_as_a_whole_or_not_at_all() {
     let ports = [(); 3].map(|()| free_address().to_string());
     let [p, q, r] = ports.each_ref().map(String::as_str);
     let (web, gone) = ("web:1", "gone:1");
-    let plays: [(&str, Host<'_>, i32, &str); 9] = [
+    let steps: [(&str, Host<'_>, i32, &str); 9] = [
         ("begin", [(&[p, q], web), (&[], web), (&[r], web)], 0, "one one three"),
         ("two takers, one cannot", [(&[], web), (&[p], web), (&[r, q], gone)], 2, "one one three"),
         ("one port of two is kept", [(&[q], web), (&[p, q], web), (&[r], web)], 2, "one one three"),
@@ -197,7 +197,7 @@ fn a_chain_of_services_moves_as_a_whole_or_not_at_all() {
         ("a ring", [(&[r], web), (&[q], web), (&[p], web)], 2, "one three two"),
         ("the same with a way out", [(&[], web), (&[q], web), (&[p], web)], 0, "three two -"),
     ];
-    for (what, host, code, expected) in plays {
+    for (what, host, code, expected) in steps {
         let texts = names.map(|name| {
             let (ports, image) = host[names.iter().position(|one| *one == name).expect("it")];
             let ports = ports.join(":80\", \"");
@@ -219,7 +219,7 @@ fn a_chain_of_services_moves_as_a_whole_or_not_at_all() {
     sandbox.settled();
 }
 
-/// Nobody knows what a service wants that does not resolve, but its files name the port.
+/// The target of a service that does not resolve is unknown, but its files name the port.
 #[test]
 fn a_port_stays_while_its_successor_does_not_resolve() {
     let Some(sandbox) = host(["one", "two"]) else { return };

@@ -1,4 +1,4 @@
-//! What moves between the stacks of one service, and between the network of the host and a published port.
+//! Handover of names and subnets between stacks, and of a port between host networking and `ports`.
 
 use serde_json::json;
 
@@ -23,7 +23,7 @@ fn push(sandbox: &Sandbox, what: &str, a: &str, b: &str) {
 }
 
 #[test]
-fn a_chosen_name_moves_between_two_stacks() {
+fn a_container_name_moves_between_two_stacks() {
     let Some(sandbox) = two_stacks() else { return };
     let [a, b] = ["a", "b"].map(|name| move |chosen| stack(&[(name, "", chosen, "")]));
     push(&sandbox, "Begin", &a(""), &b("front"));
@@ -42,7 +42,7 @@ fn a_chosen_name_moves_between_two_stacks() {
     }
 }
 
-/// One stack has a network anew with another subnet, and another one takes the old subnet.
+/// One stack recreates its network with a new subnet, and another stack takes the old one.
 #[test]
 fn a_subnet_moves_between_two_stacks_and_between_two_services() {
     let Some(sandbox) = two_stacks() else { return };
@@ -68,7 +68,7 @@ fn a_subnet_moves_between_two_stacks_and_between_two_services() {
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(["a", "b"].map(subnet_of), [old.clone(), new.clone()]);
     sandbox.settled();
-    // The same between two services, whoever is listed first.
+    // The same between two services, although the one that takes the subnet is listed first.
     let services = [("one", "a"), ("two", "b")].map(|(name, folder)| {
         json!({ "name": name, "compose_files": [format!("SANDBOX-{folder}/compose.yaml")] })
     });
@@ -85,9 +85,9 @@ fn a_subnet_moves_between_two_stacks_and_between_two_services() {
     sandbox.settled();
 }
 
-/// The engine tells no ports of a container that is in the network of the host.
+/// The engine reports no ports for a container with `network_mode: host`.
 #[test]
-fn what_a_container_has_in_the_network_of_the_host_is_free_for_its_successor() {
+fn a_port_is_handed_over_between_host_networking_and_a_published_port() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let address = free_address();
@@ -102,7 +102,7 @@ fn what_a_container_has_in_the_network_of_the_host_is_free_for_its_successor() {
     let on_host = serve(&port, "    network_mode: host\n");
     sandbox.commit(&[("compose.yaml", &published)], "Published");
     sandbox.plan_then_sync(0);
-    // It serves, and is bad all the same.
+    // This version listens on the port, but fails its health check.
     let sick =
         "    healthcheck: {test: [CMD, \"false\"], interval: 1s, timeout: 20s, retries: 2}\n";
     sandbox.commit(&[("compose.yaml", &format!("{on_host}{sick}"))], "Sick on the host");

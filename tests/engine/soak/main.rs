@@ -1,19 +1,18 @@
-//! `make soak`: the daemon ticks every second for twenty minutes (`MINUTES=1` for less) while now and
-//! then something happens. What it holds at the end it held after its first minutes: memory, files,
-//! threads.
+//! `make soak`: the daemon ticks every second for twenty minutes (`MINUTES=1` for less), with a disturbance
+//! each minute. Its memory, open files and threads must not grow after the first minutes.
 
 #![allow(
     clippy::expect_used,
     clippy::panic,
     clippy::print_stderr,
     clippy::disallowed_methods,
-    reason = "a test is not the product: it drives processes and clocks, and says no by panicking"
+    reason = "tests drive processes and clocks directly, and fail by panicking"
 )]
 
-#[allow(dead_code, reason = "the stories have more than a beginning")]
+#[allow(dead_code, reason = "other test executables use the rest")]
 #[path = "../fixtures.rs"]
 mod fixtures;
-#[allow(dead_code, unused_imports, reason = "the other stories need the rest of it")]
+#[allow(dead_code, unused_imports, reason = "other test executables use the rest")]
 #[path = "../../support/mod.rs"]
 mod support;
 
@@ -24,13 +23,13 @@ use fixtures::{THREE, three_pushed};
 use serde_json::json;
 use support::Sandbox;
 
-/// Between two looks at the process.
+/// The time between two samples of the process.
 const EVERY: Duration = Duration::from_secs(2);
-/// How much more memory the last quarter may take than the second: allocators breathe.
+/// The factor by which memory in the last quarter may exceed the second, to allow for allocator noise.
 const GROWTH_MAX: f64 = 1.05;
 const MINUTES: u64 = 20;
 
-/// What a process holds.
+/// The resources that a process holds.
 #[derive(Debug, Clone, Copy)]
 struct Held {
     anonymous_kib: u64,
@@ -52,14 +51,14 @@ impl Held {
     }
 }
 
-fn middle(of: impl Iterator<Item = u64>) -> f64 {
+fn median(of: impl Iterator<Item = u64>) -> f64 {
     let mut sorted: Vec<u64> = of.collect();
     sorted.sort_unstable();
     sorted.get(sorted.len() / 2).copied().unwrap_or_default() as f64
 }
 
-/// What happens once a minute, in turn.
-fn happens(sandbox: &Sandbox, minute: u64) {
+/// Causes the disturbance of this minute. Five kinds take turns.
+fn disturb(sandbox: &Sandbox, minute: u64) {
     let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a file");
     match minute % 5 {
         0 => drop(sandbox.commit(
@@ -96,8 +95,8 @@ fn a_daemon_holds_no_more_after_twenty_minutes_than_after_five() {
         seen.push(Held::of(pid));
         if begin.elapsed().as_secs() / 60 > minute {
             minute += 1;
-            eprintln!("minute {minute}: {:?}", seen.last().expect("a look"));
-            happens(&sandbox, minute - 1);
+            eprintln!("minute {minute}: {:?}", seen.last().expect("a sample"));
+            disturb(&sandbox, minute - 1);
         }
     }
     let status = sandbox.renew(["status", "--json"]).expect(0).json();
@@ -106,8 +105,8 @@ fn a_daemon_holds_no_more_after_twenty_minutes_than_after_five() {
 
     let quarter = seen.len() / 4;
     let (early, late) = (&seen[quarter..2 * quarter], &seen[3 * quarter..]);
-    let memory = |part: &[Held]| middle(part.iter().map(|held| held.anonymous_kib));
-    // A look may fall into the moment in which a child is started.
+    let memory = |part: &[Held]| median(part.iter().map(|held| held.anonymous_kib));
+    // Use the 90th percentile, because a sample may catch the start of a child process.
     let most = |part: &[Held], what: fn(&Held) -> usize| {
         let mut sorted: Vec<usize> = part.iter().map(what).collect();
         sorted.sort_unstable();
@@ -117,7 +116,7 @@ fn a_daemon_holds_no_more_after_twenty_minutes_than_after_five() {
     assert!(memory(late) <= memory(early) * GROWTH_MAX, "{seen:?}");
     assert!(most(late, |held| held.files) <= most(&seen[..2 * quarter], |held| held.files));
     assert!(most(late, |held| held.threads) <= most(early, |held| held.threads));
-    // It did tick, and what happened was seen to.
+    // The daemon really ticked, and handled the disturbances.
     let last = &status["daemon"]["services"][0]["last"]["run"];
     let runs = last.as_str().and_then(|id| id.rsplit_once('-')?.1.parse::<u64>().ok());
     eprintln!("{} runs", runs.expect("a run"));
