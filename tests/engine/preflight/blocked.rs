@@ -1,5 +1,5 @@
-//! A target that cannot be made now: what is in force is kept up instead where it is down, and what has
-//! no part in it goes on.
+//! A blocked target. Containers that are down are healed from the current release, and compose services that
+//! the obstacle does not affect are still changed.
 
 use serde_json::json;
 
@@ -14,7 +14,7 @@ fn web(image: &str, more: &str) -> String {
 }
 
 #[test]
-fn what_is_down_comes_back_as_it_was_while_its_target_cannot_be_made() {
+fn a_blocked_service_is_healed_from_the_current_release() {
     let Some(sandbox) = three_running() else { return };
     sandbox.commit(&[("compose.yaml", &web("web:1", QUIET))], "Quiet");
     sandbox.plan_then_sync(0);
@@ -40,7 +40,7 @@ fn what_is_down_comes_back_as_it_was_while_its_target_cannot_be_made() {
         synced("it runs");
         sandbox.only_changed(&before, &[]);
         sandbox.docker(["kill", &before["web"][0]]);
-        let action = synced("it stands still");
+        let action = synced("it is stopped");
         assert_eq!((&action["action"], &action["reason"]), (&"start".into(), &"stopped".into()));
         assert!(
             action["detail"].to_string().contains("deferred until it is no longer blocked: "),
@@ -55,7 +55,7 @@ fn what_is_down_comes_back_as_it_was_while_its_target_cannot_be_made() {
         sandbox.runs(&["web"]);
         assert!(sandbox.has_env("web", "LEVEL=quiet"), "as it was");
     }
-    // What the plan can know it says.
+    // The plan predicts the same heal.
     sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
     sandbox.plan_then_sync(2).did("cache none settled\n db none settled\n web start stopped");
     drop(held);
@@ -65,7 +65,7 @@ fn what_is_down_comes_back_as_it_was_while_its_target_cannot_be_made() {
 }
 
 #[test]
-fn a_variable_that_is_not_set_disturbs_no_other_stack() {
+fn an_unset_variable_blocks_no_other_stack() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["web:1", "db:1", "db:2"] {
         sandbox.publish(image);
@@ -89,15 +89,15 @@ fn a_variable_that_is_not_set_disturbs_no_other_stack() {
     run.did("one none blocked\n two recreate image");
     assert_eq!(run.trouble().reason, "unset_variable");
     sandbox.only_changed(&before, &["two"]);
-    assert!(sandbox.version("two").starts_with("db:2 "), "pulled, and made");
-    // Nor is it in the way of a person who goes back.
+    assert!(sandbox.version("two").starts_with("db:2 "), "pulled and recreated");
+    // Nor does it block `renew rollback`.
     sandbox.renew(["rollback", "app"]).expect(0);
     sandbox.runs(&["one", "two"]);
     assert!(sandbox.version("two").starts_with("db:1 "));
 }
 
-/// `db` is healthy as long as there is something in the file `well`, and `web` needs it so.
-const NEEDY: &str = "\
+/// `db` is healthy while the file `/well` is not empty, and `web` needs a healthy `db`.
+const NEEDS_HEALTHY_DB: &str = "\
 services:
   db:
     image: IMAGES/db:1
@@ -111,12 +111,12 @@ services:
 ";
 
 #[test]
-fn nothing_is_stopped_before_what_it_depends_on_is_good() {
+fn a_container_is_not_stopped_while_its_dependency_is_unhealthy_or_blocked() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["web:1", "db:1"] {
         sandbox.publish(image);
     }
-    sandbox.commit(&[("compose.yaml", NEEDY)], "A stack");
+    sandbox.commit(&[("compose.yaml", NEEDS_HEALTHY_DB)], "A stack");
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     let louder = |stack: &str| stack.replace("IMAGES/web:1", "IMAGES/web:1\n    labels: [loud]");
@@ -125,7 +125,7 @@ fn nothing_is_stopped_before_what_it_depends_on_is_good() {
     wait_for("an unhealthy db", 300, || {
         (sandbox.the("db")["State"]["Health"]["Status"] == "unhealthy").then_some(())
     });
-    sandbox.commit(&[("compose.yaml", &louder(NEEDY))], "A label");
+    sandbox.commit(&[("compose.yaml", &louder(NEEDS_HEALTHY_DB))], "A label");
     let run = sandbox.plan_then_sync(2);
     assert_eq!(run.trouble().reason, "not_reached");
     sandbox.only_changed(&before, &[]);
@@ -135,10 +135,10 @@ fn nothing_is_stopped_before_what_it_depends_on_is_good() {
     });
     sandbox.plan_then_sync(0).did("db none settled\n web recreate config");
 
-    // One that is down and cannot be made is no ground to stand on either.
+    // A dependency that is down and blocked also holds the change back.
     let address = free_address();
     let port = format!("    ports: ['{address}:80']\n    healthcheck");
-    let published = louder(NEEDY).replace("    healthcheck", &port);
+    let published = louder(NEEDS_HEALTHY_DB).replace("    healthcheck", &port);
     sandbox.commit(&[("compose.yaml", &published)], "A port");
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
@@ -154,7 +154,7 @@ fn nothing_is_stopped_before_what_it_depends_on_is_good() {
 }
 
 #[test]
-fn what_is_down_is_started_whatever_keeps_git_from_going_on() {
+fn healing_works_despite_a_missing_ssh_key_or_an_unfinished_merge() {
     let Some(sandbox) = three_running() else { return };
     let config = |repo: serde_json::Value| {
         let services = json!([{ "name": "app", "compose_files": ["compose.yaml"] }]);
@@ -169,10 +169,10 @@ fn what_is_down_is_started_whatever_keeps_git_from_going_on() {
         assert_eq!(run.trouble().reason, reason);
         sandbox.only_changed(&before, &[]);
     };
-    // A key that is not there.
+    // A missing ssh key.
     config(json!({ "dir": sandbox.id, "ssh_key_file": "no-such-key" }));
     heals("git_credentials");
-    // Somebody's merge that is not through.
+    // An unfinished merge.
     config(json!({ "dir": sandbox.id }));
     let git = |args: &[&str]| sandbox.git(&sandbox.host, args);
     let blob = git(&["rev-parse", "HEAD:compose.yaml"]);
@@ -189,7 +189,7 @@ fn what_is_down_is_started_whatever_keeps_git_from_going_on() {
 }
 
 #[test]
-fn a_migration_that_cannot_be_made_is_not_run_as_it_was() {
+fn a_blocked_migration_does_not_run_its_old_version_again() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["web:1", "db:1"] {
         sandbox.publish(image);

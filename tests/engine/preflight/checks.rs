@@ -1,5 +1,5 @@
-//! What is known to fail is not begun: the old container runs on, its files stay, everything else of
-//! the stack is changed, and the next run takes it up once the obstacle is gone.
+//! Preflight blocks a change that is known to fail. The old container keeps running, its files stay, the rest
+//! of the stack changes, and the next run makes the change once the obstacle is gone.
 
 use std::net::{TcpListener, UdpSocket};
 
@@ -8,12 +8,13 @@ use serde_json::Value;
 use crate::support::{Form, Sandbox, free_address};
 use crate::{THREE, three_running};
 
-/// A stack in which `web` has these lines more.
+/// [`THREE`] with these lines added to `web`.
 pub fn web_with(lines: &str) -> String {
     format!("{THREE}{lines}")
 }
 
-/// Plays one obstacle: what `web` needs in `stack` cannot be had until `clear`; `cache` changes too.
+/// Checks one obstacle: `web` in `stack` is blocked until `clear` is called, while `cache` changes at once.
+/// `says` is the expected reason, words of the message, and words of the resolution.
 #[track_caller]
 pub fn obstacle(sandbox: &Sandbox, stack: &str, says: (&str, &[&str], &str), clear: impl FnOnce()) {
     let before = sandbox.ids();
@@ -58,7 +59,7 @@ fn detail(document: &Value, name: &str) -> String {
 }
 
 #[test]
-fn a_port_that_a_process_has() {
+fn a_port_held_by_a_process_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let (address, other) = (free_address(), free_address());
     let one = address.port();
@@ -72,7 +73,7 @@ fn a_port_that_a_process_has() {
         ("port_taken", &[&format!("{one}/tcp"), "web", &pid], "publish another port"),
         || drop(tcp),
     );
-    // A container that has its port already is not in its own way.
+    // A container's own port is no obstacle.
     let kept = stack.replace("    ports", "    labels: [more]\n    ports");
     sandbox.commit(&[("compose.yaml", &kept)], "A label, and the port it has");
     sandbox.plan_then_sync(0);
@@ -90,7 +91,7 @@ fn a_port_that_a_process_has() {
 }
 
 #[test]
-fn a_port_that_another_container_has() {
+fn a_port_held_by_another_container_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let port = free_address();
     let name = sandbox.fill("SANDBOX-stranger");
@@ -104,7 +105,7 @@ fn a_port_that_another_container_has() {
         ("port_taken", &[&number, &name, &stranger[..12]], "stop the current holder"),
         || drop(sandbox.docker(["rm", "-f", &stranger])),
     );
-    // It goes to another compose service that is made after the one that gives it up.
+    // A handover: the port moves to a compose service that is recreated after the one that releases it.
     let moved = THREE
         .replace("db:1\n", &format!("db:1\n    depends_on: [web]\n    ports: ['{port}:80']\n"));
     sandbox.commit(&[("compose.yaml", &moved)], "The port moves to db");
@@ -114,7 +115,7 @@ fn a_port_that_another_container_has() {
 }
 
 #[test]
-fn a_name_that_another_container_has() {
+fn a_name_held_by_another_container_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let name = sandbox.fill("SANDBOX-fixed");
     let image = sandbox.fill("IMAGES/web:1");
@@ -130,7 +131,7 @@ fn a_name_that_another_container_has() {
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
-    // Its own name is not in its way.
+    // A container's own name is no obstacle.
     let stack = web_with("    container_name: SANDBOX-fixed\n    labels: [more]\n");
     sandbox.commit(&[("compose.yaml", &stack)], "A label");
     sandbox.plan_then_sync(0);
@@ -138,7 +139,7 @@ fn a_name_that_another_container_has() {
 }
 
 #[test]
-fn an_external_network_that_is_missing() {
+fn a_missing_external_network_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let name = sandbox.fill("SANDBOX_shared");
     let stack = format!(
@@ -152,7 +153,7 @@ fn an_external_network_that_is_missing() {
 }
 
 #[test]
-fn an_external_volume_that_is_missing() {
+fn a_missing_external_volume_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let name = sandbox.fill("SANDBOX_shared");
     let stack = format!(
@@ -166,7 +167,7 @@ fn an_external_volume_that_is_missing() {
 }
 
 #[test]
-fn a_device_and_a_path_that_are_missing() {
+fn a_missing_device_or_bind_source_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let stack = web_with("    devices: ['/dev/renew-none:/dev/x']\n");
@@ -204,7 +205,7 @@ fn a_config_that_comes_with_the_commit_is_no_obstacle() {
 }
 
 #[test]
-fn an_image_for_another_processor() {
+fn an_image_for_another_architecture_is_not_deployed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish_elsewhere("web:2", Form::Alone);
@@ -225,7 +226,7 @@ fn an_image_for_another_processor() {
 }
 
 #[test]
-fn a_missing_service_is_not_begun_either_and_a_one_shot_that_cannot_run_stops_nobody() {
+fn a_blocked_new_one_shot_is_not_started_and_its_dependent_keeps_running() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let name = sandbox.fill("SANDBOX_shared");

@@ -1,4 +1,5 @@
-//! No pull when docker's disk would be too full after it; everything else goes on.
+//! `disk_floor`: a pull that would leave too little space on docker's disk is blocked. Other actions
+//! continue.
 
 use serde_json::json;
 
@@ -13,7 +14,7 @@ fn with_floor(sandbox: &Sandbox, floor: &str) {
     sandbox.write("renew.json", &text.replacen('{', &floor, 1));
 }
 
-/// What the engine's disk has free, in bytes.
+/// The free space on the engine's disk, in bytes.
 fn free(sandbox: &Sandbox) -> u64 {
     let root = sandbox.docker(["info", "--format", "{{.DockerRootDir}}"]);
     let stat = rustix::fs::statvfs(root.as_str()).expect("docker's folder on this host");
@@ -21,7 +22,7 @@ fn free(sandbox: &Sandbox) -> u64 {
 }
 
 #[test]
-fn nothing_is_pulled_below_the_floor_and_starts_go_on() {
+fn a_pull_below_the_floor_is_blocked_and_healing_continues() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.publish("web:2");
@@ -53,7 +54,7 @@ fn nothing_is_pulled_below_the_floor_and_starts_go_on() {
         assert!(said.contains(part), "{part} is not in {said}");
     }
 
-    // 0 switches it off; and with room enough nobody notices it.
+    // 0 disables the floor. With nothing to pull, even a high floor has no effect.
     with_floor(&sandbox, "0");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.only_changed(&before, &["web"]);
@@ -63,14 +64,14 @@ fn nothing_is_pulled_below_the_floor_and_starts_go_on() {
 }
 
 #[test]
-fn what_a_pull_would_bring_counts_and_layers_that_are_here_do_not() {
+fn the_floor_counts_only_layers_that_must_be_downloaded() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let huge = 20 << 40;
     sandbox.publish_swollen("web:2", 0, huge);
     sandbox.publish_swollen("web:3", 1, huge);
     let free = free(&sandbox);
-    // Room for whatever else happens on this machine meanwhile, and by far not for 20 TiB.
+    // Leaves a margin for other writes on this machine, but far less than 20 TiB.
     with_floor(&sandbox, &(free - (free / 2).min(16 << 30)).to_string());
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:3"))], "A large web");
     sandbox.plan_then_sync(2).result("app", "failed");

@@ -1,4 +1,4 @@
-//! Docker's disk is full, really: an engine of the story's own keeps its data on a few megabytes.
+//! Docker's disk really fills up: each test has its own engine, with a disk of a few megabytes.
 
 use crate::support::Sandbox;
 
@@ -14,7 +14,7 @@ fn running_on_a_small_disk() -> Option<Sandbox> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_a_small_engine(24);
     sandbox.rolls_forward();
-    // The floor would keep us from coming to the point.
+    // `disk_floor` would block the pulls before the disk is full.
     let path = sandbox.root().join("renew.json");
     let text = std::fs::read_to_string(path).expect("a config");
     sandbox.write("renew.json", &text.replacen('{', "{\"disk_floor\":\"0\",", 1));
@@ -30,7 +30,7 @@ fn with_level(level: &str) -> String {
 }
 
 #[test]
-fn an_image_that_is_too_large_leaves_what_runs_and_gives_the_space_back() {
+fn a_pull_that_fills_the_disk_stops_nothing_and_frees_its_space() {
     let Some(sandbox) = running_on_a_small_disk() else { return };
     let before = sandbox.ids();
     let disk = sandbox.engine_disk().display().to_string();
@@ -49,7 +49,7 @@ fn an_image_that_is_too_large_leaves_what_runs_and_gives_the_space_back() {
         assert!(gone < 1 << 20, "{gone} bytes are not given back");
     }
 
-    // It is there as soon as there is room: for an image that fits, after somebody made some.
+    // An image that fits is deployed as soon as space is freed.
     sandbox.publish_large("web:4", 4);
     sandbox.commit(&[("compose.yaml", &ONE.replace("web:1", "web:4"))], "A web that fits");
     sandbox.fill_engine_disk(2 << 20);
@@ -57,7 +57,11 @@ fn an_image_that_is_too_large_leaves_what_runs_and_gives_the_space_back() {
     for _ in 0..3 {
         sandbox.renew(["sync"]).expect(2);
     }
-    assert_eq!(sandbox.record()["delays"][0]["failures"], 2, "a look at the disk is no try");
+    assert_eq!(
+        sandbox.record()["delays"][0]["failures"],
+        2,
+        "checking the free space is no attempt"
+    );
     sandbox.only_changed(&before, &[]);
     sandbox.free_engine_disk();
     sandbox.plan_then_sync(0).did("web recreate image").result("app", "changed");
@@ -66,10 +70,10 @@ fn an_image_that_is_too_large_leaves_what_runs_and_gives_the_space_back() {
 }
 
 #[test]
-fn what_needs_no_pull_is_made_as_long_as_the_engine_can_write_at_all() {
+fn a_change_without_a_pull_succeeds_while_the_engine_can_still_write() {
     let Some(sandbox) = running_on_a_small_disk() else { return };
     let before = sandbox.ids();
-    // The engine wants a few dozen kilobytes for a container.
+    // The engine needs a few dozen kilobytes for a container.
     sandbox.fill_engine_disk(256 << 10);
     sandbox.commit(&[("compose.yaml", &with_level("low"))], "Level low");
     sandbox.plan_then_sync(0).did("web recreate config");
@@ -79,7 +83,7 @@ fn what_needs_no_pull_is_made_as_long_as_the_engine_can_write_at_all() {
     sandbox.plan_then_sync(0).did("web start missing");
     sandbox.settled();
 
-    // Not a byte left: what runs is not stopped for what cannot be made.
+    // With no space left, the running container is not stopped for one that cannot be created.
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &with_level("high"))], "Level high");
     sandbox.fill_engine_disk(0);
@@ -91,7 +95,7 @@ fn what_needs_no_pull_is_made_as_long_as_the_engine_can_write_at_all() {
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["web"]);
 
-    // What is down is tried, and comes up when there is room.
+    // A missing container is still attempted, and comes up once there is space.
     sandbox.free_engine_disk();
     sandbox.docker(["rm", "-f", &before["web"][0]]);
     sandbox.fill_engine_disk(0);
@@ -102,6 +106,6 @@ fn what_needs_no_pull_is_made_as_long_as_the_engine_can_write_at_all() {
     sandbox.free_engine_disk();
     sandbox.expire_backoff();
     sandbox.plan_then_sync(0).did("web start missing");
-    assert!(sandbox.has_env("web", "LEVEL=high"), "what git says, now that there is room");
+    assert!(sandbox.has_env("web", "LEVEL=high"), "the target, now that there is space");
     sandbox.settled();
 }

@@ -1,5 +1,5 @@
-//! What the host or the engine lacks for one compose service is seen before anything stops. It is no judgement
-//! on the target: as soon as it is there, the next run makes the change.
+//! Preflight finds a resource that the host or the engine lacks before any container stops. The target is not
+//! quarantined: once the resource exists, the next run makes the change.
 
 use std::process::Command;
 
@@ -11,20 +11,20 @@ use crate::preflight::checks::{obstacle, web_with};
 use crate::support::{Sandbox, run, wait_for};
 use crate::{THREE, three_pushed, three_running};
 
-/// `web` in one more network, with what is said of its end of it and of the network.
+/// Attaches `web` to the extra network `back`, with these settings for its endpoint and for the network.
 fn in_back(end: &str, network: &str) -> String {
     let networks = format!("    networks: {{default: , back: {{{end}}}}}\n");
     format!("{}networks:\n  back: {{{network}}}\n", web_with(&networks))
 }
 
 #[test]
-fn a_subnet_that_somebody_has() {
+fn a_subnet_in_use_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let (theirs, net) = (sandbox.fill("SANDBOX_theirs"), subnet(&sandbox, 0));
     let whole = format!("{net}.0/24");
     let label = "com.docker.compose.project=elsewhere";
     sandbox.docker(["network", "create", "--subnet", &whole, "--label", label, &theirs]);
-    // A part of it is enough.
+    // An overlap is enough.
     let part = format!("{net}.128/25");
     let stack = in_back("", &format!("ipam: {{config: [{{subnet: {part}}}]}}"));
     let way = format!("docker network rm {theirs}");
@@ -35,7 +35,7 @@ fn a_subnet_that_somebody_has() {
 }
 
 #[test]
-fn an_address_that_another_container_has() {
+fn an_address_held_by_another_container_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let (back, net) = (sandbox.fill("SANDBOX_back"), subnet(&sandbox, 0));
     sandbox.docker(["network", "create", "--subnet", &format!("{net}.0/24"), &back]);
@@ -49,7 +49,7 @@ fn an_address_that_another_container_has() {
     obstacle(&sandbox, &stack, ("address_taken", &says, "another address"), || {
         sandbox.docker(["rm", "-f", &stranger]);
     });
-    // The network itself has one as well.
+    // The gateway's address is taken too.
     let web = sandbox.ids()["web"].clone();
     let gateway = format!("{net}.1");
     let stack = in_back(&format!("ipv4_address: {gateway}"), external);
@@ -61,7 +61,7 @@ fn an_address_that_another_container_has() {
 }
 
 #[test]
-fn an_address_outside_of_its_network() {
+fn an_address_outside_its_subnet_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let back = sandbox.fill("SANDBOX_back");
     let [is, meant] = [0, 1].map(|n| subnet(&sandbox, n));
@@ -79,7 +79,7 @@ fn an_address_outside_of_its_network() {
 }
 
 #[test]
-fn a_device_that_is_not_there() {
+fn a_missing_device_file_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let device = sandbox.root().join("stick").display().to_string();
     let stack = web_with(&format!("    devices: ['{device}:/dev/stick']\n"));
@@ -90,9 +90,9 @@ fn a_device_that_is_not_there() {
     });
 }
 
-/// One that the engine hands out by its name. What it knows of those is not for a story to change.
+/// A CDI device, which the engine looks up by name. A test must not change the engine's list of those.
 #[test]
-fn a_device_that_the_engine_does_not_know() {
+fn a_device_unknown_to_the_engine_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let device = "example.com/stick=one";
     let stack = web_with(&format!("    devices: ['{device}']\n"));
@@ -103,10 +103,10 @@ fn a_device_that_the_engine_does_not_know() {
     });
 }
 
-/// Each way to call another container by its name. Compose finds out that it is not there when the old one of
-/// `web` is gone.
+/// Covers each key that names another container. Compose would notice the missing container only after it has
+/// removed the old `web`.
 #[test]
-fn another_container_that_it_shares_something_with() {
+fn a_reference_to_a_missing_container_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let (name, image) = (sandbox.fill("SANDBOX-other"), sandbox.fill("IMAGES/db:1"));
     let lines = [
@@ -129,7 +129,7 @@ fn another_container_that_it_shares_something_with() {
         let other = sandbox.docker(other);
         sandbox.plan_then_sync(0).did("cache none settled\n db none settled\n web recreate config");
         sandbox.settled();
-        // It is there and does not run: for its volumes that is enough.
+        // A stopped container is enough only for `volumes_from`.
         sandbox.docker(["stop", "-t", "0", &other]);
         let louder = stack.replace("web:1\n", "web:1\n    labels: [louder]\n");
         sandbox.commit(&[("compose.yaml", &louder)], "A label");
@@ -149,9 +149,9 @@ fn another_container_that_it_shares_something_with() {
     }
 }
 
-/// It may be one that another service of the configuration makes: then that one has its turn first.
+/// If another service in renew.json creates the container, that service runs first.
 #[test]
-fn a_container_that_another_service_makes_is_there_in_time() {
+fn a_service_runs_after_the_one_whose_container_it_references() {
     let Some(sandbox) = three_pushed() else { return };
     let guest = "services:\n  guest:\n    image: IMAGES/web:1\n    network_mode: \
                  container:SANDBOX-b-house-1\n";
@@ -171,7 +171,7 @@ fn a_container_that_another_service_makes_is_there_in_time() {
 }
 
 #[test]
-fn a_network_that_is_meant_by_its_name() {
+fn a_missing_network_in_network_mode_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let name = sandbox.fill("SANDBOX_lan");
     let stack = web_with("    network_mode: SANDBOX_lan\n");
@@ -181,8 +181,7 @@ fn a_network_that_is_meant_by_its_name() {
     });
 }
 
-/// The three on an engine of their own, which can be given what it lacks. Its containers live on while it
-/// starts again.
+/// [`THREE`] on a private engine that the test may reconfigure. Its containers survive an engine restart.
 fn on_an_engine_of_their_own() -> Option<(Sandbox, String)> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_an_engine_with(64, &live_restore());
@@ -203,7 +202,7 @@ fn live_restore() -> Value {
 }
 
 #[test]
-fn a_runtime_that_the_engine_does_not_have() {
+fn a_missing_runtime_blocks_the_change() {
     let Some((sandbox, stack)) = on_an_engine_of_their_own() else { return };
     let stack = format!("{stack}    runtime: careful\n");
     let says = ["web", "careful", "runc"];
@@ -218,7 +217,7 @@ fn a_runtime_that_the_engine_does_not_have() {
 }
 
 #[test]
-fn a_driver_that_the_engine_does_not_have() {
+fn a_missing_gpu_driver_blocks_the_change() {
     let Some((sandbox, stack)) = on_an_engine_of_their_own() else { return };
     let gpu = "{driver: nvidia, count: 1, capabilities: [gpu]}";
     let stack =

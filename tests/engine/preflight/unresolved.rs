@@ -1,5 +1,5 @@
-//! A target that cannot be resolved: what was resolved last stands in for it, and may never have been
-//! in force. So nothing of that comes into force, and what is in force is kept up.
+//! A target that cannot be resolved. The last resolved model stands in for it, but may never have been
+//! deployed. So no change comes from that model, and the current release is still healed.
 
 use std::fs;
 
@@ -12,9 +12,9 @@ const ONE: &str =
 const TWO: &str =
     "services:\n  two:\n    image: IMAGES/web:1\n    environment: {TOKEN: \"${TOKEN:-}\"}\n";
 const BROKEN: &str = "services:\n  two:\n    imagine: all the people\n";
-const OBJECTS: &str = "#!/bin/sh\nexit 1\n";
+const REFUSING_SCRIPT: &str = "#!/bin/sh\nexit 1\n";
 
-/// Two stacks of one service are running, with an env file, and a script agrees.
+/// One service with two running stacks, an env file, and a `pre_script` that succeeds.
 fn running() -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("web:1");
@@ -53,7 +53,7 @@ fn on_disk(sandbox: &Sandbox) -> String {
 }
 
 #[test]
-fn one_broken_stack_keeps_the_others_of_its_service_as_they_are() {
+fn a_broken_stack_defers_the_other_stacks_of_its_service() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     push(&sandbox, &louder(ONE), BROKEN, "2", "#!/bin/sh\n");
@@ -75,10 +75,10 @@ fn one_broken_stack_keeps_the_others_of_its_service_as_they_are() {
 }
 
 #[test]
-fn what_was_refused_does_not_come_with_a_target_that_does_not_resolve() {
+fn a_refused_change_is_not_deployed_when_the_next_target_does_not_resolve() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
-    push(&sandbox, &louder(ONE), &louder(TWO), "2", OBJECTS);
+    push(&sandbox, &louder(ONE), &louder(TWO), "2", REFUSING_SCRIPT);
     sandbox.plan_then_sync(3).result("app", "refused");
     push(&sandbox, &louder(ONE), BROKEN, "3", "#!/bin/sh\n");
     sandbox.plan_then_sync(1).did("one none deferred\n two none deferred");
@@ -90,10 +90,10 @@ fn what_was_refused_does_not_come_with_a_target_that_does_not_resolve() {
 }
 
 #[test]
-fn what_was_refused_does_not_come_with_an_env_file_that_is_away() {
+fn a_refused_change_is_not_deployed_when_the_env_file_is_missing() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
-    push(&sandbox, &louder(ONE), &louder(TWO), "2", OBJECTS);
+    push(&sandbox, &louder(ONE), &louder(TWO), "2", REFUSING_SCRIPT);
     sandbox.plan_then_sync(3).result("app", "refused");
     push(&sandbox, &louder(ONE), &louder(TWO), "3", "#!/bin/sh\n");
     fs::remove_file(sandbox.root().join("app.env")).expect("a file");
@@ -105,7 +105,7 @@ fn what_was_refused_does_not_come_with_an_env_file_that_is_away() {
 }
 
 #[test]
-fn a_stack_that_took_the_place_of_another_is_not_taken_for_it() {
+fn a_stack_that_moves_up_in_compose_files_keeps_its_own_model() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     push(&sandbox, ONE, BROKEN, "1", "#!/bin/sh\n");
@@ -120,7 +120,7 @@ fn a_stack_that_took_the_place_of_another_is_not_taken_for_it() {
 }
 
 #[test]
-fn a_dot_env_neither_names_another_engine_nor_allows_includes_from_elsewhere() {
+fn a_dot_env_cannot_select_another_engine_or_allow_remote_includes() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let env = "COMPOSE_EXPERIMENTAL_GIT_REMOTE=true\nDOCKER_HOST=tcp://127.0.0.1:1\nREAD=yes\n";

@@ -1,4 +1,5 @@
-//! What failed more than once is tried again less and less often, and says so meanwhile.
+//! Back-off: a start or a pull that failed more than once is retried less and less often, and renew reports
+//! when the next try is due.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 use crate::rollback::quarantine::pulls;
 use crate::support::{Front, Sandbox, Turn};
 
-/// `web` runs as long as there is a flag on the host, and `mail` needs it; `db` is alone.
+/// `web` starts only if a flag file exists on the host. `mail` depends on it; `db` is independent.
 fn stack(words: &str) -> String {
     format!(
         "services:\n  \
@@ -20,7 +21,7 @@ fn stack(words: &str) -> String {
     )
 }
 
-/// A sandbox with an image and the folder of the flag, which is not up.
+/// A sandbox with an image and the folder for the flag file, which does not exist yet.
 fn with_a_flag() -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("db:1");
@@ -37,17 +38,17 @@ fn started(sandbox: &Sandbox, service: &str) -> Value {
     sandbox.the(service)["State"]["StartedAt"].clone()
 }
 
-/// What is remembered of a failure.
+/// The back-off entry with this name in the record.
 fn delay_of<'r>(record: &'r mut Value, name: &str) -> &'r mut Value {
     let mut list = record["delays"].as_array_mut().into_iter().flatten();
     match list.find(|one| one["name"] == name) {
         Some(delay) => delay,
-        None => panic!("nothing is known of {name}"),
+        None => panic!("no back-off for {name}"),
     }
 }
 
 #[track_caller]
-fn says_when(sandbox: &Sandbox) {
+fn assert_reports_next_try(sandbox: &Sandbox) {
     sandbox.forget_reported();
     let said = [sandbox.renew(["plan"]), sandbox.renew(["sync"]), sandbox.renew(["why", "app"])];
     for output in said {
@@ -60,7 +61,7 @@ fn says_when(sandbox: &Sandbox) {
 }
 
 #[test]
-fn what_does_not_get_good_is_started_less_and_less_often() {
+fn a_container_that_keeps_failing_is_started_with_backoff() {
     let Some(sandbox) = with_a_flag() else { return };
     sandbox.write("flag/up", "");
     sandbox.commit(&[("compose.yaml", &flagged(&sandbox, "one"))], "A stack");
@@ -78,10 +79,10 @@ fn what_does_not_get_good_is_started_less_and_less_often() {
     sandbox.docker(["kill", &sandbox.ids()["mail"][0]]);
     let run = sandbox.plan_then_sync(2);
     run.trouble().says("exited", &["web", "exited with code 3"], "look");
-    says_when(&sandbox);
+    assert_reports_next_try(&sandbox);
     assert_eq!(started(&sandbox, "web"), before, "it is not tried");
     sandbox.runs(&["db"]);
-    // It can run again: a person need not wait.
+    // The cause is fixed, and `retry` skips the back-off.
     sandbox.write("flag/up", "");
     sandbox.renew(["sync"]).expect(2);
     sandbox.renew(["retry", "app"]).expect(0);
@@ -91,7 +92,7 @@ fn what_does_not_get_good_is_started_less_and_less_often() {
 }
 
 #[test]
-fn another_target_waits_for_no_delay() {
+fn a_new_target_skips_the_backoff() {
     let Some(sandbox) = with_a_flag() else { return };
     sandbox.commit(&[("compose.yaml", &flagged(&sandbox, "one"))], "A stack that never was good");
     for _ in 0..2 {
@@ -100,10 +101,10 @@ fn another_target_waits_for_no_delay() {
     let (before, delays) = (started(&sandbox, "web"), sandbox.record()["delays"].clone());
     let run = sandbox.plan_then_sync(2);
     run.trouble().says("exited", &["web"], "look");
-    says_when(&sandbox);
+    assert_reports_next_try(&sandbox);
     assert_eq!(started(&sandbox, "web"), before);
-    assert_eq!(sandbox.record()["delays"], delays, "a look is no try");
-    // Its time has come.
+    assert_eq!(sandbox.record()["delays"], delays, "a run during the back-off is no failure");
+    // The back-off expires.
     let mut state = sandbox.record();
     let delay = delay_of(&mut state, "web");
     assert_eq!(delay["failures"], 2);
@@ -121,7 +122,7 @@ fn another_target_waits_for_no_delay() {
 }
 
 #[test]
-fn what_fails_for_want_of_another_is_tried_with_that_one() {
+fn a_dependent_shares_the_backoff_of_its_failing_dependency() {
     let Some(sandbox) = with_a_flag() else { return };
     sandbox.write("flag/up", "");
     let stack = |level: &str| {
@@ -141,7 +142,7 @@ fn what_fails_for_want_of_another_is_tried_with_that_one() {
     for name in ["db", "web"] {
         sandbox.docker(["kill", &sandbox.ids()[name][0]]);
     }
-    // What fails together with what it needs is not held against it.
+    // A compose service that fails together with its dependency gets no back-off of its own.
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
     }
@@ -166,7 +167,7 @@ fn what_fails_for_want_of_another_is_tried_with_that_one() {
 }
 
 #[test]
-fn an_undo_waits_for_no_image_of_others() {
+fn a_rollback_does_not_pull_the_missing_image_of_another_compose_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "api:1"] {
         sandbox.publish(image);
@@ -189,7 +190,7 @@ fn an_undo_waits_for_no_image_of_others() {
 }
 
 #[test]
-fn an_image_that_cannot_be_had_is_asked_for_less_and_less_often() {
+fn a_missing_image_is_pulled_with_backoff() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
     sandbox.publish("db:1");
@@ -205,8 +206,8 @@ fn an_image_that_cannot_be_had_is_asked_for_less_and_less_often() {
     let since = sandbox.docker(["info", "-f", "{{.SystemTime}}"]);
     let run = sandbox.plan_then_sync(2);
     run.trouble().says("image_not_found", &["web:1"], "");
-    says_when(&sandbox);
-    assert_eq!(pulls(&sandbox, &since), "", "it is not asked for");
+    assert_reports_next_try(&sandbox);
+    assert_eq!(pulls(&sandbox, &since), "", "no pull during the back-off");
     let mut state = sandbox.record();
     let delay = delay_of(&mut state, &sandbox.fill("IMAGES/web:1"));
     assert_eq!(delay["failures"], 2);
@@ -224,13 +225,17 @@ fn the_first_run_after_an_outage_of_the_registry_deploys() {
     for _ in 0..3 {
         sandbox.renew(["sync"]).expect(2);
     }
-    assert_eq!(sandbox.record()["delays"][0]["failures"], 2, "a look is no try");
+    assert_eq!(
+        sandbox.record()["delays"][0]["failures"],
+        2,
+        "a run during the back-off is no failure"
+    );
     sandbox.registry_up();
     sandbox.plan_then_sync(0).did("db start missing");
 }
 
 #[test]
-fn a_registry_that_lists_an_image_and_does_not_deliver_it_keeps_its_back_off() {
+fn a_registry_that_lists_an_image_but_does_not_deliver_it_keeps_the_backoff() {
     let Some(sandbox) = with_a_flag() else { return };
     let mended = Arc::new(AtomicBool::new(false));
     let is_mended = Arc::clone(&mended);

@@ -1,5 +1,5 @@
-//! A rollback takes back no more than helps, never leaves less running, and says when it does not
-//! happen.
+//! How far a rollback reaches. It reverts no more than helps, never leaves fewer containers running, and is
+//! reported when it does not happen.
 
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ fn quick() -> Value {
 }
 
 #[test]
-fn a_good_service_with_data_and_no_tie_keeps_its_version() {
+fn a_good_unrelated_service_with_data_keeps_its_new_version() {
     let Some(sandbox) = host(&quick()) else { return };
     push(&sandbox, &[&web(1, &[]), &plain("exporter", 1, &[]), &plain("cache", 1, &[])]);
     sync(&sandbox, 0, "changed");
@@ -47,18 +47,18 @@ fn a_good_service_with_data_and_no_tie_keeps_its_version() {
 }
 
 #[test]
-fn every_tie_and_an_explicit_policy_take_a_good_service_back() {
-    let ties = [
+fn a_good_service_is_rolled_back_if_related_or_if_on_failure_says_so() {
+    let relations = [
         ("depends_on: [db]", None),
         ("environment: {URL: \"tcp://db:1\"}", None),
         ("volumes: [\"../data:/seen:ro\"]", None),
         ("volumes: [\"./conf:/conf:ro\"]", None),
         ("ipc: \"service:db\"", None),
-        ("labels: {tie: none}", Some("rollback")),
+        ("labels: {relation: none}", Some("rollback")),
     ];
     let of_db = ["volumes: [\"../data:/data\", \"./conf:/conf:ro\"]", "ipc: shareable"];
     std::thread::scope(|threads| {
-        for (tie, on_failure) in ties {
+        for (relation, on_failure) in relations {
             threads.spawn(move || {
                 let mut settings = quick();
                 if let Some(on_failure) = on_failure {
@@ -66,12 +66,12 @@ fn every_tie_and_an_explicit_policy_take_a_good_service_back() {
                 }
                 let Some(sandbox) = host(&settings) else { return };
                 sandbox.commit(&[("conf/a", "1")], "A file");
-                push(&sandbox, &[&plain("db", 1, &of_db), &plain("bad", 1, &[tie])]);
+                push(&sandbox, &[&plain("db", 1, &of_db), &plain("bad", 1, &[relation])]);
                 sync(&sandbox, 0, "changed");
                 sandbox.commit(&[("conf/a", "2")], "Another content");
-                push(&sandbox, &[&plain("db", 2, &of_db), &service("bad", "exit 2", &[tie])]);
+                push(&sandbox, &[&plain("db", 2, &of_db), &service("bad", "exit 2", &[relation])]);
                 sync(&sandbox, 2, "rolled_back");
-                assert_eq!(version(&sandbox, "db"), "1", "{tie}");
+                assert_eq!(version(&sandbox, "db"), "1", "{relation}");
             });
         }
     });
@@ -80,10 +80,10 @@ fn every_tie_and_an_explicit_policy_take_a_good_service_back() {
 #[test]
 fn a_good_service_whose_old_version_fails_goes_forward_again() {
     let Some(sandbox) = host(&quick()) else { return };
-    let tie = ["depends_on: [web]"];
-    push(&sandbox, &[&web(1, &[]), &plain("exporter", 1, &tie)]);
+    let relation = ["depends_on: [web]"];
+    push(&sandbox, &[&web(1, &[]), &plain("exporter", 1, &relation)]);
     sync(&sandbox, 0, "changed");
-    push(&sandbox, &[&web(2, &[]), &service("exporter", "exit 2", &tie)]);
+    push(&sandbox, &[&web(2, &[]), &service("exporter", "exit 2", &relation)]);
     let notes = sync(&sandbox, 2, "rolled_back")["notes"].to_string();
     assert!(
         notes.contains("web went forward again") && notes.contains("went back: exporter\""),
@@ -115,7 +115,7 @@ fn a_failure_in_probation_spares_a_good_service_with_data() {
 }
 
 #[test]
-fn a_failed_first_deployment_is_no_release_and_what_serves_comes_back() {
+fn a_failed_first_deployment_is_no_release_but_is_restored_if_the_next_is_worse() {
     let Some(sandbox) = host(&quick()) else { return };
     let mount = "volumes: [\"./conf:/conf:ro\"]";
     sandbox.commit(&[("conf/a", "1")], "A file");
@@ -137,7 +137,7 @@ fn a_failed_first_deployment_is_no_release_and_what_serves_comes_back() {
 }
 
 #[test]
-fn two_bad_first_commits_leave_the_container_to_look_at() {
+fn two_bad_first_commits_leave_the_container_for_inspection() {
     let Some(sandbox) = host(&quick()) else { return };
     for script in ["exit 2", "exit 3"] {
         push(&sandbox, &[&service("web", script, &[])]);
@@ -147,7 +147,7 @@ fn two_bad_first_commits_leave_the_container_to_look_at() {
 }
 
 #[test]
-fn a_change_that_stays_after_a_migration_says_why_in_every_run() {
+fn a_failed_change_that_is_kept_after_a_migration_is_explained_in_every_run() {
     let Some(sandbox) = host(&quick()) else { return };
     let perms =
         |level| format!("  perms: {{image: IMAGES/base:1, command: [\"true\", \"{level}\"]}}\n");
@@ -165,7 +165,7 @@ fn a_change_that_stays_after_a_migration_says_why_in_every_run() {
     assert_eq!(version(&sandbox, "web"), "1");
 }
 
-/// `good` takes any content of the file, and `app` exits on "bad".
+/// Two services mount one file. `good` accepts any content, and `app` exits on "bad".
 fn share_a_file(order: [&str; 2], mount_of_good: &str) {
     let Some(sandbox) = host(&quick()) else { return };
     let services = order.map(|name| {
@@ -199,7 +199,7 @@ fn share_a_file(order: [&str; 2], mount_of_good: &str) {
     let on_disk = std::fs::read_to_string(sandbox.host.join("shared/common.conf"));
     assert_eq!(on_disk.expect("the file"), "two");
 
-    // The other one gets the file as soon as the failed one can take it.
+    // The other service gets the file as soon as the failed one accepts it.
     sandbox.commit(&[("app/compose.yaml", &picky.replace("exit 1", "true"))], "Mended");
     sync(&sandbox, 0, "changed");
     assert_eq!(seen(), ["bad", "bad"]);
@@ -207,17 +207,17 @@ fn share_a_file(order: [&str; 2], mount_of_good: &str) {
 }
 
 #[test]
-fn a_shared_file_goes_back_with_a_service_that_had_taken_it() {
+fn a_shared_file_is_rolled_back_for_a_service_that_already_has_it() {
     share_a_file(["good", "app"], "../shared/common.conf:/s/common.conf");
 }
 
 #[test]
-fn a_shared_file_stays_back_for_a_service_that_mounts_its_folder() {
+fn a_shared_file_is_held_back_from_a_service_that_mounts_its_folder() {
     share_a_file(["app", "good"], "../shared:/s");
 }
 
 #[test]
-fn a_version_that_went_forward_in_probation_does_not_go_back_again() {
+fn a_version_that_went_forward_in_probation_is_not_rolled_back_again() {
     let Some(sandbox) = host(&quick()) else { return };
     push(&sandbox, &[&web(1, &[])]);
     sync(&sandbox, 0, "changed");
@@ -235,7 +235,7 @@ fn a_version_that_went_forward_in_probation_does_not_go_back_again() {
 }
 
 #[test]
-fn the_command_that_a_kept_failure_names_works_after_an_earlier_rollback() {
+fn the_command_suggested_for_a_kept_failure_works_after_an_earlier_rollback() {
     let Some(sandbox) = host(&quick()) else { return };
     push(&sandbox, &[&plain("web", 1, &[])]);
     sync(&sandbox, 0, "changed");

@@ -1,10 +1,10 @@
-//! Each compose service answers for itself: what compose or the engine refuses for one is told of that
-//! one, and the others get their change in the same run.
+//! When compose or the engine refuses one compose service, the error names that one, and the others are
+//! changed in the same run. Also covers the handover of ports, names and addresses within a stack.
 
 use crate::heal::networks::subnet;
 use crate::support::{Sandbox, free_address, text as text_at};
 
-/// Three that do not know each other. `b` has one line more.
+/// Three independent compose services. `b` is one extra line for the second.
 fn three(level: usize, b: &str) -> String {
     let one = |name: &str, more: &str| {
         format!(
@@ -16,7 +16,7 @@ fn three(level: usize, b: &str) -> String {
     format!("services:\n{}{}{}", one("a", ""), one("b", &line), one("c", ""))
 }
 
-/// What compose or the engine does not do, and a word of why.
+/// Settings that compose or the engine refuses, each with a word expected in the error.
 const REFUSED: [(&str, &str); 9] = [
     ("command: [/nope]", "/nope"),
     ("user: nobody-here", "nobody-here"),
@@ -30,7 +30,7 @@ const REFUSED: [(&str, &str); 9] = [
 ];
 
 #[test]
-fn what_is_refused_for_one_is_nobody_elses_trouble() {
+fn a_refused_compose_service_does_not_hold_back_the_others() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &three(0, ""))], "Three");
@@ -48,7 +48,7 @@ fn what_is_refused_for_one_is_nobody_elses_trouble() {
         let error = &run.json()["services"][0]["error"];
         let message = error["message"].as_str().unwrap_or_default();
         assert!(message.starts_with("b ") && message.contains(word), "{told}");
-        // Nobody is touched again, and b waits for another target.
+        // The next run touches nothing, and `b` waits for another target.
         let after = sandbox.ids();
         let next = sandbox.renew(["sync"]).expect(2);
         sandbox.only_changed(&after, &[]);
@@ -61,9 +61,9 @@ fn what_is_refused_for_one_is_nobody_elses_trouble() {
     sandbox.settled();
 }
 
-/// Compose makes all networks and volumes of a file before it makes any container.
+/// Compose creates all networks and volumes of a file before it creates any container.
 #[test]
-fn a_network_or_volume_that_cannot_be_made_is_the_trouble_of_who_uses_it() {
+fn a_network_or_volume_that_cannot_be_created_fails_only_its_users() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &three(0, ""))], "Three");
@@ -85,7 +85,7 @@ fn a_network_or_volume_that_cannot_be_made_is_the_trouble_of_who_uses_it() {
 }
 
 #[test]
-fn on_a_fresh_start_the_others_come_up() {
+fn a_refused_compose_service_does_not_stop_the_others_on_a_first_deployment() {
     for (line, word) in [REFUSED[0], REFUSED[2]] {
         let Some(sandbox) = Sandbox::open() else { return };
         sandbox.publish("web:1");
@@ -103,7 +103,7 @@ fn on_a_fresh_start_the_others_come_up() {
     }
 }
 
-/// Services with a port, a chosen name, and what else is said of them.
+/// A stack from tuples of name, port, container name and one extra line. Empty parts are left out.
 pub fn stack(services: &[(&str, &str, &str, &str)]) -> String {
     let one = |(name, port, container, more): &(&str, &str, &str, &str)| {
         let mut text = format!(
@@ -124,7 +124,7 @@ pub fn stack(services: &[(&str, &str, &str, &str)]) -> String {
     format!("services:\n{}", services.iter().map(one).collect::<String>())
 }
 
-/// Who publishes a port.
+/// The compose service that publishes a port.
 pub fn who_has(sandbox: &Sandbox, port: &str) -> String {
     let (_, number) = port.rsplit_once(':').expect("an address");
     let filter = format!("publish={number}");
@@ -133,12 +133,12 @@ pub fn who_has(sandbox: &Sandbox, port: &str) -> String {
 }
 
 #[test]
-fn what_one_gives_up_another_has_in_the_same_run() {
+fn ports_and_names_are_handed_over_in_one_run() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let [one, two, three] = [(), (), ()].map(|()| free_address().to_string());
     let (one, two, three) = (one.as_str(), two.as_str(), three.as_str());
-    let plays = [
+    let steps = [
         ("begin", vec![("web", one, "x", ""), ("side", two, "y", "")], "web side -"),
         ("they swap", vec![("web", two, "x", ""), ("side", one, "y", "")], "side web -"),
         ("names too", vec![("web", one, "y", ""), ("side", two, "x", "")], "web side -"),
@@ -148,7 +148,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
             "a side -",
         ),
         (
-            "who has it needs who takes it",
+            "the old holder depends on the new one",
             vec![
                 ("web", one, "y", ""),
                 ("side", two, "x", ""),
@@ -166,7 +166,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
             "a web side",
         ),
     ];
-    for (what, services, expected) in &plays {
+    for (what, services, expected) in &steps {
         sandbox.commit(&[("compose.yaml", &stack(services))], what);
         let run = sandbox.plan_then_sync(0);
         let has = |port| match who_has(&sandbox, port) {
@@ -182,7 +182,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
         sandbox.settled();
     }
 
-    // Nothing is given up for one that cannot be made.
+    // A port is not released for a compose service that cannot be created.
     let before = sandbox.ids();
     let missing = "pull_policy: missing".to_owned();
     let next = stack(&[
@@ -198,7 +198,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
     sandbox.only_changed(&before, &[]);
     assert_eq!(who_has(&sandbox, two), "web");
 
-    // A swap of which one half goes bad is undone as a whole.
+    // A swap of which one half fails is rolled back as a whole.
     let was = ["web", "side"].map(|name| sandbox.essence(name));
     let bad =
         [("web", three, "y", ""), ("side", two, "x", ""), ("a", one, "", "depends_on: [web]")];
@@ -211,7 +211,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
 }
 
 #[test]
-fn an_address_that_one_gives_up_another_has_in_the_same_run() {
+fn fixed_addresses_are_handed_over_in_one_run() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let net = subnet(&sandbox, 3);
@@ -223,8 +223,8 @@ fn an_address_that_one_gives_up_another_has_in_the_same_run() {
         ("begin", ["5", "6", ""], 0),
         ("they swap", ["6", "5", ""], 0),
         ("a new one takes it", ["6", "7", "5"], 1),
-        ("of one that takes any", ["", "7", "6"], 1),
-        ("which is new again", ["5", "6", "7"], 1),
+        ("the old holder gets a dynamic address", ["", "7", "6"], 1),
+        ("all are fixed again", ["5", "6", "7"], 1),
     ] {
         let of = |name: &str, last: &str| {
             format!(

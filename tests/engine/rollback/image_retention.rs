@@ -1,10 +1,10 @@
-//! Somebody prunes the engine between a change and its undo. Played on an engine of the story's own:
-//! a prune knows no limits.
+//! Images are pruned between a change and its rollback. The test has its own engine, because a prune affects
+//! everything on an engine.
 
 use crate::support::{Sandbox, wait_for};
 
-/// It ends when it is told to.
-const MORTAL: &str = "\
+/// A stack whose container exits once the file `/dead` exists.
+const STACK: &str = "\
 services:
   web:
     image: IMAGES/web:1
@@ -13,17 +13,17 @@ services:
     command: [\"/bin/sh\", \"-c\", \"until [ -e /dead ]; do sleep 0.1; done; exit 7\"]
 ";
 
-fn of(tag: u32) -> String {
-    MORTAL.replace("web:1", &format!("web:{tag}"))
+fn with_tag(tag: u32) -> String {
+    STACK.replace("web:1", &format!("web:{tag}"))
 }
 
-/// All containers that keep an image, with how they are.
+/// The containers that retain an image, with their status and networks.
 fn holders(sandbox: &Sandbox) -> String {
     let format = "{{.Names}} {{.Status}} {{.Networks}}";
     sandbox.docker(["ps", "-a", "--filter", "label=renew.holder", "--format", format])
 }
 
-fn dies(sandbox: &Sandbox) {
+fn start_crash_loop(sandbox: &Sandbox) {
     sandbox.trigger(&sandbox.ids()["web"][0], "echo > /dead");
     wait_for("three restarts", 300, || {
         let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
@@ -32,7 +32,7 @@ fn dies(sandbox: &Sandbox) {
 }
 
 #[test]
-fn a_release_is_gone_back_to_whatever_was_pruned() {
+fn a_rollback_finds_its_image_after_a_prune() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(48);
     let path = sandbox.root().join("renew.json");
@@ -41,20 +41,20 @@ fn a_release_is_gone_back_to_whatever_was_pruned() {
     for tag in 1..=4 {
         sandbox.publish(&format!("web:{tag}"));
     }
-    sandbox.commit(&[("compose.yaml", &of(1))], "1");
+    sandbox.commit(&[("compose.yaml", &with_tag(1))], "1");
     sandbox.plan_then_sync(0).did("web start missing");
     sandbox.settled();
-    assert_eq!(holders(&sandbox), "", "what runs needs none");
+    assert_eq!(holders(&sandbox), "", "a running image needs no holder");
 
-    // The image is held: with the registry gone as well it is still here.
+    // The image is retained, so it survives an image prune while the registry is down.
     let was = sandbox.essence("web");
-    sandbox.commit(&[("compose.yaml", &of(2))], "2");
+    sandbox.commit(&[("compose.yaml", &with_tag(2))], "2");
     sandbox.plan_then_sync(0).result("app", "changed");
     let held = holders(&sandbox);
     assert!(held.contains("-web-kept-") && held.ends_with("Created none"), "{held}");
     sandbox.docker(["image", "prune", "-a", "-f"]);
     sandbox.registry_down();
-    dies(&sandbox);
+    start_crash_loop(&sandbox);
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(sandbox.essence("web"), was);
     assert_eq!(holders(&sandbox), "", "it runs again, and the bad one is not kept");
@@ -62,22 +62,23 @@ fn a_release_is_gone_back_to_whatever_was_pruned() {
     sandbox.plan_then_sync(2).did("web none quarantined");
     sandbox.only_changed(&after, &[]);
 
-    // All is pruned: it is fetched again, by its digest.
+    // After a system prune the image is pulled again, by its digest.
     sandbox.registry_up();
-    sandbox.commit(&[("compose.yaml", &of(3))], "3");
+    sandbox.commit(&[("compose.yaml", &with_tag(3))], "3");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.docker(["system", "prune", "-a", "-f"]);
     assert_eq!(holders(&sandbox), "", "a system prune takes them");
-    dies(&sandbox);
+    start_crash_loop(&sandbox);
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(sandbox.essence("web"), was);
 
-    // All is pruned and the registry is gone: said, and made good when it is back.
-    sandbox.commit(&[("compose.yaml", &of(4))], "4");
+    // After a system prune with the registry down, the rollback is reported as impossible. It succeeds once
+    // the registry is back.
+    sandbox.commit(&[("compose.yaml", &with_tag(4))], "4");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.docker(["system", "prune", "-a", "-f"]);
     sandbox.registry_down();
-    dies(&sandbox);
+    start_crash_loop(&sandbox);
     let stuck = sandbox.ids();
     sandbox.complains(2, &[]).says(
         "rollback_impossible",

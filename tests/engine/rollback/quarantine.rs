@@ -1,5 +1,5 @@
-//! What waits: a target that failed, for another one; a cause that may pass, for its time; a change that
-//! is cut off again and again, for nobody.
+//! Quarantine. A failed target waits for another target, and a transient failure for its back-off. A change
+//! that is interrupted repeatedly counts as failed.
 
 use std::fs;
 use std::net::TcpListener;
@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 use crate::support::{Sandbox, free_address, wait_for};
 use crate::{SLOW, THREE, slow_running, three_running};
 
-/// [`THREE`] with a `web` that ends at once.
+/// [`THREE`] with a `web` that exits at once.
 fn broken() -> String {
     format!("{THREE}    command: [\"/bin/sh\", \"-c\", \"exit 3\"]\n")
 }
 
-/// What the engine was asked to fetch of this sandbox since an instant of its own clock.
+/// The pulls of this sandbox's images since a time on the engine's clock.
 pub fn pulls(sandbox: &Sandbox, since: &str) -> String {
     let until = sandbox.docker(["info", "-f", "{{.SystemTime}}"]);
     let said = sandbox.docker([
@@ -33,7 +33,7 @@ pub fn pulls(sandbox: &Sandbox, since: &str) -> String {
 }
 
 #[test]
-fn a_bad_target_costs_nothing_for_twenty_runs_and_fifty_commits() {
+fn a_quarantined_target_is_not_retried_in_twenty_runs_and_fifty_commits() {
     let Some(sandbox) = three_running() else { return };
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
     sandbox.commit(&[("compose.yaml", &broken())], "A bad web");
@@ -53,7 +53,7 @@ fn a_bad_target_costs_nothing_for_twenty_runs_and_fifty_commits() {
     assert_eq!(number, 50);
     sandbox.only_changed(&after, &[]);
     assert_eq!(pulls(&sandbox, &since), "");
-    // Every surface says which target, since when, why, and what to do.
+    // Each command reports the compose service, the reason and the resolution.
     let status = sandbox.renew(["status"]).stdout;
     let why = sandbox.renew(["why", "app"]).stdout;
     let history = sandbox.renew(["history", "--service", "app"]).stdout;
@@ -63,12 +63,12 @@ fn a_bad_target_costs_nothing_for_twenty_runs_and_fifty_commits() {
     {
         let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in ["web", "exited with code 3", "renew retry app"] {
-            // What happened once says nothing of what to do now.
+            // The history describes the past, and gives no resolution.
             let said = said.contains(part) || (what, part) == ("history", "renew retry app");
             assert!(said, "{what} does not say {part}: {status}{why}{history}{text}");
         }
     }
-    // A retry tries it at once; what is mended comes at once.
+    // `retry` tries the target at once, and a fixed target is deployed at once.
     sandbox.renew(["retry", "app"]).expect(2);
     sandbox.only_changed(&after, &["web"]);
     sandbox.commit(
@@ -80,7 +80,7 @@ fn a_bad_target_costs_nothing_for_twenty_runs_and_fifty_commits() {
 }
 
 #[test]
-fn a_change_that_is_cut_off_three_times_counts_as_failed() {
+fn a_change_that_is_interrupted_three_times_counts_as_failed() {
     let Some(sandbox) = slow_running() else { return };
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
     let was = sandbox.essence("web");
@@ -97,7 +97,7 @@ fn a_change_that_is_cut_off_three_times_counts_as_failed() {
         .result("app", "quarantined")
         .did("db none settled\n web none quarantined");
     sandbox.only_changed(&after, &[]);
-    // Who asks for it again begins to count anew.
+    // `retry` resets the count.
     sandbox.kill_before_up(["retry", "app"]);
     sandbox.kill_before_up(["sync"]);
     sandbox.kill_before_up(["retry", "app"]);
@@ -108,13 +108,13 @@ fn a_change_that_is_cut_off_three_times_counts_as_failed() {
 }
 
 #[test]
-fn what_may_pass_by_itself_is_tried_again_after_growing_pauses() {
+fn a_transient_failure_is_retried_with_growing_backoff() {
     let Some(sandbox) = three_running() else { return };
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "pre_script": "pre.sh",
     }]));
     let was = sandbox.essence("web");
-    // Somebody takes the port after it was found free.
+    // The port is taken after preflight has found it free.
     let port = free_address();
     let stack = format!("{THREE}    ports: [\"{port}:80\"]\n");
     let script = "#!/bin/sh\necho >ROOT/asked\nuntil [ -e ROOT/bound ]; do sleep 0.1; done\n";
@@ -136,7 +136,7 @@ fn what_may_pass_by_itself_is_tried_again_after_growing_pauses() {
         };
         assert_eq!((time(&failed["until"]) - time(&failed["since"])).num_minutes(), minutes);
 
-        // As long as it can be seen that the port is taken, nothing stops for it.
+        // While preflight sees that the port is taken, no container is stopped.
         let after = sandbox.ids();
         let run = sandbox.plan_then_sync(2);
         run.did("cache none settled\n db none settled\n web none blocked");
@@ -154,7 +154,7 @@ fn what_may_pass_by_itself_is_tried_again_after_growing_pauses() {
 }
 
 #[test]
-fn to_accept_something_lifts_no_quarantine() {
+fn accept_does_not_lift_a_quarantine() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1"] {
         sandbox.publish(image);

@@ -1,7 +1,7 @@
-//! The commonest bad night: an image that dies. Seeded nights of what a container can hold (ports,
-//! names, addresses, devices) and of how it can go bad; after each of them what ran before runs again,
-//! put back by the run that made the change. `make thorough` plays a few, `make chaos` a hundred
-//! (`NIGHTS=100`); `NIGHT=4,7` names them.
+//! Rollback of a new version that crashes, in random cases. A seed chooses what the container holds (ports, a
+//! name, an address, a device) and how it fails. In each case the run that made the change must restore what
+//! ran before. `make thorough` runs ten seeds, `make chaos` a hundred (`SEEDS=100`), and `SEED=4,7` those
+//! named.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
@@ -11,15 +11,15 @@ use serde_json::json;
 use crate::heal::networks::subnet;
 use crate::support::{Sandbox, free_address, wait_for};
 
-/// How a version goes bad.
+/// How the new version fails.
 #[derive(Debug, Clone, Copy)]
-enum Fate {
-    /// Ends so many seconds after each start.
+enum Failure {
+    /// Exits this many seconds after each start.
     Exits(u32),
-    /// Ends with 0, and should not.
-    Leaves,
+    /// Exits with 0, although it should keep running.
+    ExitsWithZero,
     /// Runs, and its health check fails.
-    Sick,
+    Unhealthy,
 }
 
 /// Which ports of this host are published.
@@ -36,10 +36,10 @@ enum Ports {
     Both,
 }
 
-/// One night: what a service is like, and what becomes of its new version.
+/// One case: the settings of a compose service, and how its new version fails.
 #[derive(Debug, Clone, Copy)]
-struct Night {
-    fate: Fate,
+struct Case {
+    failure: Failure,
     ports: Ports,
     restart: &'static str,
     replicas: usize,
@@ -49,10 +49,10 @@ struct Night {
     device: bool,
 }
 
-/// Numbers that look random and are the same for the same seed (xorshift64*, Vigna 2016).
-struct Dice(u64);
+/// A seeded pseudo-random generator (xorshift64*, Vigna 2016).
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn of<T: Copy>(&mut self, choices: &[T]) -> T {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -62,25 +62,25 @@ impl Dice {
     }
 }
 
-impl Night {
-    fn new(seed: u64) -> Night {
-        let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
-        // The first throws of neighbouring seeds are alike.
+impl Case {
+    fn new(seed: u64) -> Case {
+        let mut rng = Rng(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
+        // The first numbers of neighbouring seeds are alike.
         for _ in 0..8 {
-            dice.of(&[0]);
+            rng.of(&[0]);
         }
-        let fates = [
-            Fate::Exits(0),
-            Fate::Exits(1),
-            Fate::Exits(3),
-            Fate::Exits(4),
-            Fate::Exits(12),
-            Fate::Leaves,
-            Fate::Sick,
+        let failures = [
+            Failure::Exits(0),
+            Failure::Exits(1),
+            Failure::Exits(3),
+            Failure::Exits(4),
+            Failure::Exits(12),
+            Failure::ExitsWithZero,
+            Failure::Unhealthy,
         ];
-        let mut night = Night {
-            fate: dice.of(&fates),
-            ports: dice.of(&[
+        let mut case = Case {
+            failure: rng.of(&failures),
+            ports: rng.of(&[
                 Ports::One,
                 Ports::One,
                 Ports::Everywhere,
@@ -88,44 +88,47 @@ impl Night {
                 Ports::Both,
                 Ports::None,
             ]),
-            restart: dice.of(&["unless-stopped", "unless-stopped", "always", "on-failure", "no"]),
-            replicas: dice.of(&[1, 1, 1, 3]),
-            named: dice.of(&[true, false, false]),
-            addressed: dice.of(&[true, false, false]),
-            host_network: dice.of(&[true, false, false, false, false]),
-            device: dice.of(&[true, false, false]),
+            restart: rng.of(&["unless-stopped", "unless-stopped", "always", "on-failure", "no"]),
+            replicas: rng.of(&[1, 1, 1, 3]),
+            named: rng.of(&[true, false, false]),
+            addressed: rng.of(&[true, false, false]),
+            host_network: rng.of(&[true, false, false, false, false]),
+            device: rng.of(&[true, false, false]),
         };
-        if night.replicas > 1 {
-            (night.named, night.addressed) = (false, false);
-            if !matches!(night.ports, Ports::None) {
-                night.ports = Ports::Range;
+        if case.replicas > 1 {
+            (case.named, case.addressed) = (false, false);
+            if !matches!(case.ports, Ports::None) {
+                case.ports = Ports::Range;
             }
         }
-        if night.host_network {
-            (night.ports, night.addressed) = (Ports::None, false);
+        if case.host_network {
+            (case.ports, case.addressed) = (Ports::None, false);
         }
-        // Who ends with 0, without ports and without a policy that restarts it, has done its work.
-        if matches!(night.fate, Fate::Leaves) && matches!(night.restart, "on-failure" | "no") {
-            night.restart = "always";
+        // A container that exits with 0, and has no ports and no policy that restarts it, counts as
+        // completed.
+        if matches!(case.failure, Failure::ExitsWithZero)
+            && matches!(case.restart, "on-failure" | "no")
+        {
+            case.restart = "always";
         }
-        night
+        case
     }
 
-    /// How long the run has to look on to see it.
+    /// The soak that is needed to see the failure.
     fn soak_s(self) -> u32 {
-        match self.fate {
-            Fate::Exits(after_s) => after_s + 4,
-            Fate::Leaves | Fate::Sick => 4,
+        match self.failure {
+            Failure::Exits(after_s) => after_s + 4,
+            Failure::ExitsWithZero | Failure::Unhealthy => 4,
         }
     }
 
-    /// The stack, with a `web` that lives or has its fate.
+    /// The stack, with a `web` that is good or fails.
     fn stack(self, ports: &str, address: Option<Ipv4Addr>, good: bool) -> String {
-        let main = match self.fate {
+        let main = match self.failure {
             _ if good => "while :; do sleep 1; done".to_owned(),
-            Fate::Exits(after_s) => format!("sleep {after_s}; exit 3"),
-            Fate::Leaves => "exit 0".to_owned(),
-            Fate::Sick => "touch /sick; while :; do sleep 1; done".to_owned(),
+            Failure::Exits(after_s) => format!("sleep {after_s}; exit 3"),
+            Failure::ExitsWithZero => "exit 0".to_owned(),
+            Failure::Unhealthy => "touch /sick; while :; do sleep 1; done".to_owned(),
         };
         let mut web = format!(
             "services:\n  db:\n    image: IMAGES/db:1\n    restart: unless-stopped\n  web:\n    \
@@ -134,7 +137,7 @@ impl Night {
             self.restart, self.replicas,
         );
         let mut line = |text: String| writeln!(web, "    {text}").expect("to write to a string");
-        if matches!(self.fate, Fate::Sick) {
+        if matches!(self.failure, Failure::Unhealthy) {
             let check = "[\"CMD\", \"sh\", \"-c\", \"[ ! -e /sick ]\"]";
             line(format!("healthcheck: {{test: {check}, interval: 1s, timeout: 20s, retries: 2}}"));
         }
@@ -169,7 +172,7 @@ impl Night {
     }
 }
 
-/// A port that nobody has on any address, outside of what the kernel gives to those who ask for any.
+/// A port that is free on every address, below the kernel's ephemeral range.
 fn free_everywhere() -> u16 {
     let free = |port: &u16| {
         let all = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, *port);
@@ -179,7 +182,7 @@ fn free_everywhere() -> u16 {
     (begin..30_000).find(free).expect("a free port")
 }
 
-/// A network of its own with a subnet that nobody has, and an address in it.
+/// Creates a network with an unused subnet, and returns an address in it.
 fn fixed_address(sandbox: &Sandbox) -> Ipv4Addr {
     let name = sandbox.fill("SANDBOX-fixed");
     // Only a network that was given its subnet lets containers choose their address.
@@ -188,23 +191,23 @@ fn fixed_address(sandbox: &Sandbox) -> Ipv4Addr {
     format!("{prefix}.50").parse().expect("an address")
 }
 
-/// Plays one night. What went wrong is told with its seed.
-fn play(seed: u64) {
-    let night = Night::new(seed);
+/// Runs one case. Every failure message names its seed.
+fn run_case(seed: u64) {
+    let case = Case::new(seed);
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1"] {
         sandbox.publish(image);
     }
-    let verify = json!({ "timeout": "60s", "soak": format!("{}s", night.soak_s()) });
+    let verify = json!({ "timeout": "60s", "soak": format!("{}s", case.soak_s()) });
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "verify": verify,
     }]));
-    let address = night.addressed.then(|| fixed_address(&sandbox));
-    let ports = night.ports();
-    sandbox.commit(&[("compose.yaml", &night.stack(&ports, address, true))], "Good");
-    let told = format!("NIGHT={seed}: {night:?}");
+    let address = case.addressed.then(|| fixed_address(&sandbox));
+    let ports = case.ports();
+    sandbox.commit(&[("compose.yaml", &case.stack(&ports, address, true))], "Good");
+    let context = format!("SEED={seed}: {case:?}");
     let first = sandbox.renew(["sync"]);
-    assert_eq!(first.code, 0, "{told}\n{first}");
+    assert_eq!(first.code, 0, "{context}\n{first}");
     let essence = |sandbox: &Sandbox| -> Vec<_> {
         let all = sandbox.inspect("web");
         let part = |one: &serde_json::Value, at: &str| one.pointer(at).cloned();
@@ -217,55 +220,50 @@ fn play(seed: u64) {
             .collect()
     };
     let (before, was) = (sandbox.ids(), essence(&sandbox));
-    sandbox.commit(&[("compose.yaml", &night.stack(&ports, address, false))], "Bad");
+    sandbox.commit(&[("compose.yaml", &case.stack(&ports, address, false))], "Bad");
     let bad = sandbox.renew(["sync", "--json"]);
-    let told = format!("{told}\n{bad}");
-    assert_eq!(bad.code, 2, "{told}");
-    assert_eq!(bad.json()["services"][0]["result"], "rolled_back", "{told}");
-    assert_eq!(essence(&sandbox), was, "{told}");
+    let context = format!("{context}\n{bad}");
+    assert_eq!(bad.code, 2, "{context}");
+    assert_eq!(bad.json()["services"][0]["result"], "rolled_back", "{context}");
+    assert_eq!(essence(&sandbox), was, "{context}");
     let all_run = |sandbox: &Sandbox| {
         let states = sandbox.inspect("web");
         let runs = |one: &serde_json::Value| one["State"]["Status"] == "running";
-        states.len() == night.replicas && states.iter().all(runs)
+        states.len() == case.replicas && states.iter().all(runs)
     };
-    assert!(all_run(&sandbox), "{told}");
+    assert!(all_run(&sandbox), "{context}");
     sandbox.only_changed(&before, &["web"]);
     let after = sandbox.ids();
     let next = sandbox.renew(["sync", "--json"]);
-    assert_eq!(next.json()["services"][0]["result"], "quarantined", "{told}\n{next}");
+    assert_eq!(next.json()["services"][0]["result"], "quarantined", "{context}\n{next}");
     sandbox.only_changed(&after, &[]);
-    assert!(all_run(&sandbox), "{told}\n{next}");
+    assert!(all_run(&sandbox), "{context}\n{next}");
 }
 
-/// Plays the nights of these seeds side by side; all of them are played before any failure is told.
-pub fn nights(seeds: impl Iterator<Item = u64>) {
+/// Runs the cases of these seeds in parallel. All of them finish before a failure is reported.
+fn run_cases(seeds: impl Iterator<Item = u64>) {
     let seeds: Vec<u64> = seeds.collect();
     let failed: Vec<u64> = std::thread::scope(|scope| {
-        let playing: Vec<_> =
-            seeds.iter().map(|seed| (*seed, scope.spawn(move || play(*seed)))).collect();
-        let bad = playing.into_iter().filter_map(|(seed, one)| one.join().err().map(|_| seed));
+        let threads: Vec<_> =
+            seeds.iter().map(|seed| (*seed, scope.spawn(move || run_case(*seed)))).collect();
+        let bad = threads.into_iter().filter_map(|(seed, one)| one.join().err().map(|_| seed));
         bad.collect()
     });
-    assert!(
-        failed.is_empty(),
-        "{} of {} nights failed: NIGHT={failed:?}",
-        failed.len(),
-        seeds.len()
-    );
+    assert!(failed.is_empty(), "{} of {} seeds failed: SEED={failed:?}", failed.len(), seeds.len());
 }
 
 #[test]
-fn whatever_dies_at_night_is_put_back_by_the_same_run() {
-    let said = |name: &str| std::env::var(name).unwrap_or_default();
-    let named = said("NIGHT");
+fn random_failing_versions_are_rolled_back_by_the_same_run() {
+    let variable = |name: &str| std::env::var(name).unwrap_or_default();
+    let named = variable("SEED");
     let named: Vec<u64> = named.split(',').filter_map(|seed| seed.trim().parse().ok()).collect();
     match named.is_empty() {
-        true => nights(0..said("NIGHTS").parse().unwrap_or(10)),
-        false => nights(named.into_iter()),
+        true => run_cases(0..variable("SEEDS").parse().unwrap_or(10)),
+        false => run_cases(named.into_iter()),
     }
 }
 
-/// A `web` that lives, or ends after two seconds, with these lines more.
+/// A stack whose `web` runs the script `main`, with extra lines in its definition.
 fn web(main: &str, more: &str) -> String {
     format!(
         "services:\n  web:\n    image: IMAGES/web:1\n    restart: unless-stopped\n    \
@@ -274,7 +272,7 @@ fn web(main: &str, more: &str) -> String {
 }
 
 #[test]
-fn a_crash_loop_is_never_ok_and_an_undo_that_failed_is_taken_up() {
+fn a_crash_loop_is_never_ok_and_a_failed_rollback_is_retried() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let (lives, dies) = ("while :; do sleep 1; done", "sleep 2; exit 3");
@@ -288,7 +286,7 @@ fn a_crash_loop_is_never_ok_and_an_undo_that_failed_is_taken_up() {
         assert_eq!(run.code, 2, "{words:?}\n{run}");
     }
 
-    // The port of the one before is taken by a stranger just when it is to come back.
+    // Another process takes the old version's port just before the rollback needs it.
     let port = free_address();
     let ports = format!("    ports: [\"{port}:80\"]\n");
     sandbox.commit(&[("compose.yaml", &web(lives, &ports))], "Good");

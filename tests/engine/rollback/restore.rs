@@ -1,11 +1,10 @@
-//! A bad target costs one service, once: it is undone exactly, remembered, and not tried again.
+//! A failed change is rolled back exactly, quarantined, and not tried again.
 
 use serde_json::json;
 
 use crate::support::Sandbox;
 
-/// `web` mounts a file, has a limit, an environment and a network, and fails where the file or its
-/// command says so.
+/// `web` has a mounted file, a limit, an environment and a network. The file or its command can make it fail.
 const SHOP: &str = "\
 services:
   db:
@@ -24,7 +23,7 @@ networks: {back: {}}
 volumes: {data: {}}
 ";
 
-/// The same with a `web` that ends at once.
+/// [`SHOP`] with a `web` that exits at once.
 fn broken() -> String {
     SHOP.replace("LEVEL: \"1\"", "LEVEL: \"2\"").replace(". /conf/rc; while", "exit 3; while")
 }
@@ -45,7 +44,7 @@ fn file(sandbox: &Sandbox, name: &str) -> String {
 }
 
 #[test]
-fn a_change_that_fails_is_undone_exactly_and_not_tried_again() {
+fn a_failed_change_is_rolled_back_exactly_and_quarantined() {
     let Some(sandbox) = shop_running() else { return };
     let (before, was) = (sandbox.ids(), sandbox.essence("web"));
     sandbox.commit(&[("compose.yaml", &broken()), ("conf/rc", "A=2\n")], "A bad web");
@@ -53,10 +52,10 @@ fn a_change_that_fails_is_undone_exactly_and_not_tried_again() {
     run.result("app", "rolled_back").did("db none settled\n web recreate config");
     run.trouble().says("restarting", &["web"], "renew retry app");
     sandbox.only_changed(&before, &["web"]);
-    assert_eq!(sandbox.essence("web"), was, "undone exactly");
+    assert_eq!(sandbox.essence("web"), was, "rolled back exactly");
     assert_eq!(file(&sandbox, "conf/rc"), "A=1\n", "the mounted files are those of the release");
 
-    // Not by the next ticks, and not by commits that have nothing to do with it.
+    // Neither later runs nor unrelated commits try it again.
     let after = sandbox.ids();
     for n in 0..3 {
         sandbox.commit(&[("notes", &n.to_string())], "Notes");
@@ -68,12 +67,12 @@ fn a_change_that_fails_is_undone_exactly_and_not_tried_again() {
     }
     sandbox.only_changed(&after, &[]);
 
-    // What is in force is healed as it was.
+    // The current release is still healed.
     sandbox.docker(["rm", "-f", &after["web"][0]]);
     sandbox.plan_then_sync(2).did("db none settled\n web start missing");
     assert_eq!(sandbox.essence("web"), was, "healed as it was");
 
-    // Others still get their fixes, and another target lifts it at once.
+    // Other compose services still get changes, and a new target for `web` is tried at once.
     let other =
         broken().replace("image: IMAGES/db:1", "image: IMAGES/db:1\n    environment: {A: b}");
     sandbox.commit(&[("compose.yaml", &other)], "A better db");
@@ -81,7 +80,7 @@ fn a_change_that_fails_is_undone_exactly_and_not_tried_again() {
     run.did("db recreate config\n web none quarantined");
     assert!(sandbox.has_env("db", "A=b"));
     assert_eq!(sandbox.essence("web"), was);
-    // That another commit is in force for db changes nothing of what web is healed with.
+    // `db` now runs a later commit, but `web` is still healed from its own release.
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     sandbox.plan_then_sync(2).did("db none settled\n web start missing");
     assert_eq!(
@@ -95,7 +94,7 @@ fn a_change_that_fails_is_undone_exactly_and_not_tried_again() {
     assert_eq!(file(&sandbox, "conf/rc"), "A=2\n");
     sandbox.settled();
 
-    // Back to the bad one: it is known.
+    // A return to the bad target finds it still in quarantine.
     let now = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &other)], "The bad web once more");
     sandbox.plan_then_sync(2).result("app", "quarantined");
@@ -103,12 +102,12 @@ fn a_change_that_fails_is_undone_exactly_and_not_tried_again() {
 }
 
 #[test]
-fn a_tag_that_moved_to_a_bad_image_is_undone_with_the_registry_down_and_images_pruned() {
+fn a_tag_that_moved_to_a_bad_image_is_rolled_back_and_healed_without_the_registry() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1"] {
         sandbox.publish(image);
     }
-    // What runs is in the image: the second push fails.
+    // The failure depends on the image: the second push of the tag exits.
     let stack = "\
 services:
   web:
@@ -134,7 +133,7 @@ services:
     let healed = sandbox.ids();
     sandbox.forget_started();
     sandbox.plan_then_sync(2).did("web none quarantined");
-    // The bad image is taken away by somebody: it is not fetched again.
+    // The bad image is not pulled again after it is removed.
     let bad = sandbox.fill("IMAGES/web:1");
     sandbox.docker(["rmi", "-f", &bad]);
     sandbox.plan_then_sync(2).did("web none quarantined");
@@ -145,7 +144,7 @@ services:
 }
 
 #[test]
-fn a_bad_mounted_file_is_taken_back() {
+fn a_bad_mounted_file_is_rolled_back() {
     let Some(sandbox) = shop_running() else { return };
     let (before, was) = (sandbox.ids(), sandbox.essence("web"));
     sandbox.commit(&[("conf/rc", "exit 5\n"), ("conf/more", "x\n")], "A bad file");
@@ -167,7 +166,7 @@ fn a_bad_mounted_file_is_taken_back() {
 }
 
 #[test]
-fn all_stacks_of_a_service_go_back_together() {
+fn all_stacks_of_a_service_are_rolled_back_together() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1", "db:2"] {
         sandbox.publish(image);
@@ -194,9 +193,13 @@ fn all_stacks_of_a_service_go_back_together() {
     );
     sandbox.renew(["sync"]).expect(2);
     assert_eq!([sandbox.essence("data"), sandbox.essence("front")], was);
-    assert_eq!(file(&sandbox, "data/compose.yaml"), sandbox.fill(&data), "nothing of it is ahead");
+    assert_eq!(
+        file(&sandbox, "data/compose.yaml"),
+        sandbox.fill(&data),
+        "its file is rolled back too"
+    );
     let made = |name: &str| sandbox.the(name)["Created"].as_str().unwrap_or_default().to_owned();
-    assert!(made("front") < made("data"), "what came last goes first");
+    assert!(made("front") < made("data"), "stacks are rolled back in reverse order");
     let after = sandbox.ids();
     let run = sandbox.plan_then_sync(2);
     run.result("app", "quarantined").did("data none quarantined\n front none quarantined");
@@ -207,7 +210,7 @@ fn all_stacks_of_a_service_go_back_together() {
 }
 
 #[test]
-fn a_rotation_that_kills_the_service_is_undone() {
+fn an_env_file_change_that_crashes_the_service_is_rolled_back() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "\
@@ -238,7 +241,7 @@ services:
 }
 
 #[test]
-fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
+fn a_crash_in_probation_is_rolled_back_by_a_later_run() {
     let Some(sandbox) = shop_running() else { return };
     let was = sandbox.essence("web");
     let dies = SHOP.replace(
@@ -252,7 +255,7 @@ fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
         let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
         (count >= 3).then_some(())
     });
-    // A plan says the same; what restarts all the time is no ground for comparing more.
+    // The plan predicts the rollback. It is not compared in full, because the container keeps restarting.
     let planned = sandbox.renew(["plan"]).expect(0).stdout;
     assert!(planned.contains("back to a good release"), "{planned}");
     sandbox.renew(["sync"]).expect(2);
@@ -266,7 +269,7 @@ fn what_dies_soon_after_its_change_is_undone_by_a_later_run() {
 }
 
 #[test]
-fn a_soak_catches_what_dies_after_seconds() {
+fn the_soak_catches_a_crash_after_seconds() {
     let Some(sandbox) = shop_running() else { return };
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "verify": {"soak": "12s"},
@@ -279,7 +282,7 @@ fn a_soak_catches_what_dies_after_seconds() {
 }
 
 #[test]
-fn after_a_migration_a_failed_change_stays_unless_said_otherwise() {
+fn after_a_migration_a_failed_change_is_kept_unless_on_failure_is_rollback() {
     let stack = |level: &str, web: &str| {
         format!(
             "\
@@ -296,14 +299,14 @@ services:
 "
         )
     };
-    for (said, result) in [(None, "failed"), (Some("rollback"), "rolled_back")] {
+    for (on_failure, result) in [(None, "failed"), (Some("rollback"), "rolled_back")] {
         let Some(sandbox) = Sandbox::open() else { return };
         for image in ["db:1", "web:1"] {
             sandbox.publish(image);
         }
         let mut app = json!({ "name": "app", "compose_files": ["compose.yaml"] });
-        if let Some(said) = said {
-            app["on_failure"] = said.into();
+        if let Some(on_failure) = on_failure {
+            app["on_failure"] = on_failure.into();
         }
         sandbox.config(json!([app]));
         sandbox.commit(&[("compose.yaml", &stack("1", "sleep 1000"))], "A migration");
@@ -328,7 +331,7 @@ services:
 }
 
 #[test]
-fn a_new_service_that_fails_goes_again() {
+fn a_new_compose_service_that_fails_is_removed() {
     let Some(sandbox) = shop_running() else { return };
     let before = sandbox.ids();
     let more = SHOP.replace(
@@ -344,13 +347,13 @@ fn a_new_service_that_fails_goes_again() {
 }
 
 #[test]
-fn a_person_goes_back_stays_there_and_follows_git_again() {
+fn a_manual_rollback_holds_the_release_until_retry() {
     let Some(sandbox) = shop_running() else { return };
     let was = sandbox.essence("web");
     let next = SHOP.replace("LEVEL: \"1\"", "LEVEL: \"2\"");
     sandbox.commit(&[("compose.yaml", &next), ("conf/rc", "A=2\n")], "Another level");
     sandbox.plan_then_sync(0);
-    // What went bad after it does not take its place, and what was only healed is as it was.
+    // Neither a later failed change nor a heal alters the earlier release.
     let bad = next.replace(". /conf/rc; while", "exit 3; while");
     sandbox.commit(&[("compose.yaml", &bad)], "A bad one");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
@@ -358,12 +361,12 @@ fn a_person_goes_back_stays_there_and_follows_git_again() {
     sandbox.docker(["rm", "-f", &db]);
     sandbox.renew(["sync"]).expect(2);
     let healed = sandbox.ids()["db"].clone();
-    // It went back by itself: which one is meant has to be said.
+    // After an automatic rollback, `rollback` needs `--to`.
     let asks = sandbox.renew(["rollback", "app"]).expect(1);
     assert!(asks.stderr.contains("earlier ones are 1"), "{asks}");
     sandbox.renew(["rollback", "app", "--to", "1"]).expect(0);
     assert_eq!(sandbox.essence("web"), was, "back on the release before");
-    assert_eq!(sandbox.ids()["db"], healed, "the same runs already");
+    assert_eq!(sandbox.ids()["db"], healed, "db already matches that release");
     assert_eq!(file(&sandbox, "conf/rc"), "A=1\n");
     let held = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &next.replace("LEVEL: \"2\"", "LEVEL: \"3\""))], "More");
@@ -376,7 +379,7 @@ fn a_person_goes_back_stays_there_and_follows_git_again() {
     assert!(sandbox.has_env("web", "LEVEL=3"));
     assert_eq!(file(&sandbox, "conf/rc"), "A=2\n");
     sandbox.settled();
-    // A failed target is tried again when somebody says so, and only then.
+    // A failed target is tried again only on `retry`.
     sandbox.commit(&[("compose.yaml", &broken())], "A bad web");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     let first = sandbox.ids();

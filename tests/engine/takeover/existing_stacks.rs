@@ -1,5 +1,5 @@
-//! What renew meets when it comes to a stack that somebody else made, or whose state was lost: what differs from
-//! git is told; a commit that was pending is deployed, and what is in no commit is left alone.
+//! Takeover of a stack that was started by hand, or whose state was lost. Differences from git are reported,
+//! a pending commit is deployed, and settings that are in no commit are left alone.
 
 use std::fs;
 
@@ -22,7 +22,7 @@ services:
 const UNTOUCHED: &str = "db none adopted\n web none adopted";
 const SETTLED: &str = "db none settled\n web none settled";
 
-/// The stack in the host's checkout, started by hand with more arguments for compose, and with other files beside.
+/// Writes the files `beside` into the host's checkout, and starts the stack by hand with extra `args`.
 fn by_hand(beside: &[(&str, &str)], args: &[&str]) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     for image in ["db:1", "web:1", "web:2"] {
@@ -58,7 +58,7 @@ fn a_commit_that_was_pending_is_deployed_by_the_first_sync() {
         sandbox.plan_then_sync(0).did(&format!("db none adopted\n web {expected}"));
         sandbox.only_changed(&before, &["web"]);
         sandbox.settled();
-        // What ran before is a release.
+        // The state before the takeover is a release.
         sandbox.renew(["rollback", "app"]).expect(0);
         sandbox.renew(["sync"]).expect(0);
         assert!(sandbox.version("web").starts_with("web:1"), "{what}");
@@ -69,7 +69,7 @@ fn a_commit_that_was_pending_is_deployed_by_the_first_sync() {
 }
 
 #[test]
-fn a_pending_commit_that_is_bad_is_undone_to_what_ran() {
+fn a_bad_pending_commit_is_rolled_back_to_the_containers_that_ran() {
     let Some(sandbox) = by_hand(&[], &[]) else { return };
     let before = sandbox.ids();
     let bad =
@@ -83,14 +83,14 @@ fn a_pending_commit_that_is_bad_is_undone_to_what_ran() {
 }
 
 #[test]
-fn a_pending_commit_waits_for_its_window_and_outlives_the_state() {
+fn a_pending_commit_waits_for_its_window_and_survives_a_lost_state() {
     let Some(sandbox) = by_hand(&[], &[]) else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &STACK.replace("info", "debug"))], "Louder");
     windows::app(&sandbox, false, &json!({}));
     sandbox.plan_then_sync(0).did("db none adopted\n web none deferred");
     sandbox.only_changed(&before, &[]);
-    // The branch has moved on, and the files of the service have not.
+    // The branch has moved on, but the files of the service have not.
     fs::remove_dir_all(sandbox.state()).expect("a state");
     windows::app(&sandbox, true, &json!({}));
     sandbox.plan_then_sync(0).did("db none adopted\n web recreate config");
@@ -99,7 +99,7 @@ fn a_pending_commit_waits_for_its_window_and_outlives_the_state() {
     sandbox.settled();
 }
 
-/// What an operator has put beside the stack.
+/// An override that an operator has put beside the stack.
 const MORE: &str = "\
 services:
   web:
@@ -108,7 +108,7 @@ services:
 ";
 
 #[test]
-fn what_is_in_no_commit_is_left_alone_and_told_until_it_is_accepted() {
+fn an_uncommitted_override_is_kept_and_reported_until_it_is_accepted() {
     for (beside, args, named) in [
         (vec![("compose.override.yaml", MORE)], vec![], "compose.override.yaml"),
         (vec![("mine.yaml", MORE)], vec!["-f", "compose.yaml", "-f", "mine.yaml"], "mine.yaml"),
@@ -148,21 +148,23 @@ fn what_is_in_no_commit_is_left_alone_and_told_until_it_is_accepted() {
 }
 
 #[test]
-fn an_override_is_told_also_if_another_version_of_compose_made_the_containers() {
+fn an_override_is_reported_even_if_another_version_of_compose_created_the_containers() {
     let quiet = "services:\n  web:\n    cap_add: [NET_ADMIN]\n";
-    for (beside, is_told) in [(vec![("compose.override.yaml", quiet)], true), (Vec::new(), false)] {
+    for (beside, is_reported) in
+        [(vec![("compose.override.yaml", quiet)], true), (Vec::new(), false)]
+    {
         let Some(sandbox) = by_hand(&beside, &[]) else { return };
         sandbox.compose_claims_version("2.99.0");
         let told = detail(&sandbox);
-        assert_eq!(told.contains("compose.override.yaml"), is_told, "{told}");
+        assert_eq!(told.contains("compose.override.yaml"), is_reported, "{told}");
         sandbox.plan_then_sync(0).did(UNTOUCHED);
         sandbox.commit(&[("compose.yaml", &STACK.replace("web:1", "web:2"))], "web 2");
-        sandbox.plan_then_sync(if is_told { 3 } else { 0 });
+        sandbox.plan_then_sync(if is_reported { 3 } else { 0 });
     }
 }
 
 #[test]
-fn what_was_made_otherwise_and_is_put_into_git_settles() {
+fn an_override_that_is_committed_settles_without_a_restart() {
     let args = ["-f", "compose.yaml", "-f", "mine.yaml"];
     let Some(sandbox) = by_hand(&[("mine.yaml", MORE)], &args) else { return };
     let before = sandbox.ids();
@@ -177,8 +179,8 @@ fn what_was_made_otherwise_and_is_put_into_git_settles() {
 }
 
 #[test]
-fn what_was_made_otherwise_is_made_as_declared_when_accepted_or_gone() {
-    // The values came from a shell: nobody knows them any more.
+fn an_overridden_container_is_recreated_as_declared_once_accepted_or_removed() {
+    // The override file is gone, so the source of the values is unknown, as if they came from a shell.
     let Some(sandbox) = by_hand(&[("mine.yaml", MORE)], &["-f", "compose.yaml", "-f", "mine.yaml"])
     else {
         return;
@@ -203,7 +205,7 @@ fn what_was_made_otherwise_is_made_as_declared_when_accepted_or_gone() {
 }
 
 #[test]
-fn who_left_git_is_compared_with_what_it_was() {
+fn an_orphan_that_returns_to_git_is_compared_with_its_old_definition() {
     let Some(sandbox) = by_hand(&[], &[]) else { return };
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
@@ -222,7 +224,7 @@ fn who_left_git_is_compared_with_what_it_was() {
 }
 
 #[test]
-fn who_moves_to_another_service_is_compared_with_what_it_was() {
+fn a_compose_service_that_moves_to_another_service_is_compared_with_its_old_definition() {
     let Some(sandbox) = by_hand(&[], &[]) else { return };
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
@@ -243,7 +245,7 @@ fn who_moves_to_another_service_is_compared_with_what_it_was() {
 }
 
 #[test]
-fn what_runs_under_another_project_name_is_not_begun_a_second_time() {
+fn a_stack_that_runs_under_another_project_name_is_not_started_twice() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("db:1");
     let data = sandbox.root().join("data");
@@ -261,13 +263,13 @@ fn what_runs_under_another_project_name_is_not_begun_a_second_time() {
     let count = || {
         sandbox.docker(["ps", "-q", "--filter", &format!("name={}", sandbox.id)]).lines().count()
     };
-    assert_eq!(count(), 1, "two would write the same");
-    // It is taken over by its name.
+    assert_eq!(count(), 1, "two containers would write the same data");
+    // With `compose_project_name` it is taken over.
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "compose_project_name": theirs },
     ]));
     sandbox.plan_then_sync(0).did("db none adopted");
-    // Who declares both means it.
+    // If renew.json declares both projects, both run.
     let one =
         json!({ "name": "app", "compose_files": ["compose.yaml"], "compose_project_name": theirs });
     let two = json!({ "name": "two", "compose_files": ["two/compose.yaml"], "compose_project_name": "SANDBOX-two" });

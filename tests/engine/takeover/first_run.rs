@@ -1,4 +1,4 @@
-//! Beginnings: nothing runs yet, or everything was started by hand.
+//! The first run on a host where nothing runs yet, or where everything was started by hand.
 
 use crate::support::Sandbox;
 use crate::{THREE, three_pushed};
@@ -20,7 +20,7 @@ fn a_first_sync_starts_everything() {
 }
 
 #[test]
-fn a_tree_that_is_not_there_is_cloned_first() {
+fn a_missing_working_tree_is_cloned_first() {
     let Some(sandbox) = three_pushed() else { return };
     let host = sandbox.root().join(sandbox.fill("SANDBOX"));
     std::fs::remove_dir_all(&host).expect("to remove the checkout");
@@ -40,7 +40,7 @@ fn a_tree_that_is_not_there_is_cloned_first() {
 }
 
 #[test]
-fn a_stack_started_by_hand_is_taken_over_without_a_touch() {
+fn a_stack_started_by_hand_is_taken_over_without_a_restart() {
     let Some(sandbox) = three_pushed() else { return };
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
@@ -101,7 +101,7 @@ fn a_first_sync_of_an_old_stack_brings_it_to_the_target() {
 }
 
 #[test]
-fn a_sync_from_a_clean_slate_needs_no_state() {
+fn a_sync_after_a_lost_state_takes_the_stack_over_again() {
     let Some(sandbox) = crate::three_running() else { return };
     let before = sandbox.ids();
     std::fs::remove_dir_all(sandbox.state()).expect("a state to lose");
@@ -117,7 +117,7 @@ fn a_sync_from_a_clean_slate_needs_no_state() {
 }
 
 #[test]
-fn one_of_two_services_can_be_named() {
+fn a_sync_can_be_limited_to_one_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "services:\n  one:\n    image: IMAGES/web:1\n";

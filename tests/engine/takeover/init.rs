@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use crate::operator::doctor::{ONE, one_pulled, shell};
 use crate::support::Sandbox;
 
-/// Replaces renew.json by that of `init` in the working tree, which must validate and plan no work.
-/// Returns it, and the output as one line.
+/// Replaces renew.json with the one that `init` writes in the working tree, which must validate and plan no
+/// action. Returns it, and the output as one line.
 #[track_caller]
 pub fn init(sandbox: &Sandbox) -> (Value, String) {
     let said = shell(sandbox, "rm renew.json; cd SANDBOX; \"$@\" init -c ../renew.json").stdout;
@@ -39,7 +39,7 @@ docker compose -p SANDBOX-site -f site/compose.yaml up -d
 ";
 
 #[test]
-fn a_grown_host_is_described_and_taken_over_untouched() {
+fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
     let Some(sandbox) = one_pulled() else { return };
     let site = "services:\n  site: {image: 'SANDBOX-made:1', build: ., network_mode: none}\n";
     let sync = "#!/bin/sh\ngit pull && docker compose up -d\n";
@@ -81,7 +81,7 @@ fn a_grown_host_is_described_and_taken_over_untouched() {
 }
 
 #[test]
-fn whatever_a_first_sync_would_change_is_only_observed() {
+fn init_sets_observe_mode_where_a_first_sync_would_change_a_container() {
     let Some(sandbox) = crate::three_pushed() else { return };
     let needy = ONE.replace("web: ", "needy: ").replace("none", "none, user: '${WHO:?}'");
     sandbox.commit(&[("needy/compose.yaml", &needy)], "A variable of the shell");

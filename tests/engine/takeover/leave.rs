@@ -1,14 +1,14 @@
-//! `renew leave` and `renew compose`: a person works on the stacks with plain compose.
+//! `renew leave` and `renew compose`, which let an operator work on the stacks with plain compose.
 
 use serde_json::json;
 
-use crate::install::platforms::goes_back;
+use crate::install::platforms::assert_rolls_back;
 use crate::operator::doctor::{ONE, one_pulled, shell};
 use crate::support::{Output, Sandbox, wait_for};
 
 /// Runs the first command that `leave` printed, which must recreate nothing. Returns all of them.
 #[track_caller]
-pub fn carry_on<'o>(sandbox: &Sandbox, left: &'o Output) -> Vec<&'o str> {
+pub fn run_printed_up<'o>(sandbox: &Sandbox, left: &'o Output) -> Vec<&'o str> {
     let before = sandbox.ids();
     let commands: Vec<_> = left.stdout.lines().filter(|line| line.contains(" up -d")).collect();
     shell(sandbox, commands.first().expect("a command"));
@@ -17,11 +17,11 @@ pub fn carry_on<'o>(sandbox: &Sandbox, left: &'o Output) -> Vec<&'o str> {
 }
 
 #[test]
-fn after_leave_nothing_is_held_and_a_plain_up_recreates_nothing() {
+fn after_leave_no_image_is_retained_and_a_plain_up_recreates_nothing() {
     let Some(sandbox) = one_pulled() else { return };
     let two =
         format!("{ONE}  side: {{image: 'IMAGES/web:1', network_mode: none, depends_on: [web]}}\n");
-    // The shell of `carry_on` has another zone.
+    // The shell of `run_printed_up` has another time zone.
     let two = two.replace("[web]", "[web], environment: [TZ]");
     sandbox.commit(&[("compose.yaml", &two), (".env", "TZ=Asia/Tokyo\n")], "A dependency");
     sandbox.renew(["sync"]).expect(0);
@@ -32,7 +32,7 @@ fn after_leave_nothing_is_held_and_a_plain_up_recreates_nothing() {
     sandbox.write("state/notes.txt", "not made by renew");
     let before = sandbox.ids();
     let left = sandbox.renew(["leave"]).expect(0);
-    assert_eq!(carry_on(&sandbox, &left).len(), 1, "{left}");
+    assert_eq!(run_printed_up(&sandbox, &left).len(), 1, "{left}");
     shell(&sandbox, "cd SANDBOX; unset TZ; docker compose up -d");
     assert!(sandbox.holders().is_empty());
     assert_eq!(shell(&sandbox, "ls state | grep -v ^events").stdout, "notes.txt\n");
@@ -42,10 +42,10 @@ fn after_leave_nothing_is_held_and_a_plain_up_recreates_nothing() {
 }
 
 #[test]
-fn a_service_that_went_back_is_left_on_the_good_version_even_beside_a_daemon() {
+fn leave_keeps_a_rolled_back_service_on_the_good_version_even_beside_a_daemon() {
     let Some(sandbox) = one_pulled() else { return };
     sandbox.renew(["sync"]).expect(0);
-    goes_back(&sandbox);
+    assert_rolls_back(&sandbox);
     let files = ["compose.yaml"];
     sandbox.config(json!([{ "name": "app", "compose_files": files, "schedule": "@yearly" }]));
     let daemon = sandbox.start_renew(["run"]);
@@ -55,7 +55,7 @@ fn a_service_that_went_back_is_left_on_the_good_version_even_beside_a_daemon() {
         Some(sandbox.renew(["leave", "app"])).filter(|left| left.code == 0)
     });
     assert!(left.stdout.contains(&sandbox.fill("SANDBOX-web-1")), "it warns of the tree: {left}");
-    assert!(carry_on(&sandbox, &left)[0].contains("models/app.0.json"), "{left}");
+    assert!(run_printed_up(&sandbox, &left)[0].contains("models/app.0.json"), "{left}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
     daemon.terminate();
@@ -92,7 +92,7 @@ fn compose_gets_the_project_files_and_variables_of_a_sync() {
 }
 
 #[test]
-fn two_failures_of_one_night_are_both_told_and_leave_warns_of_the_bad_tag() {
+fn two_separate_failures_are_both_reported_and_leave_warns_of_the_bad_tag() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["web:1", "worker:1"] {
         sandbox.publish(image);

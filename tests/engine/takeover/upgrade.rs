@@ -1,5 +1,5 @@
-//! Another version of renew is installed over a running one: nothing restarts. `RENEW_FORMER=/path/to/renew`
-//! has a real former version take them over; else the state is written as former versions left it.
+//! Upgrading renew on a host with running stacks restarts nothing. `RENEW_FORMER=/path/to/renew` lets a real
+//! former version write the state; otherwise the test rewrites it as former versions left it.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -23,8 +23,8 @@ secrets: {password: {environment: PASSWORD}}
 configs: {level: {environment: LEVEL}}
 ";
 
-/// Takes out of a record or cache file what former versions did not write.
-fn as_before(value: &mut Value) {
+/// Removes from a record or cache file what former versions did not write.
+fn to_former_format(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             for unknown in ["whole_2", "behind", "x-value"] {
@@ -38,13 +38,13 @@ fn as_before(value: &mut Value) {
                     }
                 }
             }
-            fields.values_mut().for_each(as_before);
+            fields.values_mut().for_each(to_former_format);
             if let Some(definition) = fields.get("definition").filter(|one| one.is_object()) {
                 let digest = image::digest(definition.to_string().as_bytes());
                 fields["definition_sha256"] = digest.trim_start_matches("sha256:").into();
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(as_before),
+        Value::Array(items) => items.iter_mut().for_each(to_former_format),
         _ => {}
     }
 }
@@ -72,9 +72,9 @@ fn an_upgrade_restarts_nothing() {
     } else {
         sandbox.renew(["sync"]).expect(0);
         let mut record = sandbox.record();
-        as_before(&mut record);
+        to_former_format(&mut record);
         sandbox.store_record(&record);
-        // What compose said to a former version is of no use any more.
+        // The cache of a former version is not reused.
         fs::remove_dir_all(sandbox.state().join("cache")).expect("a cache");
     }
     let is_whole = || {
@@ -89,7 +89,7 @@ fn an_upgrade_restarts_nothing() {
     sandbox.only_changed(&before, &[]);
     assert!(is_whole(), "{:#}", sandbox.record());
     sandbox.settled();
-    // From now on all of it counts.
+    // From now on, changes to the newly recorded fields are drift too.
     fs::set_permissions(author.join("run.sh"), fs::Permissions::from_mode(0o644)).expect("a mode");
     sandbox.commit(&[(".env", "LEVEL=1\nPASSWORD=0ther\n")], "Another password, and no program");
     sandbox.plan_then_sync(0).did("db recreate config\n web recreate files");

@@ -1,4 +1,4 @@
-//! What speaks against a change, what does not, and what goes back with it.
+//! Which observations fail the verification of a change, which do not, and what the rollback restores.
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -43,7 +43,7 @@ fn running(stack: &str, more: &serde_json::Value) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// A health endpoint of this host: it says 500 while `web` runs at level two.
+/// A local health endpoint that answers 500 while `web` runs with `LEVEL=two`.
 fn own_endpoint(id: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("its address");
@@ -64,7 +64,7 @@ fn own_endpoint(id: &str) -> String {
 }
 
 #[test]
-fn an_address_that_answered_and_falls_silent_speaks_against_the_change() {
+fn a_local_url_that_stops_answering_fails_the_change() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1"] {
         sandbox.publish(image);
@@ -77,7 +77,7 @@ fn an_address_that_answered_and_falls_silent_speaks_against_the_change() {
     sandbox.commit(&[("compose.yaml", &pair(RUN))], "Good");
     sandbox.plan_then_sync(0);
     let was = sandbox.essence("web");
-    // An address that answers is remembered by the first change after it.
+    // The next change records that the URL answers.
     sandbox.commit(&[("compose.yaml", &pair("while :; do sleep 2; done"))], "Still good");
     sandbox.plan_then_sync(0);
     assert_ne!(sandbox.essence("web"), was);
@@ -91,7 +91,7 @@ fn an_address_that_answered_and_falls_silent_speaks_against_the_change() {
 }
 
 #[test]
-fn a_slow_starter_is_left_alone_and_undone_once_it_turns_unhealthy() {
+fn a_slow_starter_is_left_alone_and_rolled_back_once_it_turns_unhealthy() {
     let Some(sandbox) = running(&pair(RUN), &json!({ "verify": { "timeout": "3s" } })) else {
         return;
     };
@@ -102,7 +102,7 @@ fn a_slow_starter_is_left_alone_and_undone_once_it_turns_unhealthy() {
          interval: 5s, retries: 1, timeout: 30s, start_period: 25s}\n",
     );
     sandbox.commit(&[("compose.yaml", &slow)], "It takes its time");
-    // Longer than the test wants to wait: the health check says how long it may take.
+    // The `start_period` of the health check is longer than `verify.timeout`.
     let run = sandbox.renew(["sync", "--json"]);
     let result = run.json()["services"][0]["result"].clone();
     match result.as_str() {
@@ -119,7 +119,7 @@ fn a_slow_starter_is_left_alone_and_undone_once_it_turns_unhealthy() {
 }
 
 #[test]
-fn a_heal_that_does_not_succeed_undoes_nothing() {
+fn a_failed_heal_causes_no_rollback() {
     let main = "[ ! -e /shared/down ] || exit 3; while :; do sleep 1; done";
     let shared = |sandbox: &Sandbox| sandbox.root().join("shared");
     let Some(sandbox) = Sandbox::open() else { return };
@@ -134,12 +134,12 @@ fn a_heal_that_does_not_succeed_undoes_nothing() {
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("compose.yaml", &stack.replace("LEVEL: one", "LEVEL: two"))], "Better");
     sandbox.plan_then_sync(0);
-    // What web needs is down, and so is web.
+    // `web` is down, and cannot start while the flag file exists.
     std::fs::write(shared(&sandbox).join("down"), "").expect("a file");
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["result"], "failed");
-    assert!(sandbox.has_env("web", "LEVEL=two"), "it is not undone");
+    assert!(sandbox.has_env("web", "LEVEL=two"), "it is not rolled back");
     std::fs::remove_file(shared(&sandbox).join("down")).expect("no file");
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["db", "web"]);
@@ -148,7 +148,7 @@ fn a_heal_that_does_not_succeed_undoes_nothing() {
 }
 
 #[test]
-fn what_the_bad_commit_dropped_comes_back_and_what_it_added_goes() {
+fn a_rollback_restores_what_the_commit_removed_and_removes_what_it_added() {
     let Some(sandbox) = running(&pair(RUN), &json!({ "remove_orphans": true })) else { return };
     let was = ["db", "web"].map(|name| sandbox.essence(name));
     let bad = pair("exit 3")
@@ -169,7 +169,7 @@ fn what_the_bad_commit_dropped_comes_back_and_what_it_added_goes() {
 }
 
 #[test]
-fn a_server_that_ends_well_is_no_migration_and_is_undone() {
+fn a_server_that_exits_with_zero_is_not_taken_for_a_one_shot_and_is_rolled_back() {
     let lasting = |main: &str| pair(main).replace("networks: [back]", "ports: ['127.0.0.1::80']");
     let Some(sandbox) = running(&lasting(RUN), &json!({})) else { return };
     let was = sandbox.essence("web");
@@ -180,7 +180,7 @@ fn a_server_that_ends_well_is_no_migration_and_is_undone() {
 }
 
 #[test]
-fn what_came_with_a_migration_stays_also_when_it_turns_bad_soon_after() {
+fn a_change_with_a_migration_is_kept_when_it_fails_in_probation() {
     let stack = |level: &str, main: &str| {
         let web = pair(main).replace("networks: [back]", "ports: ['127.0.0.1::80']");
         let init = format!(

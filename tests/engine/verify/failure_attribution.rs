@@ -1,5 +1,5 @@
-//! A compose service among others: what happens to it for want of another, or by a person's hand, is no
-//! judgement on it.
+//! Which compose service a failure is attributed to. A failure caused by a dependency or by an operator does
+//! not count against the change.
 
 use serde_json::json;
 
@@ -16,8 +16,8 @@ fn host(images: &[&str], stack: &str) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// Comes up the first two times, then at its fifth try; ends with 1 when it is told to.
-const NEEDY: &str = "\
+/// `web` starts twice, crashes on the next four starts, and then stays up. It exits with 1 on SIGTERM.
+const FLAKY: &str = "\
 services:
   db:
     image: IMAGES/db:1
@@ -35,9 +35,9 @@ services:
 ";
 
 #[test]
-fn a_person_may_stop_and_restart_what_has_just_changed() {
-    let Some(sandbox) = host(&["db:1", "web:1", "web:2"], NEEDY) else { return };
-    sandbox.commit(&[("compose.yaml", &NEEDY.replace("web:1", "web:2"))], "A good release");
+fn a_manual_stop_or_restart_in_probation_causes_no_rollback() {
+    let Some(sandbox) = host(&["db:1", "web:1", "web:2"], FLAKY) else { return };
+    sandbox.commit(&[("compose.yaml", &FLAKY.replace("web:1", "web:2"))], "A good release");
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     sandbox.compose(["stop", "web"]);
@@ -46,7 +46,7 @@ fn a_person_may_stop_and_restart_what_has_just_changed() {
     assert!(!run.stdout.contains("rolled_back"), "{run}");
     sandbox.only_changed(&before, &[]);
     sandbox.compose(["restart", "db", "web"]);
-    wait_for("web to have found its feet", 300, || {
+    wait_for("web to stay up", 300, || {
         let web = sandbox.the("web");
         let restarts = web["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && web["State"]["Status"] == "running").then_some(())
@@ -66,9 +66,9 @@ services:
     depends_on: {migrate: {condition: service_completed_successfully}}
 ";
 
-/// The second push changes only web, and the schema is still the old one.
+/// The second push changes only `web`, and the schema is still the old one.
 #[test]
-fn nothing_goes_on_without_a_migration_that_failed_before() {
+fn a_dependent_is_not_changed_until_its_failed_migration_is_fixed() {
     let Some(sandbox) = host(&["tool:1", "web:1", "web:2"], MIGRATED) else { return };
     let before = sandbox.ids();
     let next = MIGRATED.replace("\"true\"", "\"false\"").replace("web:1", "web:2");
@@ -95,7 +95,7 @@ services:
 ";
 
 #[test]
-fn who_fails_with_its_parent_gets_its_change_once_that_is_mended() {
+fn a_service_that_fails_with_its_network_parent_is_changed_once_the_parent_is_fixed() {
     let Some(sandbox) = host(&["db:1", "web:1", "web:2"], SHARED) else { return };
     let next = SHARED.replace("web:1", "web:2");
     sandbox.commit(&[("compose.yaml", &format!("{next}    command: [\"false\"]\n"))], "It dies");
@@ -107,7 +107,7 @@ fn who_fails_with_its_parent_gets_its_change_once_that_is_mended() {
     sandbox.commit(&[("compose.yaml", &mended)], "It is mended");
     let run = sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("a-client").starts_with("web:2"), "{run}");
-    // On a host without an earlier release nothing goes back, and the same one is named.
+    // Without an earlier release there is no rollback, and the error still names the parent.
     sandbox.compose(["down", "-t", "0"]);
     std::fs::remove_dir_all(sandbox.state()).expect("the state");
     sandbox
@@ -118,9 +118,9 @@ fn who_fails_with_its_parent_gets_its_change_once_that_is_mended() {
     assert!(message.starts_with("\"vpn "), "{run}");
 }
 
-/// Started by hand, from a tag that has moved to an image that dies.
+/// The stack is started by hand, and its tag then moves to an image that crashes.
 #[test]
-fn the_first_sync_can_go_back_to_what_ran_before_it() {
+fn the_first_sync_can_roll_back_to_the_containers_that_ran_before_it() {
     let main = "read v </VERSION; case $$v in *3) exit 3;; esac; sleep 100000";
     let stack = format!(
         "services:\n  db:\n    image: IMAGES/db:1\n  web:\n    image: IMAGES/web:1\n    command: [\"/bin/sh\", \"-c\", \"{main}\"]\n"
@@ -145,7 +145,7 @@ fn the_first_sync_can_go_back_to_what_ran_before_it() {
         sandbox.publish("web:1");
         sandbox.renew(["sync"]).expect(0);
         assert_eq!(sandbox.version("web"), "web:1 push 5");
-        // All that ran is part of the first release: nobody goes with it.
+        // The first release has every container that ran, so a rollback to it removes none.
         if db == "db:1" {
             let before = sandbox.ids();
             sandbox.renew(["rollback", "app"]).expect(0);
@@ -156,9 +156,9 @@ fn the_first_sync_can_go_back_to_what_ran_before_it() {
     }
 }
 
-/// web is in quarantine, and something else of the push that gave it the port changes.
+/// A commit moves a port from `a` to `web`, which is quarantined. The next commit changes the others again.
 #[test]
-fn a_port_stays_while_its_taker_is_in_quarantine() {
+fn a_port_is_not_handed_over_to_a_quarantined_service() {
     let port = free_address().to_string();
     let a = |port: &str, more: &str| stack(&[("a", port, "", more)]);
     let with = |a: &str, more: &str| {
@@ -180,9 +180,9 @@ fn a_port_stays_while_its_taker_is_in_quarantine() {
     assert_eq!(who_has(&sandbox, &port), "web", "{run}");
 }
 
-/// Its definition changes in the same commit, and nothing is made anew only to go.
+/// The definition changes in the same commit. The container is not recreated just to be removed.
 #[test]
-fn who_is_scaled_to_nothing_goes_whatever_else_changes() {
+fn a_service_scaled_to_zero_is_removed_even_if_its_definition_changes() {
     let stack = "services:\n  db: {image: IMAGES/db:1}\n  web: {image: IMAGES/web:1}\n";
     let Some(sandbox) = host(&["db:1", "web:1"], stack) else { return };
     let none = stack.replace("web:1}", "web:1, scale: 0, environment: {A: \"1\"}}");
@@ -190,7 +190,7 @@ fn who_is_scaled_to_nothing_goes_whatever_else_changes() {
     sandbox.plan_then_sync(0);
     sandbox.runs(&["db"]);
     sandbox.settled();
-    // The first one of it is bad: there were none before.
+    // A bad first replica is rolled back to none.
     let bad = none.replace("scale: 0", "scale: 1, command: [\"false\"]");
     sandbox.commit(&[("compose.yaml", &bad)], "A bad one");
     let run = sandbox.renew(["sync", "--json"]).expect(2);
@@ -198,9 +198,9 @@ fn who_is_scaled_to_nothing_goes_whatever_else_changes() {
     sandbox.runs(&["db"]);
 }
 
-/// web is sick while db is down, and a person took that down.
+/// `web` is unhealthy while `db` is down, and an operator stopped `db`.
 #[test]
-fn a_release_is_not_undone_while_what_it_needs_is_down() {
+fn a_release_is_not_rolled_back_while_its_dependency_is_stopped() {
     let check = "healthcheck: {test: [CMD-SHELL, \"[ ! -e /flag/down ]\"], interval: 1s, timeout: 10s, retries: 2}";
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1", "web:2"] {
@@ -218,7 +218,7 @@ fn a_release_is_not_undone_while_what_it_needs_is_down() {
     let before = sandbox.ids();
     sandbox.compose(["stop", "db"]);
     sandbox.write("flag/down", "");
-    wait_for("a sick web", 300, || {
+    wait_for("an unhealthy web", 300, || {
         (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
     });
     let run = sandbox.renew(["sync"]);
@@ -227,10 +227,10 @@ fn a_release_is_not_undone_while_what_it_needs_is_down() {
     sandbox.runs(&["db", "web"]);
 }
 
-/// web needs db, worker needs web. A release of web goes out and web falls sick. Who is to blame follows from
-/// what else happened meanwhile.
+/// `web` depends on `db`, and `worker` on `web`. A new release of `web` turns unhealthy. Whether it is rolled
+/// back depends on what happened to the others meanwhile.
 #[test]
-fn who_falls_sick_for_want_of_another_stays_and_who_drags_others_down_does_not() {
+fn an_unhealthy_release_is_excused_by_a_stopped_dependency_but_not_by_a_crashed_dependent() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1", "worker:1"] {
         sandbox.publish(image);
@@ -253,24 +253,24 @@ fn who_falls_sick_for_want_of_another_stays_and_who_drags_others_down_does_not()
         (&["stop", "db"], false, false),
         (&["pause", "db"], false, false),
         (&["rm", "--stop", "--force", "db"], false, false),
-        // db came with the same push.
+        // `db` changed in the same commit.
         (&["restart", "db"], true, false),
         (&["kill", "--signal", "USR1", "worker"], false, true),
     ];
-    for (at, (command, with_db, is_undone)) in ways.into_iter().enumerate() {
+    for (at, (command, with_db, is_rolled_back)) in ways.into_iter().enumerate() {
         let (release, before) = (at + 1, at);
         let of_db = if with_db { release } else { 0 };
         sandbox.commit(&[("compose.yaml", &stack(release, of_db))], "Another release");
         sandbox.renew(["sync"]).expect(0);
         sandbox.compose(command);
         sandbox.write("flag/down", "");
-        wait_for("a sick web", 300, || {
+        wait_for("an unhealthy web", 300, || {
             (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
         });
         std::fs::remove_file(sandbox.root().join("flag/down")).expect("the flag");
         let run = sandbox.renew(["sync"]);
         let is = sandbox.the("web")["Config"]["Labels"]["release"].clone();
-        let expected = if is_undone { before } else { release };
+        let expected = if is_rolled_back { before } else { release };
         assert_eq!(is, expected.to_string(), "{command:?}\n{run}");
         if command[0] == "pause" {
             sandbox.compose(["unpause", "db"]);

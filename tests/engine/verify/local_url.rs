@@ -1,5 +1,5 @@
-//! `health.local_url` guards every change and every rollback, and a dependent that keeps an old
-//! address is not held against the change.
+//! `health.local_url` verifies every change and every rollback. A dependent that caches an old address does
+//! not fail the change.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::verify::slow_start::{IDLE, host, push, script_of, service, sync};
 
 const SERVE: &str = "busybox mkdir -p /www; echo hi >/www/index.html; busybox httpd -p 80 -h /www";
 
-/// A host whose `local_url` leads to the returned `ports:`.
+/// A sandbox with a `local_url`, and the `ports:` line that publishes its address.
 fn guarded(more: &Value) -> Option<(Sandbox, String)> {
     let (address, mut settings) = (free_address(), more.clone());
     settings["health"] = json!({ "local_url": format!("http://{address}/"), "timeout": "5s" });
@@ -17,7 +17,7 @@ fn guarded(more: &Value) -> Option<(Sandbox, String)> {
 }
 
 #[test]
-fn the_first_change_after_a_takeover_is_guarded() {
+fn the_url_verifies_the_first_change_after_a_takeover() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
     let serving = format!("{SERVE}; {IDLE}");
     push(&sandbox, &[&service("web", &serving, &[&ports])]);
@@ -79,7 +79,7 @@ fn a_proxy_that_keeps_the_old_address_is_named_and_restarted_once() {
 }
 
 #[test]
-fn silence_counts_only_against_the_compose_services_behind_the_url() {
+fn a_silent_url_counts_only_against_the_compose_services_behind_it() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
     let wiki = |version| service("wiki", &format!(": {version}; {IDLE}"), &["volumes: [/data]"]);
     push(&sandbox, &[&service("web", &format!("{SERVE}; {IDLE}"), &[&ports]), &wiki(1)]);
@@ -90,7 +90,7 @@ fn silence_counts_only_against_the_compose_services_behind_the_url() {
 }
 
 #[test]
-fn silence_does_not_cut_off_a_migration_or_its_database() {
+fn a_silent_url_does_not_interrupt_a_migration_or_its_database() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
     let of_db =
         ["volumes: [\"../data:/data\"]", "healthcheck: {test: [CMD, \"true\"], interval: 1s}"];

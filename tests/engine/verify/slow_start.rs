@@ -1,5 +1,5 @@
-//! Verification is patient with a program that starts slowly or waits for another, and quick with
-//! one that only crashes.
+//! Verification waits for a program that starts slowly or waits for another, and fails quickly for one that
+//! only crashes.
 
 use std::time::{Duration, Instant};
 
@@ -81,7 +81,7 @@ fn an_unhealthy_start_gets_the_whole_timeout() {
 }
 
 #[test]
-fn a_container_at_work_stays_until_it_is_idle_and_then_goes_back_with_its_change() {
+fn a_busy_container_is_kept_until_it_is_idle_and_then_rolled_back_with_its_change() {
     let helper = |version| service("helper", &format!(": {version}; {IDLE}"), &[]);
     let web = service("web", IDLE, &[DATA]);
     let Some(sandbox) = running(&verify("3s", "0s"), &[&web, &helper(1)]) else { return };
@@ -107,7 +107,7 @@ fn a_container_at_work_stays_until_it_is_idle_and_then_goes_back_with_its_change
 }
 
 #[test]
-fn an_application_stays_while_its_database_is_at_work_and_its_dependents_follow_later() {
+fn an_application_is_kept_while_its_database_is_busy_and_its_dependents_follow_later() {
     let db =
         service("db", &format!("until [ -e /data/go ]; do sleep 1; done; {WORK}; {IDLE}"), &[DATA]);
     let proxy = |version, condition| {
@@ -136,7 +136,7 @@ fn an_application_stays_while_its_database_is_at_work_and_its_dependents_follow_
 }
 
 #[test]
-fn neither_a_busy_container_without_data_nor_a_costly_health_check_is_at_work() {
+fn neither_a_busy_container_without_data_nor_a_costly_health_check_delays_a_rollback() {
     let costly = "healthcheck: {test: [CMD-SHELL, \"i=0; while [ $$i -lt 30000 ]; do i=$$((i+1)); \
                   done; exit 1\"], interval: 1s, timeout: 20s, retries: 1}";
     for (script, more) in [(WORK, &[CHECK][..]), (IDLE, &[DATA, costly])] {
@@ -148,7 +148,7 @@ fn neither_a_busy_container_without_data_nor_a_costly_health_check_is_at_work() 
 }
 
 #[test]
-fn a_replica_at_work_is_not_replaced_again() {
+fn a_busy_replica_is_not_replaced_again() {
     let mut settings = verify("3s", "0s");
     settings["update_order"] = "one_by_one".into();
     let web = service("web", IDLE, &[DATA, "scale: 2"]);
@@ -170,7 +170,7 @@ fn a_replica_at_work_is_not_replaced_again() {
 }
 
 #[test]
-fn one_restart_begins_the_soak_anew() {
+fn one_restart_starts_the_soak_over() {
     let Some(sandbox) = running(&verify("60s", "4s"), &[&service("web", IDLE, &[])]) else {
         return;
     };
@@ -178,7 +178,7 @@ fn one_restart_begins_the_soak_anew() {
     push(&sandbox, &[&service("web", &once, &[])]);
     sync(&sandbox, 0, "changed");
     assert_eq!(restarts(&sandbox, "web"), 1);
-    // It would have passed a soak that went on.
+    // This version would pass if the soak did not start over.
     let twice = "[ -e /once ] || { echo >/once; sleep 3; exit 1; }; sleep 3; exit 1";
     push(&sandbox, &[&service("web", twice, &[])]);
     sync(&sandbox, 2, "rolled_back");
@@ -192,7 +192,7 @@ fn late_database(version: u32, seconds: u32) -> [String; 2] {
 }
 
 #[test]
-fn restarts_before_a_late_database_are_no_evidence() {
+fn restarts_while_waiting_for_a_late_database_do_not_fail_the_change() {
     let [db, web] = late_database(1, 9);
     let Some(sandbox) = running(&verify("90s", "2s"), &[&db, &web]) else { return };
     let [db, web] = late_database(2, 9);
@@ -205,7 +205,7 @@ fn restarts_before_a_late_database_are_no_evidence() {
 }
 
 #[test]
-fn a_container_gets_a_last_try_when_its_time_ends_between_two_restarts() {
+fn a_container_gets_a_last_try_when_the_timeout_falls_between_two_restarts() {
     let [db, web] = late_database(1, 0);
     let Some(sandbox) = running(&verify("50s", "0s"), &[&db, &web]) else { return };
     // The engine restarts it some 26 and 52 seconds after the first crash.
@@ -216,7 +216,7 @@ fn a_container_gets_a_last_try_when_its_time_ends_between_two_restarts() {
 }
 
 #[test]
-fn a_crash_is_undone_at_once_beside_neighbours_that_explain_nothing() {
+fn a_crash_is_rolled_back_at_once_if_no_neighbour_explains_it() {
     let job = "  job: {image: IMAGES/base:1, command: [\"true\"]}\n";
     let others = [job.to_owned(), service("db", IDLE, &[DATA]), service("off", IDLE, &[])].concat();
     let mut settings = verify("240s", "2s");
@@ -247,7 +247,7 @@ fn a_new_neighbour_excuses_crashes_only_until_the_timeout() {
 }
 
 #[test]
-fn a_stop_in_the_soak_is_no_evidence() {
+fn a_manual_stop_during_the_soak_does_not_fail_the_change() {
     let mut settings = verify("60s", "0s");
     settings["heal"] = "crashed".into();
     let Some(sandbox) = running(&settings, &[&service("web", IDLE, &[])]) else { return };
