@@ -1,6 +1,6 @@
-//! Real programs end no worse by renew than by hand: migrations, a database that is away, a backup, a
-//! proxy, and generated changes. `SEEDS=100` compares so many of those, `SEED=7` one, and both
-//! together so many from that one on.
+//! Real programs end up no worse with renew than by hand: migrations, a database outage, a backup, a proxy,
+//! and generated changes. `SEEDS=100` compares 100 generated changes and `SEED=7` one; together they compare
+//! 100 from seed 7 on.
 
 use std::net::SocketAddrV4;
 
@@ -21,7 +21,7 @@ fn ends_alike(events: impl Fn(&Host) -> Outcome) {
     assert_eq!(by_renew, by_hand);
 }
 
-/// Version 2 migrates until the run that brought it and the next one have ended.
+/// Version 2 keeps migrating until the run that deployed it and the next run have ended.
 fn overdue_migration(host: &Host, notes: &Notes, stack: impl Fn(u8) -> Value) -> Outcome {
     host.deploy("app", &stack(1)).expect(0);
     notes.write("before");
@@ -67,7 +67,7 @@ fn web_stays_on_its_migrated_data(exporter_depends_on: &[&str]) {
         };
         host.deploy("app", &stack(1, "0")).expect(0);
         notes.write("before");
-        // For so long the start of `web` may excuse the crashes.
+        // For this long, the crashes may be attributed to the start of `web`.
         host.verify_timeout("20s");
         host.deploy("app", &stack(2, "100000"));
         notes.write("after");
@@ -172,8 +172,8 @@ http {
 }
 ";
 
-/// Replaces `web` behind nginx at `proxy` by a container with another address. Gives the outcome,
-/// and what the change printed.
+/// Replaces `web`, behind nginx at `proxy`, with a container that has another address. Returns the outcome
+/// and the output of the change.
 fn address_changes(host: &Host, proxy: SocketAddrV4) -> (Outcome, Output) {
     let (sandbox, notes) = (&host.sandbox, Notes::publish(host, Store::Sqlite));
     sandbox.publish_program(Program::Nginx, &["proxy:1"]);
@@ -189,7 +189,7 @@ fn address_changes(host: &Host, proxy: SocketAddrV4) -> (Outcome, Output) {
         let networks = &sandbox.the("web")["NetworkSettings"]["Networks"];
         networks[host.network()]["IPAddress"].clone()
     };
-    // It has the lowest address, which the next container gets once it is gone.
+    // This container takes the lowest address. Once it is removed, the next container gets that address.
     let image = sandbox.fill("IMAGES/web:1");
     let other = sandbox.docker(["run", "-d", "--network", &host.network(), &image]);
     host.deploy("app", &stack(1)).expect(0);

@@ -1,4 +1,4 @@
-//! Real programs end no worse by renew than by hand: the main cases. `no_harm_more.rs` has the rest.
+//! Real programs end up no worse with renew than by hand: the main cases. `further_cases.rs` has the rest.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn a_migration_that_outlasts_the_health_check_is_not_cut_off() {
         host.push("app", &json!({ "web": notes.checked_web(2) }));
         let change = host.begin("app");
         host.wait_for_health("web", "2", "unhealthy");
-        // Time enough to do harm.
+        // Long enough for a premature rollback to happen.
         std::thread::sleep(Duration::from_secs(5));
         host.open_gate("migration");
         host.finish(change).expect(0);

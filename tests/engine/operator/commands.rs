@@ -1,4 +1,4 @@
-//! The operator's verbs: `follow`, `retry`, `rollback`, `sync --now`, and their JSON.
+//! The operator's commands `follow`, `retry`, `rollback` and `sync --now`, and their JSON output.
 
 use serde_json::json;
 
@@ -33,7 +33,7 @@ fn follow_ends_a_hold_and_only_retry_tries_a_failed_change_again() {
 }
 
 #[test]
-fn now_acts_past_a_window_but_not_past_a_pause() {
+fn sync_now_overrides_a_window_but_not_a_pause() {
     let Some(sandbox) = web_running() else { return };
     windows::app(&sandbox, false, &json!({}));
     sandbox.commit(&[("compose.yaml", &web("environment: [LEVEL=2]"))], "Two");
@@ -58,7 +58,7 @@ fn now_acts_past_a_window_but_not_past_a_pause() {
 }
 
 #[test]
-fn a_person_does_not_wait_for_a_backoff() {
+fn sync_now_and_a_sync_on_a_terminal_skip_the_backoff() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:latest");
     sandbox.commit(&[("compose.yaml", &web("command: [sh, -c, exit 3]"))], "Bad");
@@ -77,7 +77,7 @@ fn a_person_does_not_wait_for_a_backoff() {
 }
 
 #[test]
-fn every_verb_answers_in_json_also_when_it_fails() {
+fn every_command_answers_in_json_even_when_it_fails() {
     let Some(sandbox) = web_running() else { return };
     for verb in
         ["status", "why", "history", "pause", "resume", "accept", "follow", "retry", "rollback"]

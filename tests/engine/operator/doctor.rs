@@ -1,4 +1,4 @@
-//! `renew doctor` on a healthy host, and with each of its checks broken for real.
+//! `renew doctor` on a healthy host, and on hosts that really have the fault that each check looks for.
 
 use std::net::TcpListener;
 
@@ -49,13 +49,13 @@ pub fn finds(output: &Output, expected: &str) {
 }
 
 /// Runs doctor after `damage`, in a mount namespace of its own.
-fn after(sandbox: &Sandbox, damage: &str) -> Output {
+fn doctor_after(sandbox: &Sandbox, damage: &str) -> Output {
     sandbox.write("damage", &sandbox.fill(&format!("{damage}\nexec \"$@\"")));
     sandbox.renew_by_shell("unshare --mount sh -e damage \"$@\"", ["doctor", "--json"])
 }
 
 #[test]
-fn a_healthy_host_passes_in_order_and_stays_as_it_is() {
+fn a_healthy_host_passes_the_checks_in_order_and_is_not_changed() {
     let Some(sandbox) = one_pulled() else { return };
     let before = shell(&sandbox, "find SANDBOX | sort").stdout;
     let found = findings(&sandbox.renew(["doctor", "--json"]).expect(0)).join(", ");
@@ -71,7 +71,7 @@ fn a_healthy_host_passes_in_order_and_stays_as_it_is() {
 }
 
 #[test]
-fn broken_tools_and_disks_are_named() {
+fn broken_tools_and_disks_are_reported() {
     let Some(sandbox) = one_pulled() else { return };
     shell(&sandbox, "mkdir -m 700 state");
     let says = |dir: &str, program: &str, version: &str| {
@@ -106,7 +106,7 @@ fn broken_tools_and_disks_are_named() {
         ("chmod o+w SANDBOX/.git/config", "fail tree git_config_open"),
         ("echo { >renew.json", "fail config config, ok git, ok engine, ok compose"),
     ] {
-        finds(&after(&sandbox, damage), expected);
+        finds(&doctor_after(&sandbox, damage), expected);
     }
 }
 
@@ -119,11 +119,11 @@ fn env_files_peers_commits_and_a_silent_remote_are_checked() {
         "health": { "peer_urls": [peers[0].url(), peers[1].url()], "timeout": "20s" },
     });
     sandbox.config(json!([service]));
-    finds(&after(&sandbox, ""), "fail env_file env_file_missing, ok peers");
+    finds(&doctor_after(&sandbox, ""), "fail env_file env_file_missing, ok peers");
     peers[0].says(503);
     sandbox
         .commit(&[("compose.yaml", &ONE.replace("none", "none, ports: ['${TOKEN}:1']"))], "Broken");
-    let output = after(&sandbox, "echo TOKEN=hunter2x9 >app.env; chmod 644 app.env");
+    let output = doctor_after(&sandbox, "echo TOKEN=hunter2x9 >app.env; chmod 644 app.env");
     finds(&output, "warn env_file env_file_open, warn peers peer_down");
     finds(&output, "warn clone clone_behind, fail stack compose_config");
     assert!(!output.to_string().contains("hunter2x9"), "{output}");
@@ -132,7 +132,7 @@ fn env_files_peers_commits_and_a_silent_remote_are_checked() {
     sandbox.commit(&[("compose.yaml", &ONE.replace("none", "none, user: '${WHO}'"))], "Unset");
     let future = "chmod 600 app.env; GIT_COMMITTER_DATE=2099-01-01T00:00:00Z \
                   git -C SANDBOX -c user.name=a -c user.email=a@b commit -q --allow-empty -m Later";
-    let output = after(&sandbox, future);
+    let output = doctor_after(&sandbox, future);
     finds(
         &output,
         "ok env_file, fail peers peer_down, warn clock clock_behind, warn stack unset_variable",
@@ -144,7 +144,7 @@ fn env_files_peers_commits_and_a_silent_remote_are_checked() {
     service["timeouts"] = json!({ "git": "5s" });
     service["lease"] = json!({ "url": "etcd://127.0.0.1:1" });
     sandbox.config(json!([service]));
-    finds(&after(&sandbox, ""), "fail remote git_timeout, fail lease lease_unreachable");
+    finds(&doctor_after(&sandbox, ""), "fail remote git_timeout, fail lease lease_unreachable");
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn an_updater_an_override_and_a_mounted_state_are_found() {
                  helper: {image: 'IMAGES/watchtower:1', network_mode: none}\n";
     sandbox.write("extra.yaml", &sandbox.fill(extra));
     sandbox.compose(["-f", "compose.yaml", "-f", "../extra.yaml", "up", "-d"]);
-    let output = after(&sandbox, "");
+    let output = doctor_after(&sandbox, "");
     finds(
         &output,
         "warn overrides override_unlisted, warn mounts state_mounted, warn rivals rival_updater",

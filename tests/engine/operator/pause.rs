@@ -1,4 +1,4 @@
-//! Services that a person paused: really nothing is done to them, and then it is made up for.
+//! `renew pause`: a paused service is neither changed nor healed, and catches up when the pause ends.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::support::wait_for;
 use crate::{THREE, three_pushed, three_running};
 
 #[test]
-fn a_paused_service_stays_dead_and_resume_heals_it() {
+fn a_paused_service_is_not_healed_until_it_is_resumed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let paused = sandbox.renew(["pause", "app", "--reason", "a new\u{1b} disk"]).expect(0);
@@ -38,7 +38,7 @@ fn a_paused_service_stays_dead_and_resume_heals_it() {
     );
     assert!(plan.stdout.contains("`renew resume app`"), "{plan}");
     sandbox.settled();
-    assert_eq!(sandbox.ids().get("web"), None, "nothing comes back");
+    assert_eq!(sandbox.ids().get("web"), None, "nothing is recreated");
     assert!(sandbox.the("db")["State"]["Status"] == "exited", "nothing is started");
     assert_eq!(std::fs::read_to_string(&file).expect("a file"), tree, "its files stay");
     assert!(sandbox.host.join("notes").exists(), "and the branch is followed");
@@ -56,7 +56,7 @@ fn a_paused_service_stays_dead_and_resume_heals_it() {
 }
 
 #[test]
-fn a_pause_ends_by_itself_and_leaves_nothing_behind() {
+fn an_expired_pause_ends_and_its_file_is_removed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.renew(["pause", "--all", "--for", "2s"]).expect(0);
@@ -75,12 +75,12 @@ fn a_pause_ends_by_itself_and_leaves_nothing_behind() {
         web    none   settled
     ",
     );
-    assert!(!file.exists(), "what is over is swept");
+    assert!(!file.exists(), "an expired pause is removed");
     sandbox.settled();
 }
 
 #[test]
-fn one_that_never_ran_can_be_paused_and_others_go_on() {
+fn a_service_can_be_paused_before_its_first_run_while_others_deploy() {
     let Some(sandbox) = three_pushed() else { return };
     let files = [("other/compose.yaml", "name: SANDBOX-o\nservices: {o: {image: IMAGES/web:1}}\n")];
     sandbox.commit(&files, "Another one");

@@ -1,5 +1,5 @@
-//! The same stack made twice, by hand with `docker compose up -d` in a checkout and by renew: what comes
-//! out is the same, and after the one the other finds nothing to do.
+//! The same stack deployed twice, by hand with `docker compose up -d` in a checkout and by renew. The
+//! containers are the same, and each tool finds nothing to do after the other.
 
 use std::fs;
 
@@ -133,7 +133,7 @@ services:
 ";
 
 #[test]
-fn every_key_comes_out_as_by_hand() {
+fn every_portable_key_has_parity_with_compose() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.publish("web:2");
@@ -149,10 +149,10 @@ fn every_key_comes_out_as_by_hand() {
     ];
     sandbox.commit(&files, "Every key");
     assert!(sandbox.assert_created_as_by_hand());
-    // A change of some, and of what others depend on.
-    let louder = EVERY_KEY.replace("working_dir: /work", "working_dir: /play");
+    // Changes some compose services, including one that others depend on.
+    let moved = EVERY_KEY.replace("working_dir: /work", "working_dir: /other");
     let changed = [
-        ("compose.yaml", louder.as_str()),
+        ("compose.yaml", moved.as_str()),
         (".env", "WORD=bye\nPASSWORD='0th$r'\n"),
         ("site/a", "two"),
     ];
@@ -160,8 +160,8 @@ fn every_key_comes_out_as_by_hand() {
     sandbox.assert_changed_as_by_hand();
 }
 
-/// A stack of which one service cannot be made on this host: compose would refuse all of it, so it is given
-/// what it printed for the others.
+/// A stack with one compose service that cannot be created on this host. Compose would refuse the whole
+/// stack, so renew gives it the printed model of the others.
 const IN_PART: &str = "\
 services:
   db: {image: 'IMAGES/web:1'}
@@ -178,7 +178,7 @@ secrets: {password: {environment: PASSWORD}}
 ";
 
 #[test]
-fn what_compose_prints_it_takes_back() {
+fn a_partly_blocked_stack_deploys_from_the_printed_model_with_its_secrets() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", IN_PART)], "One needs a network that is not there");
@@ -201,7 +201,7 @@ fn what_compose_prints_it_takes_back() {
     assert!(!run.output.stdout.contains("0ther"), "{}", run.output);
     assert_eq!(sees("/run/secrets/password"), "0ther");
     sandbox.only_changed(&before, &["web"]);
-    // With the network all of it is as by hand.
+    // Once the network exists, the whole stack is as by hand.
     let before = sandbox.ids();
     sandbox.docker(["network", "create", &format!("{}-absent", sandbox.id)]);
     sandbox.expire_backoff();
@@ -211,10 +211,10 @@ fn what_compose_prints_it_takes_back() {
     sandbox.settled();
 }
 
-/// The tree has the target for the others, so what is undone is made from the planned model; all but the
-/// name of that file is as by hand.
+/// The working tree stays at the target for the other compose services, so a rollback uses a stored model.
+/// Only the labels that name the source files differ from a deployment by hand.
 #[test]
-fn what_is_undone_is_as_by_hand_again() {
+fn a_rollback_restores_parity_with_compose() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = |command: &str| {
@@ -256,7 +256,7 @@ fn made_from(sandbox: &Sandbox) -> String {
 }
 
 #[test]
-fn an_edit_that_git_was_told_to_overlook_is_not_deployed() {
+fn an_edit_hidden_from_git_status_is_not_deployed() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", CALM)], "Calm");
@@ -280,7 +280,7 @@ fn an_edit_that_git_was_told_to_overlook_is_not_deployed() {
     assert_eq!(made_from(&sandbox), file.display().to_string());
 }
 
-/// Edits its own compose file as soon as it is told to.
+/// Edits its own compose file when the file `now` appears.
 const WRITER: &str = "\
 services:
   web:
@@ -299,7 +299,7 @@ services:
 ";
 
 #[test]
-fn what_a_container_writes_into_its_compose_file_is_not_deployed() {
+fn an_edit_by_a_container_to_its_compose_file_is_not_deployed() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let now = sandbox.host.join("now").display().to_string();
@@ -320,7 +320,7 @@ fn what_a_container_writes_into_its_compose_file_is_not_deployed() {
 }
 
 #[test]
-fn who_needs_a_service_behind_a_profile_is_made_from_a_model_too() {
+fn a_dependent_of_a_service_with_a_profile_deploys_from_a_stored_model() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let service = json!({ "name": "app", "compose_files": ["compose.yaml"], "profiles": ["full"] });

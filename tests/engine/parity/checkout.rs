@@ -1,4 +1,5 @@
-//! The container that renew makes is the one that compose makes by hand in a checkout of the commit.
+//! Paths outside the repository resolve as they do for compose in a checkout of the commit, except that a
+//! mount inside renew's state directory is refused.
 
 use std::fs;
 
@@ -19,7 +20,7 @@ secrets: {key: {file: ../outside/key}}
 configs: {conf: {file: ../outside/conf}}
 ";
 
-/// Where the mounts of a container come from, by where they go.
+/// The mounts of a container as (destination, source), sorted.
 fn sources(sandbox: &Sandbox, service: &str) -> Vec<(String, String)> {
     let one = sandbox.the(service);
     let mounts = one["Mounts"].as_array().expect("mounts").iter();
@@ -31,7 +32,7 @@ fn sources(sandbox: &Sandbox, service: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn a_path_above_the_repository_is_that_of_the_host() {
+fn a_path_above_the_repository_resolves_on_the_host() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let outside = sandbox.root().join("outside");
@@ -86,7 +87,7 @@ fn a_path_above_the_repository_is_that_of_the_host() {
 }
 
 #[test]
-fn what_is_renews_own_is_not_mounted() {
+fn a_mount_inside_the_state_directory_is_refused() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    volumes: ['../state/tmp/x:/x']\n";

@@ -1,5 +1,5 @@
-//! Stacks in the manner of well-known projects, in `tests/stacks`, each made by hand and by renew, and changed
-//! once. A fixed sample of them; `STACKS=all` runs all, `STACK=immich,ghost` these.
+//! The stacks in `tests/stacks`, modelled on well-known projects. Each is deployed by hand and by renew, and
+//! changed once. A fixed sample runs by default; `STACKS=all` runs all, `STACK=immich,ghost` those named.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,15 +14,15 @@ use serde_json::{Value, json};
 use crate::heal::networks::subnet;
 use crate::support::Sandbox;
 use crate::takeover::init::init;
-use crate::takeover::leave::carry_on;
+use crate::takeover::leave::run_printed_up;
 
-/// Between what a line of a stack says at first, and what it says after the change.
+/// Separates the text of a line before the change from its text after the change.
 const THEN: &str = " #> ";
-/// The files that compose looks for where it is given none, best first, and what it merges into them.
+/// Compose's default file names, in order of preference. It merges [`MERGED`] into the one it finds.
 const FOUND: &[&str] =
     &["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const MERGED: &str = "compose.override.yml";
-/// So many are played at a time: each takes up to three networks out of docker's thirty.
+/// How many stacks run in parallel. Each takes up to three of docker's thirty networks.
 const AT_A_TIME: usize = 4;
 /// The stacks of `make thorough`.
 const SAMPLE: [&str; 2] = ["immich", "ghost"];
@@ -31,7 +31,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stacks")
 }
 
-/// Every file below a folder, by its path from there.
+/// Every file below a folder, as a path relative to it.
 fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut open = vec![folder.to_owned()];
@@ -48,8 +48,8 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// What a file says before the change, or after it.
-fn said(text: &str, changed: bool) -> String {
+/// The text of a file before or after the change.
+fn version_of(text: &str, changed: bool) -> String {
     let line = |line: &str| match line.split_once(THEN) {
         Some((before, after)) if changed => {
             let indent = &before[..before.len() - before.trim_start().len()];
@@ -58,11 +58,11 @@ fn said(text: &str, changed: bool) -> String {
         Some((before, _)) => before.to_owned(),
         None => line.to_owned(),
     };
-    // Windows may have ended the lines.
+    // Keeps CRLF line endings, which `lines` would drop.
     text.split('\n').map(line).collect::<Vec<String>>().join("\n")
 }
 
-/// The author pushes a stack as it is before its change, or after it.
+/// Pushes a stack as it is before or after its change.
 fn push(sandbox: &Sandbox, name: &str, changed: bool) {
     let author = sandbox.root().join("author");
     let folder = folder().join(name);
@@ -76,7 +76,7 @@ fn push(sandbox: &Sandbox, name: &str, changed: bool) {
             continue;
         }
         let text = fs::read_to_string(&here).expect("a text");
-        let text = said(&text, changed).replace("SUBNET0", &subnet(sandbox, 0));
+        let text = version_of(&text, changed).replace("SUBNET0", &subnet(sandbox, 0));
         fs::write(&there, sandbox.fill(&text)).expect("a file");
         let rights = fs::metadata(here).expect("a file").permissions();
         fs::set_permissions(there, rights).expect("its rights");
@@ -84,14 +84,14 @@ fn push(sandbox: &Sandbox, name: &str, changed: bool) {
     sandbox.commit(&[], if changed { "A change" } else { name });
 }
 
-/// Tells renew and whoever works by hand which files, profiles and project a stack has, where compose does not
-/// find it out by itself, and makes what has to be there before.
+/// Gives renew and compose the files, profiles and project name of a stack where compose's defaults do not
+/// apply, and creates the docker objects that the stack requires.
 fn configure(sandbox: &Sandbox, name: &str) {
     let folder = folder().join(name);
-    let told = fs::read_to_string(folder.join("stack.json")).unwrap_or("{}".to_owned());
-    let told: Value = serde_json::from_str(&sandbox.fill(&told)).expect("JSON");
+    let settings = fs::read_to_string(folder.join("stack.json")).unwrap_or("{}".to_owned());
+    let settings: Value = serde_json::from_str(&sandbox.fill(&settings)).expect("JSON");
     let list = |key: &str| -> Vec<&str> {
-        told[key].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+        settings[key].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
     };
     let mut files = list("files");
     let mut by_hand: Vec<&str> = files.iter().flat_map(|file| ["-f", file]).collect();
@@ -107,11 +107,11 @@ fn configure(sandbox: &Sandbox, name: &str) {
     let profiles = list("profiles");
     by_hand.extend(profiles.iter().flat_map(|profile| ["--profile", profile]));
     let mut service = json!({ "name": "app", "compose_files": [files], "profiles": profiles });
-    if let Some(project) = told["project"].as_str() {
+    if let Some(project) = settings["project"].as_str() {
         by_hand.extend(["-p", project]);
         service["compose_project_name"] = project.into();
     }
-    for made in told["there"].as_array().into_iter().flatten() {
+    for made in settings["there"].as_array().into_iter().flatten() {
         sandbox.docker(made.as_array().into_iter().flatten().filter_map(Value::as_str));
     }
     sandbox.by_hand(&by_hand);
@@ -128,8 +128,8 @@ fn pushed(name: &str) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// A person starts the stack; `init` describes it, a sync takes it over, and `leave` gives it back.
-fn take_and_give_back(name: &str) {
+/// Starts the stack by hand. Then `init` describes it, a sync takes it over, and `leave` hands it back.
+fn take_over_and_leave(name: &str) {
     let Some(sandbox) = pushed(name) else { return };
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
@@ -140,18 +140,18 @@ fn take_and_give_back(name: &str) {
     config["state_dir"] = "state".into();
     sandbox.write("renew.json", &config.to_string());
     sandbox.renew(["sync"]).expect(0);
-    carry_on(&sandbox, &sandbox.renew(["leave"]).expect(0));
+    run_printed_up(&sandbox, &sandbox.renew(["leave"]).expect(0));
     sandbox.only_changed(&before, &[]);
 }
 
 fn compare_with_compose(name: &str) {
     let Some(sandbox) = pushed(name) else { return };
-    assert!(sandbox.assert_created_as_by_hand(), "compose has to take it from a person");
+    assert!(sandbox.assert_created_as_by_hand(), "compose must accept the stack");
     push(&sandbox, name, true);
     sandbox.assert_changed_as_by_hand();
 }
 
-/// Those that the environment names, else the sample.
+/// The stacks that the environment names, or else the sample.
 fn chosen() -> Vec<String> {
     let entries = fs::read_dir(folder()).expect("the stacks").flatten();
     let all: BTreeSet<String> =
@@ -168,16 +168,16 @@ fn chosen() -> Vec<String> {
 }
 
 #[test]
-fn what_is_well_known_comes_out_as_by_hand() {
-    play_chosen(compare_with_compose);
+fn well_known_stacks_have_parity_with_compose() {
+    check_chosen(compare_with_compose);
 }
 
 #[test]
 fn init_and_leave_touch_nothing_of_a_well_known_stack() {
-    play_chosen(take_and_give_back);
+    check_chosen(take_over_and_leave);
 }
 
-fn play_chosen(play: fn(&str)) {
+fn check_chosen(check: fn(&str)) {
     let chosen = chosen();
     eprintln!("STACK={}", chosen.join(","));
     let waiting = Mutex::new(chosen.iter());
@@ -185,7 +185,7 @@ fn play_chosen(play: fn(&str)) {
     let work = || {
         while let Some(name) = { waiting.lock().expect("the names").next() } {
             let begin = Instant::now();
-            let done = catch_unwind(AssertUnwindSafe(|| play(name)));
+            let done = catch_unwind(AssertUnwindSafe(|| check(name)));
             let seconds = begin.elapsed().as_secs();
             let Err(why) = done else {
                 eprintln!("{name}: alike after {seconds} s");

@@ -1,4 +1,5 @@
-//! Every file that compose reads or a container gets is part of the plan, however it is named.
+//! A change to any file that compose reads or a container gets shows in the plan, however its path is
+//! written.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -130,7 +131,7 @@ fn a_tracked_file_with_an_absolute_path_is_read_from_the_commit() {
 }
 
 #[test]
-fn an_untracked_file_outlives_the_folder_that_a_commit_removes() {
+fn an_untracked_env_file_is_still_read_after_a_commit_removes_its_folder() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let keys = ["env_file: a/host.env", "env_file: [{path: b/deep/host.env, required: false}]"];
@@ -174,7 +175,7 @@ fn files_that_reach_a_container_indirectly_are_drift() {
 }
 
 #[test]
-fn what_cannot_be_supplied_is_refused_by_name() {
+fn an_input_that_cannot_be_supplied_is_refused_by_name() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &stack(&sandbox, &[""], ""))], "A stack");
@@ -208,7 +209,7 @@ fn what_cannot_be_supplied_is_refused_by_name() {
 }
 
 #[test]
-fn an_input_goes_through_its_filter_and_a_hanging_one_blocks_nobody_else() {
+fn an_input_passes_its_git_filter_and_a_hanging_filter_elsewhere_is_not_run() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let timeouts = json!({ "git": "5s" });

@@ -1,10 +1,11 @@
-//! Keys of the compose specification that not every host or version knows, each in a service of its own: what
-//! compose takes here comes out of renew as by hand.
+//! Keys of the compose specification that not every host or version supports, each in a compose service of
+//! its own. For every key that compose accepts here, renew creates the same container.
 
 use crate::heal::networks::subnet;
 use crate::support::{Sandbox, label};
 
-/// One a line, in the words of a service; top-level keys follow ` --- `. The rest of the specification is in `by_hand.rs`.
+/// One compose service a line; top-level keys follow ` --- `. `all_keys.rs` has the rest of the
+/// specification.
 const KEYS: &str = "\
 annotations: {org.example.a: b}
 blkio_config: {weight: 300}
@@ -116,8 +117,8 @@ fn stack(sandbox: &Sandbox, keys: &[&str]) -> String {
     (text + &rest).replace("SUBNET", &subnet(sandbox, 0)).replace("SIX", &six)
 }
 
-/// Those of the keys that compose and the engine take from a person.
-fn taken<'k>(sandbox: &Sandbox, keys: &[&'k str]) -> Vec<&'k str> {
+/// The keys that compose and the engine accept by hand, found by bisection.
+fn accepted<'k>(sandbox: &Sandbox, keys: &[&'k str]) -> Vec<&'k str> {
     sandbox.commit(&[("compose.yaml", &stack(sandbox, keys))], "To be tried");
     sandbox.host_pull();
     let done = sandbox.tries(&["up", "-d"]);
@@ -130,13 +131,13 @@ fn taken<'k>(sandbox: &Sandbox, keys: &[&'k str]) -> Vec<&'k str> {
         }
         _ => {
             let (some, others) = keys.split_at(keys.len() / 2);
-            [taken(sandbox, some), taken(sandbox, others)].concat()
+            [accepted(sandbox, some), accepted(sandbox, others)].concat()
         }
     }
 }
 
 #[test]
-fn whatever_compose_takes_comes_out_as_by_hand() {
+fn every_key_that_compose_accepts_has_parity() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let more = "services: {more: {image: 'IMAGES/web:1', restart: always, env_file: app.env}}\n";
@@ -148,9 +149,9 @@ fn whatever_compose_takes_comes_out_as_by_hand() {
     ];
     sandbox.commit(&files, "What is mounted");
     let all: Vec<&str> = KEYS.lines().collect();
-    let taken = taken(&sandbox, &all);
-    assert!(3 * taken.len() > 2 * all.len(), "hardly any of them: {taken:?}");
-    sandbox.commit(&[("compose.yaml", &stack(&sandbox, &taken))], "All that is known here");
+    let accepted = accepted(&sandbox, &all);
+    assert!(3 * accepted.len() > 2 * all.len(), "hardly any of them: {accepted:?}");
+    sandbox.commit(&[("compose.yaml", &stack(&sandbox, &accepted))], "All that is known here");
     assert!(sandbox.assert_created_as_by_hand());
 }
 
@@ -174,9 +175,9 @@ fn a_rollback_does_not_read_the_label_file_again() {
     assert_eq!([label(&web, "old"), label(&web, "new")], [Some("1"), None]);
 }
 
-/// A takeover and an undo give compose the model that it printed.
+/// A takeover and a rollback give compose the model that it printed, in which it cannot read some values.
 #[test]
-fn what_compose_prints_and_cannot_read_is_taken_over_and_put_back() {
+fn zero_and_unlimited_limits_survive_a_takeover_and_a_rollback() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     // The first has no container: not every host has such a device.

@@ -1,8 +1,8 @@
-//! More stacks that are made twice, by hand and by renew, in the manner of what people publish.
+//! Common patterns of published stacks, each deployed by hand and by renew and then compared.
 
 use crate::support::Sandbox;
 
-/// An application with its database, a migration before it, and what they have in common said once.
+/// An application with a database and a migration. YAML anchors hold their shared settings.
 const APPLICATION: &str = "\
 name: SANDBOX-app
 x-app: &app
@@ -37,7 +37,7 @@ volumes: {db: {}}
 secrets: {db_password: {environment: DB_PASSWORD}}
 ";
 
-/// A tunnel in whose network others live, and a monitor with its configuration in the compose file.
+/// A tunnel whose network namespace a client shares, and a monitor with an inline configuration.
 const SIDECARS: &str = "\
 services:
   tunnel:
@@ -68,7 +68,7 @@ configs:
       # $${not_a_variable}
 ";
 
-/// A repository of many parts that one file brings together.
+/// A stack assembled with `include` and `extends`.
 const PARTS: &str = "\
 include: [parts/mail/compose.yml, {path: parts/site/compose.yml, env_file: parts/site/site.env}]
 services:
@@ -79,7 +79,7 @@ services:
 ";
 
 #[test]
-fn what_people_publish_comes_out_as_by_hand() {
+fn common_stack_patterns_have_parity_with_compose() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let part = |name: &str| {

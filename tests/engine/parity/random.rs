@@ -1,6 +1,5 @@
-//! Stacks that are drawn by random from the keys of the compose specification, and made twice: by
-//! hand and by renew. Each seed gives two. `SEEDS=1500` plays so many seeds, `SEED=7` one, and both
-//! together so many from that one on.
+//! Random stacks built from the keys of the compose specification, each deployed by hand and by renew. A seed
+//! gives two stacks. `SEEDS=1500` runs 1500 seeds and `SEED=7` one; together they run 1500 from seed 7 on.
 
 use std::io::Write;
 use std::sync::Mutex;
@@ -11,10 +10,10 @@ use crate::support::{Random, Sandbox};
 
 /// The number of seeds of `make thorough`.
 const SEEDS: u64 = 6;
-/// The number of seeds that are played at a time.
+/// The number of seeds that run in parallel.
 const AT_ONCE: usize = 6;
 
-/// What a service may say, each for itself.
+/// The settings that a compose service may get, each chosen independently.
 fn keys() -> Value {
     // Too long for `json!`.
     serde_json::from_str(
@@ -48,8 +47,8 @@ fn keys() -> Value {
     .expect("JSON")
 }
 
-/// A stack of up to five services, each with some of the keys, and some waiting for others.
-fn draw(random: &mut Random) -> Value {
+/// A stack of up to five compose services, each with some of the keys and some dependencies.
+fn random_stack(random: &mut Random) -> Value {
     let keys = keys();
     let keys = keys.as_array().expect("a list");
     let mut services: Map<String, Value> = Map::new();
@@ -62,7 +61,7 @@ fn draw(random: &mut Random) -> Value {
             let more = keys[random.below(keys.len())].as_object().expect("an object").clone();
             own.extend(more);
         }
-        // Two ways to say the same, and a network of one's own beside none.
+        // Removes keys that conflict with `scale` or `network_mode`.
         if own.contains_key("scale") {
             own.remove("deploy");
         }
@@ -96,7 +95,7 @@ fn draw(random: &mut Random) -> Value {
 }
 
 #[test]
-fn what_chance_draws_comes_out_as_by_hand() {
+fn stacks_of_randomly_chosen_keys_have_parity_with_compose() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     if Sandbox::open().is_none() {
         return;
@@ -109,11 +108,14 @@ fn what_chance_draws_comes_out_as_by_hand() {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {
                 while let Some(seed) = seeds.lock().ok().and_then(|mut seeds| seeds.next()) {
-                    let is_alike = std::panic::catch_unwind(|| play(seed)).is_ok();
+                    let is_alike = std::panic::catch_unwind(|| check_seed(seed)).is_ok();
                     failed.lock().expect("the list").extend((!is_alike).then_some(seed));
-                    // Each seed is reported at once, since many of them take hours.
+                    // Each seed is reported at once, since a long run takes hours.
                     let verdict = if is_alike { "ok" } else { "FAILED" };
-                    let _ = writeln!(std::io::stdout(), "test drawn::SEED={seed} ... {verdict}");
+                    let _ = writeln!(
+                        std::io::stdout(),
+                        "test parity::random::SEED={seed} ... {verdict}"
+                    );
                 }
             });
         }
@@ -121,19 +123,19 @@ fn what_chance_draws_comes_out_as_by_hand() {
     assert_eq!(failed.into_inner().expect("the list"), [0_u64; 0], "these seeds failed");
 }
 
-/// Makes two stacks both ways, then changes the first into the second.
-fn play(seed: u64) {
+/// Deploys two stacks both ways, then changes the first into the second.
+fn check_seed(seed: u64) {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let mut random = Random(seed);
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true,
     }]));
-    // Some of what random draws compose does not take from anybody.
+    // Compose itself rejects some random stacks.
     let mut made: Vec<Value> = Vec::new();
     for change in (0..20).map(|n| format!("change {n}")) {
-        let drawn = draw(&mut random);
-        let stack = drawn.to_string();
+        let generated = random_stack(&mut random);
+        let stack = generated.to_string();
         eprintln!("SEED={seed}, {change}: {stack}");
         let word = format!("WORD={change}\n");
         let files = [
@@ -145,15 +147,15 @@ fn play(seed: u64) {
         ];
         sandbox.commit(&files, &change);
         if sandbox.assert_created_as_by_hand() {
-            made.push(drawn);
+            made.push(generated);
             sandbox.starts_over();
         }
         if made.len() == 2 {
             break;
         }
     }
-    assert_eq!(made.len(), 2, "SEED={seed}: compose takes hardly any of it");
-    // The one becomes the other.
+    assert_eq!(made.len(), 2, "SEED={seed}: compose rejects nearly every stack");
+    // Changes the first stack into the second.
     let [before, after] = comparable(made[0].clone(), made[1].clone()).map(|it| it.to_string());
     sandbox.commit(&[("compose.yaml", &before)], "From");
     sandbox.renew(["sync"]).expect(0);
@@ -161,14 +163,14 @@ fn play(seed: u64) {
     sandbox.assert_changed_as_by_hand();
 }
 
-/// Avoids the changes whose result depends on what ran before, unlike that of a stack made anew.
-/// docs/testing.md lists those that also differ from the same change by hand.
+/// Removes the changes whose result depends on what ran before, and so differs from a fresh deployment.
+/// docs/internals/testing.md lists those that also differ from the same change by hand.
 fn comparable(mut before: Value, mut after: Value) -> [Value; 2] {
     for old in before["services"].as_object_mut().expect("services").values_mut() {
         let old = old.as_object_mut().expect("a service");
         // After scaling down, compose may keep the second container.
         old.retain(|key, value| key != "scale" && value.get("replicas").is_none());
-        // A mount that goes is refused, and the rest would be made beside a refused dependency.
+        // Removing a mount is refused, and the rest would be deployed beside a refused dependency.
         old.remove("volumes");
     }
     for (name, new) in after["services"].as_object_mut().expect("services") {

@@ -1,4 +1,4 @@
-//! What is told of a change afterwards: what asked for it, and what a container said that went bad.
+//! What renew reports about a change afterwards: its cause, and the output of a container that failed.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -8,8 +8,8 @@ use crate::support::{Sandbox, wait_for};
 
 const SECRET: &str = "hunter2-correct-horse";
 
-/// `web` writes more than is kept, in colours and with a secret, and then does as it is told. It sleeps in
-/// between: the engine has a reader for each of the two streams, and keeps what comes first.
+/// `web` prints more lines than are kept, with colours and a secret, and then runs `end`. It sleeps between
+/// stdout and stderr, because the engine reads the two separately and could reorder them.
 fn web(more: &str, end: &str) -> String {
     format!(
         "services:\n  web:\n    image: IMAGES/web:1\n    restart: unless-stopped\n    init: true\n    \
@@ -21,8 +21,9 @@ fn web(more: &str, end: &str) -> String {
 
 const STAYS: &str = "while :; do sleep 1; done";
 
-/// What a sick `web` said is wherever somebody looks: the end of it, without colours and secrets.
-fn is_told_everywhere(sandbox: &Sandbox, said_by_sync: &str) {
+/// Asserts that `sync`, `why`, `history` and the state file have the last lines of an unhealthy `web`,
+/// without colours or secrets.
+fn assert_output_is_reported(sandbox: &Sandbox, said_by_sync: &str) {
     let stored = sandbox.state().join("history/app.json");
     let kept = std::fs::read_to_string(&stored).expect("a history");
     for (place, text) in [
@@ -55,31 +56,31 @@ fn with_a_secret() -> Option<Sandbox> {
 }
 
 #[test]
-fn what_a_bad_container_said_is_kept_and_the_cause_is_named() {
+fn the_output_of_a_failed_container_is_kept_and_the_cause_of_a_change_is_named() {
     let Some(sandbox) = with_a_secret() else { return };
     sandbox.commit(&[("compose.yaml", &web("", STAYS))], "A web");
     sandbox.renew(["sync"]).expect(0);
     let why = || sandbox.renew(["why", "app"]).expect(0).stdout;
 
-    // A bad target, with a health check that complains: both are told wherever somebody looks.
+    // A bad target with a failing health check: the output of the container and of the check is reported.
     let check = "    healthcheck: {test: \"echo no books; exit 1\", interval: 1s, retries: 1}\n";
     sandbox.commit(&[("compose.yaml", &web(check, STAYS))], "A sick web");
     let told = sandbox.renew(["sync"]).expect(2);
-    is_told_everywhere(&sandbox, &told.stderr);
+    assert_output_is_reported(&sandbox, &told.stderr);
     assert!(why().contains("by Ada: A sick web"), "{}", why());
 
-    // Where the log driver keeps nothing, that is said.
+    // A log driver that keeps nothing is reported as such.
     let mute = "    logging: {driver: none}\n";
     sandbox.commit(&[("compose.yaml", &web(mute, "exit 3"))], "A mute web");
     sandbox.renew(["sync"]).expect(2);
     assert!(why().contains("web left no output: its log driver (none)"), "{}", why());
 
-    // A tag that is nowhere is that, whatever failed before, and nothing of before is told with it.
+    // A missing tag is reported as such, whatever failed before.
     sandbox.commit(&[("compose.yaml", &web("", STAYS).replace("web:1", "web:9"))], "No such tag");
     let run = sandbox.plan_then_sync(2);
     run.did("web none blocked").trouble().says("image_not_found", &["web:9"], "image");
 
-    // What no commit asked for.
+    // Changes that no commit caused.
     sandbox.commit(&[("compose.yaml", &web("", STAYS)), ("notes", "1\n")], "The first web again");
     sandbox.renew(["sync"]).expect(0);
     let says = |what: &str, cause: &str| {
@@ -98,7 +99,7 @@ fn what_a_bad_container_said_is_kept_and_the_cause_is_named() {
     sandbox.write("secret.env", "TOKEN=another-secret-word\n");
     says("a rotation", "the env file was given other content");
 
-    // An undone image is another one than that which runs.
+    // The report of a rollback shows two different image ids.
     sandbox.publish("web:1");
     let bad = web("", STAYS).replace("image: IMAGES/web:1", "image: IMAGES/web:2");
     sandbox.publish("web:2");
@@ -117,12 +118,12 @@ fn what_a_bad_container_said_is_kept_and_the_cause_is_named() {
 }
 
 #[test]
-fn what_a_crashed_container_said_outlives_it() {
+fn the_output_of_a_crashed_container_is_kept_after_it_is_replaced() {
     let Some(sandbox) = with_a_secret() else { return };
     let crashes = web("", "exit 3").replace("unless-stopped", "\"no\"");
     sandbox.commit(&[("compose.yaml", &crashes)], "A web that crashes");
     sandbox.renew(["sync"]).expect(2);
-    // Its successor knows nothing of the token that it had.
+    // Rotates the token, so that the next run no longer knows the one that was printed.
     sandbox.write("secret.env", "TOKEN=another-secret-word\n");
     sandbox.commit(&[("compose.yaml", &web("", STAYS))], "A web that stays");
     sandbox.renew(["sync"]).expect(0);
@@ -132,7 +133,7 @@ fn what_a_crashed_container_said_outlives_it() {
 }
 
 #[test]
-fn what_begins_to_crash_by_itself_is_heard() {
+fn a_crash_loop_without_a_change_is_reported_with_its_output() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     std::fs::create_dir(sandbox.root().join("flag")).expect("a folder");

@@ -1,5 +1,5 @@
-//! What a person reads when something is wrong with engine, compose or the compose files, each for
-//! real: the message names the thing and the way out, and nothing that runs is touched.
+//! Error messages for real faults of the engine, compose and the compose files. Each message names the cause
+//! and a resolution, and no running container is touched.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -31,7 +31,7 @@ fn chmod(path: &Path, mode: u32) {
 }
 
 #[test]
-fn an_engine_that_is_not_running() {
+fn a_stopped_engine_is_reported_with_its_socket() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let socket = sandbox.root().join("no.sock").display().to_string();
@@ -41,7 +41,7 @@ fn an_engine_that_is_not_running() {
         &[&socket, "DOCKER_HOST"],
         "systemctl start docker",
     );
-    // The configuration comes before the environment, and is named.
+    // `docker.host` overrides the environment, and the message names it.
     let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("the config");
     let mut changed: serde_json::Value = serde_json::from_str(&config).expect("JSON");
     changed["docker"] = serde_json::json!({ "host": nowhere });
@@ -58,7 +58,7 @@ fn an_engine_that_is_not_running() {
 }
 
 #[test]
-fn a_socket_that_we_may_not_use() {
+fn a_socket_without_permission_is_reported_with_the_docker_group() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let owner = |who: &str| {
@@ -77,14 +77,14 @@ fn a_socket_that_we_may_not_use() {
     for part in ["docker.sock", "no permission", "group docker"] {
         assert!(output.stderr.contains(part), "{part} must be said\n{output}");
     }
-    // The files have another change time now, so compose is asked once more.
+    // `chown` changed the ctime of the files, so compose runs once more.
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
 }
 
 #[test]
-fn compose_is_missing_or_is_something_else() {
+fn a_missing_or_unusable_compose_plugin_is_reported() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let (plugin, kept) = (plugin(&sandbox), sandbox.root().join("kept"));
@@ -131,7 +131,7 @@ fn compose_is_missing_or_is_something_else() {
 }
 
 #[test]
-fn a_broken_compose_file_in_composes_own_words() {
+fn a_broken_compose_file_is_reported_with_the_message_of_compose() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", "services:\n  web:\n  image: x\n   b: 1\n")], "Not YAML");
@@ -147,7 +147,7 @@ fn a_broken_compose_file_in_composes_own_words() {
 }
 
 #[test]
-fn an_env_file_that_is_not_there() {
+fn a_missing_env_file_is_reported_with_its_path() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let outside = sandbox.root().join("web.env").display().to_string();
@@ -166,7 +166,7 @@ fn an_env_file_that_is_not_there() {
 }
 
 #[test]
-fn a_variable_that_nothing_sets() {
+fn an_unset_variable_is_reported_by_name() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let stack = format!("{THREE}    environment:\n      PASSWORD: ${{DB_PASSWORD}}\n");
@@ -180,7 +180,7 @@ fn a_variable_that_nothing_sets() {
 }
 
 #[test]
-fn a_variable_that_nothing_sets_keeps_down_nothing_that_ran_without_it() {
+fn an_unset_variable_does_not_block_healing_after_a_takeover() {
     let Some(sandbox) = three_pushed() else { return };
     let stack = format!("{THREE}    environment:\n      PASSWORD: ${{DB_PASSWORD}}\n");
     sandbox.commit(&[("compose.yaml", &stack)], "A password");
@@ -196,7 +196,7 @@ fn a_variable_that_nothing_sets_keeps_down_nothing_that_ran_without_it() {
 }
 
 #[test]
-fn an_image_that_is_none_keeps_nothing_else_down() {
+fn an_invalid_image_reference_does_not_block_healing_of_others() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let stack = THREE.replace("IMAGES/web:1", "IMAGES/Web@1");

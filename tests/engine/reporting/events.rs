@@ -1,4 +1,4 @@
-//! The event stream and its notices, from real runs of the oneshot and the daemon.
+//! The event stream and its notices, from real runs of `renew sync` and the daemon.
 
 use std::fs;
 use std::net::TcpListener;
@@ -12,9 +12,9 @@ const WEB: &str =
     "services:\n  web:\n    image: IMAGES/web:1\n    init: true\n    network_mode: none\n";
 const DIES: &str = "    restart: always\n    command: [sh, -c, 'echo no table; exit 3']\n";
 
-/// A receiver that appends its notices to the file `heard`.
+/// A receiver that appends its notices to the file `notices`.
 fn recorder() -> Value {
-    json!({ "command": ["tee", "-a", "heard"] })
+    json!({ "command": ["tee", "-a", "notices"] })
 }
 
 fn pushed(notify: Value) -> Option<Sandbox> {
@@ -33,16 +33,16 @@ fn lines(sandbox: &Sandbox, file: &str) -> Vec<Value> {
 
 /// Checks the notices since the last call, and returns the first.
 #[track_caller]
-fn hears(sandbox: &Sandbox, expected: &[&str]) -> Value {
+fn expect_notices(sandbox: &Sandbox, expected: &[&str]) -> Value {
     let all = wait_for(&format!("{expected:?}"), 120, || {
-        Some(lines(sandbox, "heard")).filter(|all| all.len() >= expected.len())
+        Some(lines(sandbox, "notices")).filter(|all| all.len() >= expected.len())
     });
     assert_eq!(
         all.iter().map(|line| line["event"].clone()).collect::<Vec<_>>(),
         expected,
         "{all:#?}"
     );
-    sandbox.write("heard", "");
+    sandbox.write("notices", "");
     all[0].clone()
 }
 
@@ -52,11 +52,11 @@ fn stored(sandbox: &Sandbox, event: &str) -> Value {
     })
 }
 
-/// Syncs twice. The second sync has no news, so it writes and prints nothing.
+/// Syncs twice. The second sync finds nothing new, so it writes and prints nothing.
 #[track_caller]
-fn syncs(sandbox: &Sandbox, code: i32, expected: &[&str]) -> Value {
+fn sync_twice(sandbox: &Sandbox, code: i32, expected: &[&str]) -> Value {
     sandbox.renew(["sync"]).expect(code);
-    let (first, before) = (hears(sandbox, expected), lines(sandbox, "state/events.jsonl"));
+    let (first, before) = (expect_notices(sandbox, expected), lines(sandbox, "state/events.jsonl"));
     let again = sandbox.renew(["sync"]).expect(code);
     assert!(again.stdout.is_empty() && again.stderr.is_empty(), "{again}");
     assert_eq!(lines(sandbox, "state/events.jsonl"), before);
@@ -70,31 +70,31 @@ fn curl(args: &[&str]) -> Option<Value> {
 }
 
 #[test]
-fn each_turn_of_a_bad_night_is_told_once() {
+fn each_failure_and_recovery_sends_one_notice() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
-    syncs(&sandbox, 0, &["changed"]);
+    sync_twice(&sandbox, 0, &["changed"]);
     sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("3s"));
     let commit = sandbox.commit(&[("compose.yaml", &format!("{WEB}{DIES}"))], "Break web");
-    let notice = syncs(&sandbox, 2, &["rolled_back"]);
+    let notice = sync_twice(&sandbox, 2, &["rolled_back"]);
     assert_eq!(notice, stored(&sandbox, "rolled_back"));
     assert!(notice["commit"] == commit && notice["change"]["subject"] == "Break web", "{notice}");
     sandbox.commit(&[("compose.yaml", WEB)], "Revert");
-    assert_eq!(syncs(&sandbox, 0, &["recovered"])["closes"], notice["reason"]);
+    assert_eq!(sync_twice(&sandbox, 0, &["recovered"])["closes"], notice["reason"]);
 
     sandbox.publish("web:2");
     sandbox.commit(&[("compose.yaml", &WEB.replace("web:1", "web:2"))], "Update web");
     sandbox.amend_config(|config| config["defaults"]["mode"] = json!("observe"));
-    syncs(&sandbox, 0, &["deferred"]);
+    sync_twice(&sandbox, 0, &["deferred"]);
     sandbox.amend_config(|config| config["defaults"]["mode"] = json!("hunter2"));
-    let rejected = syncs(&sandbox, 1, &["config_rejected"]).to_string();
+    let rejected = sync_twice(&sandbox, 1, &["config_rejected"]).to_string();
     assert!(rejected.contains("defaults.mode") && !rejected.contains("hunter2"), "{rejected}");
     sandbox.amend_config(|config| config["defaults"]["mode"] = json!("apply"));
     sandbox.amend_config(|config| config["disk_floor"] = json!("900TiB"));
-    syncs(&sandbox, 2, &["disk_low", "recovered"]);
+    sync_twice(&sandbox, 2, &["disk_low", "recovered"]);
     sandbox.commit(&[("compose.yaml", &format!("{WEB}    volumes: ['.:/app']\n"))], "Mount git");
-    syncs(&sandbox, 3, &["refused"]);
+    sync_twice(&sandbox, 3, &["refused"]);
     let commit = sandbox.commit(&[("compose.yaml", "services: [\n")], "Break the syntax");
-    assert_eq!(syncs(&sandbox, 1, &["failed"])["commit"], commit, "a forge needs it");
+    assert_eq!(sync_twice(&sandbox, 1, &["failed"])["commit"], commit, "a forge needs it");
 }
 
 #[test]
@@ -107,16 +107,16 @@ fn a_problem_is_closed_by_leave_and_not_by_another_configuration() {
         sandbox.write("other.json", &other.to_string());
         config["services"][0]["env_file"] = json!("missing.env");
     });
-    syncs(&sandbox, 1, &["failed"]);
+    sync_twice(&sandbox, 1, &["failed"]);
     sandbox.renew(["--config", "other.json", "sync"]).expect(0);
     sandbox.renew(["sync"]).expect(1);
-    hears(&sandbox, &["deferred"]);
+    expect_notices(&sandbox, &["deferred"]);
     sandbox.renew(["leave"]).expect(0);
-    assert_eq!(hears(&sandbox, &["recovered"])["service"], "app");
+    assert_eq!(expect_notices(&sandbox, &["recovered"])["service"], "app");
 }
 
 #[test]
-fn cron_hears_once_of_a_service_that_does_not_exist() {
+fn an_unknown_service_is_reported_to_cron_once() {
     let Some(sandbox) = pushed(json!([])) else { return };
     sandbox.renew(["sync"]).expect(0);
     sandbox.renew(["sync", "former"]).fails_with("former");
@@ -128,13 +128,13 @@ fn the_daemon_and_commands_write_one_stream() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
     sandbox.amend_config(|config| config["defaults"]["schedule"] = json!("@every 1s"));
     let daemon = sandbox.start_renew(["run"]);
-    hears(&sandbox, &["changed"]);
+    expect_notices(&sandbox, &["changed"]);
     let asked = sandbox.control("POST /services/app/sync", "").json();
     assert_eq!(stored(&sandbox, "run_ended")["run"], asked["run"]);
     sandbox.remote_down();
     sandbox.renew(["sync"]).expect(1);
     sandbox.wait_for_runs(2);
-    assert_eq!(hears(&sandbox, &["failed"])["service"], Value::Null);
+    assert_eq!(expect_notices(&sandbox, &["failed"])["service"], Value::Null);
     for command in [(); 8].map(|()| sandbox.start_renew(["pause", "app"])) {
         command.finish().expect(0);
     }
@@ -147,7 +147,7 @@ fn the_daemon_and_commands_write_one_stream() {
 }
 
 #[test]
-fn a_dead_engine_is_told_once_for_all_services() {
+fn a_dead_engine_is_reported_once_for_all_services() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
     sandbox.commit(&[("db.yaml", &WEB.replace("  web:", "  db:"))], "Add db");
     sandbox.amend_config(|config| {
@@ -155,16 +155,16 @@ fn a_dead_engine_is_told_once_for_all_services() {
         (second["name"], second["compose_files"]) = (json!("db"), json!(["db.yaml"]));
         config["services"] = json!([config["services"][0], second]);
     });
-    syncs(&sandbox, 0, &["changed", "changed"]);
+    sync_twice(&sandbox, 0, &["changed", "changed"]);
     let good = fs::read_to_string(sandbox.root().join("renew.json")).expect("a configuration");
     sandbox.amend_config(|config| config["docker"]["host"] = json!("unix:///nowhere.sock"));
-    assert_eq!(syncs(&sandbox, 2, &["failed"])["service"], Value::Null);
+    assert_eq!(sync_twice(&sandbox, 2, &["failed"])["service"], Value::Null);
     sandbox.write("renew.json", &good);
-    assert_eq!(syncs(&sandbox, 0, &["recovered"])["closes"], "engine_not_running");
+    assert_eq!(sync_twice(&sandbox, 0, &["recovered"])["closes"], "engine_not_running");
 }
 
 #[test]
-fn the_failure_of_a_component_is_told_and_ends_when_it_is_turned_off() {
+fn the_failure_of_a_component_is_reported_and_closed_when_it_is_turned_off() {
     let Some(sandbox) = pushed(json!([recorder()])) else { return };
     let (_daemon, _) = sandbox.start_listening();
     let good = fs::read_to_string(sandbox.root().join("renew.json")).expect("a configuration");
@@ -176,9 +176,9 @@ fn the_failure_of_a_component_is_told_and_ends_when_it_is_turned_off() {
         let is_shown =
             || sandbox.control("GET /status", "").body.contains(&format!(r#""reason":"{key}""#));
         sandbox.amend_config(|config| config[key] = setting);
-        assert!(hears(&sandbox, &["failed"])["reason"] == key && is_shown(), "{key}");
+        assert!(expect_notices(&sandbox, &["failed"])["reason"] == key && is_shown(), "{key}");
         sandbox.write("renew.json", &good);
-        assert!(hears(&sandbox, &["recovered"])["closes"] == key && !is_shown(), "{key}");
+        assert!(expect_notices(&sandbox, &["recovered"])["closes"] == key && !is_shown(), "{key}");
     }
 }
 
@@ -188,7 +188,7 @@ fn a_sync_exits_while_a_receiver_hangs() {
     let url = format!("http://{}/tk_9f8e7d", silent.local_addr().expect("an address"));
     let Some(sandbox) = pushed(json!([{ "url": url }, recorder()])) else { return };
     let output = sandbox.renew_with(["sync"], &[("RUST_LOG", "trace")]).expect(0);
-    hears(&sandbox, &["changed"]);
+    expect_notices(&sandbox, &["changed"]);
     assert_eq!(lines(&sandbox, "state/events.jsonl").len(), 1, "the notice is still being tried");
     drop(silent);
     let said = format!("{output}{}", stored(&sandbox, "notice_failed"));
@@ -199,15 +199,15 @@ fn a_sync_exits_while_a_receiver_hangs() {
     sandbox.amend_config(|config| config["notify"] = json!([recorder()]));
     sandbox.remote_down();
     sandbox.renew(["sync"]).expect(1);
-    wait_for("its end", 120, || (!warns()).then_some(()));
+    wait_for("the warning to clear", 120, || (!warns()).then_some(()));
 }
 
 #[test]
 fn under_systemd_a_sync_waits_for_its_notices() {
-    let slow = json!([{ "command": ["sh", "-c", "sleep 3; cat >heard"] }]);
+    let slow = json!([{ "command": ["sh", "-c", "sleep 3; cat >notices"] }]);
     let Some(sandbox) = pushed(slow) else { return };
     sandbox.renew_with(["sync"], &[("INVOCATION_ID", "1")]).expect(0);
-    assert_eq!(lines(&sandbox, "heard").len(), 1);
+    assert_eq!(lines(&sandbox, "notices").len(), 1);
 }
 
 #[test]
@@ -223,9 +223,9 @@ fn a_full_disk_neither_silences_nor_repeats_a_notice() {
         truncate -s -4096 state/filler; renew pause app --reason "$(seq -s ' ' 950)"
         cp state/events.jsonl while-full; rm state/filler; renew resume app
         cp state/events.jsonl after; cp state/events-summary.json summary"#;
-    sandbox.write("story", script);
-    sandbox.renew_by_shell("unshare -m sh story \"$@\"", []).expect(0);
-    hears(&sandbox, &["changed", "config_rejected"]);
+    sandbox.write("script", script);
+    sandbox.renew_by_shell("unshare -m sh script \"$@\"", []).expect(0);
+    expect_notices(&sandbox, &["changed", "config_rejected"]);
     let read = |name| fs::read_to_string(sandbox.root().join(name)).expect("a copy");
     assert!(read("while-full").ends_with("}\n") && read("summary").contains("\"events_lost\": 1,"));
     let numbers: Vec<_> = lines(&sandbox, "after").iter().map(|line| line["seq"].clone()).collect();

@@ -1,5 +1,5 @@
-//! What renew remembers of its runs for people: what was done, how long it took something down, and
-//! since when it fails.
+//! The history of runs, as `history`, `why` and `status` show it: what was done, the downtime, and since when
+//! a service has been failing.
 
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ fn stored(sandbox: &Sandbox) -> Value {
 }
 
 #[test]
-fn a_change_is_told_with_its_author_its_images_and_its_downtime() {
+fn a_change_is_recorded_with_its_author_images_and_downtime() {
     let Some(sandbox) = three_running() else { return };
     let first = sandbox.git(&sandbox.host, &["rev-parse", "HEAD"]);
     sandbox.publish("web:2");
@@ -63,7 +63,7 @@ fn a_change_is_told_with_its_author_its_images_and_its_downtime() {
 }
 
 #[test]
-fn what_is_healed_is_told_with_the_time_that_it_was_down() {
+fn a_heal_is_recorded_with_its_downtime() {
     let Some(sandbox) = three_running() else { return };
     sandbox.docker(["kill", &sandbox.ids()["db"][0]]);
     sandbox.plan_then_sync(0);
@@ -75,17 +75,17 @@ fn what_is_healed_is_told_with_the_time_that_it_was_down() {
 }
 
 #[test]
-fn failing_in_the_same_way_writes_nothing_and_its_end_is_told() {
+fn a_repeated_failure_writes_nothing_and_its_end_is_recorded() {
     let Some(sandbox) = three_running() else { return };
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:9"))], "No such image");
     sandbox.plan_then_sync(2);
     let failing = stored(&sandbox);
     assert_eq!(failing["last"]["result"], "failed");
     assert_eq!(failing["last"]["error"]["reason"], "image_not_found");
-    // The second time in a row: it is written down until when that image is not asked for.
+    // The second failure in a row records a back-off for the image.
     sandbox.renew(["sync"]).expect(2);
     sandbox.writes_nothing(|| drop(sandbox.renew(["sync"]).expect(2)));
-    assert_eq!(stored(&sandbox)["last"], failing["last"], "and stands as it stood");
+    assert_eq!(stored(&sandbox)["last"], failing["last"], "the entry is unchanged");
     // It has another cause now.
     sandbox.expire_backoff();
     sandbox.registry_down();
@@ -103,7 +103,7 @@ fn failing_in_the_same_way_writes_nothing_and_its_end_is_told() {
     assert_eq!(good["last_failure"]["until"], good["last"]["since"]);
     sandbox.writes_nothing(|| sandbox.settled());
 
-    // The same for what no service is to blame for.
+    // The same holds for a failure that belongs to no service.
     sandbox.remote_down();
     sandbox.renew(["sync"]).expect(1);
     let troubles = std::fs::read_to_string(sandbox.state().join("troubles.json")).expect("a file");
@@ -112,9 +112,9 @@ fn failing_in_the_same_way_writes_nothing_and_its_end_is_told() {
 }
 
 #[test]
-fn what_was_not_renew_is_told_apart_from_what_was() {
+fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     let Some(sandbox) = three_running() else { return };
-    // Soon after a change an end would be held against it.
+    // Without probation, an exit soon after the change does not cause a rollback.
     let verify = json!({ "timeout": "20s", "probation": "0s" });
     let app = json!({ "name": "app", "compose_files": ["compose.yaml"], "verify": verify });
     sandbox.config(json!([app]));
@@ -154,7 +154,7 @@ fn what_was_not_renew_is_told_apart_from_what_was() {
     ]);
     assert!(status.stdout.lines().all(|line| line.chars().count() <= 80), "{status}");
     let changed = before.difference(&sandbox.snapshot());
-    assert!(changed.is_empty(), "they look and change nothing\n{changed}");
+    assert!(changed.is_empty(), "why and status change nothing\n{changed}");
 
     sandbox.plan_then_sync(0);
     let why = sandbox.renew(["why", "app"]).expect(0);
@@ -171,14 +171,14 @@ fn what_was_not_renew_is_told_apart_from_what_was() {
 }
 
 #[test]
-fn what_was_undone_is_told_with_what_waits_and_the_way_out() {
+fn a_rollback_is_reported_with_its_quarantine_and_a_resolution() {
     let Some(sandbox) = three_running() else { return };
     let bad = THREE.replace("web:1", "web:1\n    command: [sh, -c, exit 3]");
     let commit = sandbox.commit(&[("compose.yaml", &bad)], "A bad web");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     let newest = entries(&sandbox).pop().expect("an entry");
     assert_eq!((&newest["result"], &newest["commit"]), (&"rolled_back".into(), &commit.into()));
-    assert_eq!(newest["id"], 1, "the release in force is the first one again");
+    assert_eq!(newest["id"], 1, "the current release is the first one again");
     let failed = &newest["quarantined"][0];
     assert_eq!((&failed["compose_service"], &failed["with"]), (&"web".into(), &Value::Null));
     let why = sandbox.renew(["why", "app"]).expect(0);
@@ -199,7 +199,7 @@ fn what_was_undone_is_told_with_what_waits_and_the_way_out() {
     assert!(human["resolution"].as_str().is_some_and(|way| way.contains("`renew retry app`")));
     assert!(human["message"].as_str().is_some_and(|text| text.contains("web")), "{human}");
 
-    // A person goes back by hand, and that is told as well.
+    // A manual rollback is reported too.
     sandbox.commit(&[("compose.yaml", &THREE.replace("db:1", "db:1\n    hostname: d"))], "Good");
     sandbox.plan_then_sync(0);
     sandbox.renew(["rollback", "app"]).expect(0);
@@ -219,10 +219,10 @@ fn what_was_undone_is_told_with_what_waits_and_the_way_out() {
 }
 
 #[test]
-fn want_of_memory_is_told() {
+fn an_out_of_memory_kill_is_reported() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
-    // Less than 10 MB and some engines cannot even start it: runc itself is counted.
+    // Some engines cannot start a container with less than 10 MB, because runc itself counts.
     let hungry = "services:\n  web:\n    image: IMAGES/web:1\n    mem_limit: 32m\n    memswap_limit: 32m\n    \
                   command: [/bin/sh, -c, \"until [ -e /go ]; do sleep 0.2; done; x=a; while :; do x=$$x$$x; done\"]\n";
     sandbox.commit(&[("compose.yaml", hungry)], "Hungry");

@@ -65,7 +65,7 @@ fn wait_for_alerts(prometheus: SocketAddrV4, expected: &[&str]) {
 }
 
 #[test]
-fn prometheus_scrapes_a_bad_night_and_the_shipped_rules_and_panels_show_it() {
+fn prometheus_scrapes_failures_and_the_shipped_rules_and_panels_show_them() {
     let Some(sandbox) = Sandbox::open() else { return };
     lint(&sandbox, &sandbox.renew(["metrics"]).expect(0).stdout);
     assert!(!sandbox.state().exists(), "it only reads");

@@ -1,9 +1,9 @@
-//! What a sync says to whom: each change is told once, to whoever reads.
+//! The output of `renew sync` for cron, pipes, the journal and a terminal: each reports a change once.
 
 use crate::support::Sandbox;
 use crate::{THREE, three_running};
 
-/// A sandbox with a change to make that is told as `word`.
+/// A sandbox with a pending change of the image of `web`.
 fn with_a_change() -> Option<Sandbox> {
     let sandbox = three_running()?;
     change(&sandbox, 2);
@@ -20,20 +20,20 @@ fn count(text: &str, word: &str) -> usize {
 }
 
 #[test]
-fn a_change_is_told_once_to_each_reader() {
+fn a_change_is_printed_once_for_each_kind_of_output() {
     let Some(sandbox) = with_a_change() else { return };
-    // Cron mails both streams as one: the table has it all.
+    // Cron mails both streams as one, so only the table is printed.
     let mail = sandbox.renew_by_shell(r#""$@" 2>&1"#, ["sync"]).expect(0).stdout;
     assert_eq!((count(&mail, "recreate"), count(&mail, "INFO")), (1, 0), "{mail}");
     assert!(mail.contains("web:2") && mail.contains("app: changed"), "{mail}");
 
-    // Streams of their own: each is whole.
+    // Separate streams: each is complete.
     change(&sandbox, 3);
     let apart = sandbox.renew(["sync"]).expect(0);
     assert_eq!(count(&apart.stdout, "recreate"), 1, "{apart}");
     assert!(apart.stderr.contains("INFO  app: recreate web (image: "), "{apart}");
 
-    // The journal has a line for each step, and no table over many.
+    // The journal gets one line for each step, and no table.
     change(&sandbox, 4);
     let script =
         r#"JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/1); export JOURNAL_STREAM; "$@" 2>&1"#;
@@ -42,7 +42,7 @@ fn a_change_is_told_once_to_each_reader() {
     assert!(journal.contains("<6>app: recreate web (image: "), "{journal}");
     assert!(journal.ends_with("app: changed\n") && !journal.contains("SERVICE"), "{journal}");
 
-    // On a terminal lines are progress, and the table says why.
+    // On a terminal the lines show progress, and the table gives the reasons.
     change(&sandbox, 5);
     let script = r#"script -qec "$*" /dev/null"#;
     let seen = sandbox.renew_by_shell(script, ["sync"]).expect(0).stdout;
@@ -50,7 +50,7 @@ fn a_change_is_told_once_to_each_reader() {
     assert_eq!((count(&seen, "SERVICE  COMPOSE"), count(&seen, "INFO")), (1, 0), "{seen}");
     sandbox.settled();
 
-    // Whoever asks for the lines gets them.
+    // `RUST_LOG` turns the log lines on.
     change(&sandbox, 6);
     let asked = sandbox.renew_by_shell(r#"RUST_LOG=info "$@" 2>&1"#, ["sync"]).expect(0).stdout;
     assert_eq!((count(&asked, "INFO  app: recreate web (image: ")), 1, "{asked}");

@@ -1,4 +1,4 @@
-//! `status`, `why` and `history` for somebody who knows nothing about the host.
+//! The output of `status`, `why` and `history`, for a reader who knows nothing about the host.
 
 use std::fs::{self, File};
 use std::time::{Duration, SystemTime};
@@ -28,7 +28,7 @@ fn status(sandbox: &Sandbox) -> Value {
     sandbox.renew(["status", "--json"]).expect(0).json()
 }
 
-/// Moves the mark of the last run into the past. Its exact time tells it from those of other stories.
+/// Moves the marker file of the last run into the past. Its exact time tells it from those of other tests.
 fn age_last_run(sandbox: &Sandbox, by: Duration) {
     let at = DateTime::parse_from_rfc3339(text(&status(sandbox), "/last_run/at")).expect("a time");
     let at = SystemTime::from(at);
@@ -69,7 +69,7 @@ fn the_last_run_is_known_without_a_write_to_disk() {
 }
 
 #[test]
-fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
+fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
     let Some(sandbox) = web_running() else { return };
     let first = text(&sandbox.the("web"), "/Image").to_owned();
     sandbox.publish("web:latest");
@@ -154,7 +154,7 @@ fn fits_the_terminal(sandbox: &Sandbox, retry: &str) {
 }
 
 #[test]
-fn no_all_is_well_without_an_engine() {
+fn status_reports_an_unreachable_or_silent_engine() {
     let Some(sandbox) = web_running() else { return };
     let socket = sandbox.root().join("engine.sock");
     let env = [("DOCKER_HOST", &*format!("unix://{}", socket.display()))];
@@ -164,7 +164,7 @@ fn no_all_is_well_without_an_engine() {
 }
 
 #[test]
-fn the_screen_is_not_overfilled_and_watch_redraws_it() {
+fn status_fits_the_screen_and_watch_redraws_it() {
     let Some(sandbox) = web_running() else { return };
     let low = sandbox.on_terminal((80, 9), "status", PLAIN).shows(&["1 of 1 services are ok"]);
     assert!(low.stdout.lines().count() < 9, "{low}");
@@ -175,7 +175,7 @@ fn the_screen_is_not_overfilled_and_watch_redraws_it() {
 }
 
 #[test]
-fn each_cause_of_a_change_is_named_and_no_commit_that_only_came_along() {
+fn each_cause_of_a_change_is_named_and_unrelated_commits_are_not() {
     let Some(sandbox) = web_running() else { return };
     let cause = sandbox.commit(&[("compose.yaml", &web("environment: [A=1, B]"))], "A setting");
     let tip = sandbox.commit(&[("README", "words")], "Only words");

@@ -60,7 +60,7 @@ fn a_missing_tag_is_reported_although_another_tag_is_in_quarantine() {
 }
 
 #[test]
-fn status_shows_the_image_of_a_failed_change_that_stays() {
+fn status_shows_the_image_of_a_failed_change_that_is_kept() {
     let Some(sandbox) = web_running("keep") else { return };
     push(&sandbox, &[("web", "bad")]);
     for _ in 0..2 {
@@ -80,7 +80,7 @@ fn status_shows_the_image_of_a_failed_change_that_stays() {
 }
 
 #[test]
-fn a_new_service_that_was_rolled_back_is_said_to_be_down() {
+fn a_new_service_that_was_rolled_back_is_reported_as_down() {
     let Some(sandbox) = web_running("rollback") else { return };
     sandbox.publish("api:bad");
     push(&sandbox, &[("web", "1"), ("api", "bad")]);
@@ -92,7 +92,7 @@ fn a_new_service_that_was_rolled_back_is_said_to_be_down() {
 }
 
 #[test]
-fn an_earlier_version_that_is_frozen_is_not_said_to_run() {
+fn a_paused_container_is_reported_as_down_after_a_rollback() {
     let Some(sandbox) = web_running("rollback") else { return };
     sandbox.amend_config(|config| config["services"][0]["schedule"] = json!("@every 1s"));
     push(&sandbox, &[("web", "bad")]);

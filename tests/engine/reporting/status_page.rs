@@ -1,5 +1,5 @@
-//! The status page after a bad night, as text and in a real browser. `SCREENSHOTS=DIR` keeps
-//! pictures of it, narrow and wide, light and dark.
+//! The status page after a rollback, as text and in a real browser. `SCREENSHOTS=DIR` saves screenshots of
+//! it: narrow and wide, light and dark.
 
 use std::process::Command;
 
@@ -20,7 +20,7 @@ const BAD: &str = r#"services:
 "#;
 
 #[test]
-fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() {
+fn the_page_puts_problems_first_escapes_markup_and_hides_secrets() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.write("app.env", "PASSWORD=c4nary-9f27d1e6\n");
     sandbox.config(
@@ -78,7 +78,7 @@ fn the_page_puts_trouble_first_and_shows_neither_markup_nor_secrets_of_others() 
     assert!(shown.stdout.contains(r#"role="alert" hidden"#), "the refresh failed: {shown}");
     assert_eq!(counter.asked(), ["GET /"; 3], "it refreshes itself, and loads nothing else");
     if let Ok(folder) = std::env::var("SCREENSHOTS") {
-        photograph(&sandbox, &counter.address, &folder);
+        save_screenshots(&sandbox, &counter.address, &folder);
     }
 }
 
@@ -89,7 +89,7 @@ fn browse(sandbox: &Sandbox, address: &str, args: &[&str]) -> Output {
     run(browser).expect(0)
 }
 
-fn photograph(sandbox: &Sandbox, address: &str, folder: &str) {
+fn save_screenshots(sandbox: &Sandbox, address: &str, folder: &str) {
     for width in [360, 1280] {
         // The numbers are those of Blink's `PreferredColorScheme`.
         for (name, scheme) in [("dark", 0), ("light", 1)] {

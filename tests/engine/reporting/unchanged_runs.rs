@@ -1,5 +1,5 @@
-//! A run that finds what the one before found: it writes nothing, says nothing, and ends with the same
-//! code.
+//! A run that finds the same problems as the previous one writes nothing, prints nothing, and exits with the
+//! same code.
 
 use std::fs;
 use std::net::TcpListener;
@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 
 use crate::support::{Sandbox, free_address};
 
-/// How a change comes to nothing: the service, what its configuration has more, its compose service before
-/// and after.
+/// A change that does not succeed: the name of the service, its extra settings in renew.json, and its stack
+/// before and after.
 type Case<'c> = (&'c str, Value, String, String);
 
-/// What runs on and is not well.
+/// A health check that fails while the container keeps running.
 const SICK: &str =
     "    healthcheck: {test: [CMD, cat, /nope], interval: 1s, timeout: 9s, retries: 1}";
 
-/// One compose service without a network of its own: there are few addresses for those.
+/// One compose service without a network of its own, since the engine has few subnets for those.
 fn stack(more: &str) -> String {
     format!(
         "services:\n  web:\n    image: IMAGES/web:1\n    init: true\n    network_mode: none\n    \
@@ -24,7 +24,7 @@ fn stack(more: &str) -> String {
     )
 }
 
-/// All the ways for a change to wait that a person has to know of, each in a service of its own.
+/// Each way in which a change fails or waits and has to be reported, in a service of its own.
 fn cases(taken: &str) -> Vec<Case<'_>> {
     let plain = || stack("    restart: unless-stopped\n");
     let with = |line: &str| plain() + line + "\n";
@@ -39,12 +39,12 @@ fn cases(taken: &str) -> Vec<Case<'_>> {
         ("refused", none(), data("one"), data("two")),
         ("observed", json!({ "mode": "observe" }), plain(), with("    labels: {a: b}")),
         ("held", none(), plain(), with("    labels: {a: b}")),
-        // Not one that ends: its restarts would be changes between two looks at it.
+        // Unhealthy instead of crashing: restarts would make two runs differ.
         ("kept", json!({ "on_failure": "keep" }), plain(), with(SICK)),
     ]
 }
 
-/// Somebody pushes all services, as they are before or after; with that a file comes, and one goes.
+/// Pushes the stacks of all cases, before or after the change. The change also adds a file and removes one.
 fn push(sandbox: &Sandbox, cases: &[Case<'_>], after: bool) {
     let mut files = Vec::new();
     for (name, _, was, is) in cases {
@@ -62,7 +62,7 @@ fn push(sandbox: &Sandbox, cases: &[Case<'_>], after: bool) {
 }
 
 #[test]
-fn the_same_trouble_again_writes_nothing() {
+fn a_run_with_unchanged_problems_writes_and_prints_nothing() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let address = free_address();
@@ -83,7 +83,7 @@ fn the_same_trouble_again_writes_nothing() {
     let first = sandbox.renew(["sync", "--json"]).expect(2);
     eprintln!("{first}");
     sandbox.renew(["rollback", "held"]).expect(0);
-    // What was undone waits now, and what was not to be had is asked for less often.
+    // The rolled-back target is now quarantined, and the missing image gets a back-off.
     sandbox.renew(["sync", "--json"]).expect(2);
     let told = sandbox.renew(["sync"]).expect(2);
     for (name, ..) in cases.iter().filter(|(name, ..)| !["held", "observed"].contains(name)) {
@@ -94,8 +94,11 @@ fn the_same_trouble_again_writes_nothing() {
         silent = Some(sandbox.renew_with(["sync"], &[("RUST_LOG", "info")]).expect(2));
     });
     let silent = silent.expect("an answer");
-    assert!(silent.stdout.is_empty() && silent.stderr.is_empty(), "all was said\n{silent}");
-    // A person gets the whole answer, and a plan says the same.
+    assert!(
+        silent.stdout.is_empty() && silent.stderr.is_empty(),
+        "nothing new to report\n{silent}"
+    );
+    // A terminal gets the full report, and a plan agrees with it.
     let typed = "script -qec \"$*\" /dev/null </dev/null";
     let typed = sandbox.renew_by_shell(typed, ["sync"]).expect(2);
     typed.shows(&["restarts over and over"]);

@@ -1,5 +1,6 @@
-//! Stacks with a secret in them, and everything that renew says, keeps and starts while it works on them: the
-//! secret must be in none of it. Has the tables; the stories are in `unsaid.rs` and `unsaid_more.rs`.
+//! The fixture and tables for the tests in `redaction.rs` and `redaction_errors.rs`. Stacks contain canary
+//! secrets, which must not appear in renew's output, in its state, or in the arguments of a program that it
+//! starts.
 
 use std::fs;
 use std::path::Path;
@@ -8,20 +9,20 @@ use serde_json::{Value, json};
 
 use crate::support::{Output, Sandbox};
 
-/// A part of every secret, as it is and in base64, wherever in a word it begins.
+/// A substring of every secret: plain, and in base64 at each of the three alignments.
 const MARKS: [&str; 4] = ["c4n4ry", "YzRuNHJ5", "M0bjRye", "jNG40cn"];
 
-/// What compose is given besides the repository, and what is in it: `A` is a word, and `B` has all that is escaped.
+/// The values of the secrets. `A` is a plain word, and `B` has the characters that need escaping.
 const ENV_FILE: &str = "A=c4n4rya\n";
 const DOT_ENV: &str = "B=\"one\\nc4n4ryb: 'two' \\\"three\\\" \\\\c4n4ryd\\$four/+ü\"\n";
-/// The same as compose reads it.
+/// The value of `B` after compose has parsed it.
 const READ: &str = "one\nc4n4ryb: 'two' \"three\" \\c4n4ryd$four/+ü";
 
-/// A way in which a secret comes into a stack and out again: its name, what a sync complains of, the lines that
-/// `web` has for it, and what else stands in the compose file.
+/// One way for a secret to end up in an error: the name of the case, the expected reason, extra lines for
+/// `web`, and extra top-level lines of the compose file.
 pub type Case = (&'static str, &'static str, &'static str, &'static str);
 
-/// What compose refuses.
+/// Stacks that compose rejects.
 pub const REFUSED: &[Case] = &[
     ("port", "compose_config", "ports: ['${A}${B}:80']", ""),
     ("grace", "compose_config", "stop_grace_period: '${B}'", ""),
@@ -36,7 +37,7 @@ pub const REFUSED: &[Case] = &[
     ("file", "compose_env_file", "env_file: ['${A}.env']", ""),
 ];
 
-/// What cannot be had, or does not live.
+/// Stacks that are blocked, cannot start, or fail after their start.
 pub const BAD: &[Case] = &[
     ("image", "image_not_found", "image: 'IMAGES/${A}:1'", ""),
     ("reference", "image_reference", "image: '${A}::${A}'", ""),
@@ -62,7 +63,7 @@ pub const BAD: &[Case] = &[
     ),
     ("command", "cannot_start", "command: ['/${A}', '${B}']", ""),
     ("user", "cannot_start", "user: '${A}'", ""),
-    // It says all that it knows, in every way that its shell has, and dies.
+    // Prints its secrets in several encodings, and exits.
     (
         "dies",
         "exited",
@@ -78,7 +79,7 @@ pub const BAD: &[Case] = &[
     ),
 ];
 
-/// A stack that lives, with a secret wherever compose takes one. `MOUNT` is a folder of the repository.
+/// A working stack with a secret wherever compose accepts one. `MOUNT` is a folder of the repository.
 pub const GOOD: &str = "\
 services:
   web:
@@ -101,25 +102,25 @@ secrets: {f: {file: ./secret.txt}, e: {environment: B}}
 configs: {c: {content: 'port: 8080 ${B}'}}
 ";
 
-/// A host and all that was heard of it.
-pub struct Stage {
+/// A sandbox, and all output that renew has printed in it.
+pub struct Fixture {
     /// The host.
     pub sandbox: Sandbox,
-    heard: Vec<(String, String)>,
+    outputs: Vec<(String, String)>,
     gits: std::path::PathBuf,
 }
 
-impl Stage {
-    /// A host that knows the secrets, and has an image.
-    pub fn open() -> Option<Stage> {
+impl Fixture {
+    /// A sandbox with the env file and an image.
+    pub fn open() -> Option<Fixture> {
         let sandbox = Sandbox::open()?;
         sandbox.publish("web:1");
         sandbox.write("app.env", ENV_FILE);
         let gits = sandbox.records_git_calls();
-        Some(Stage { sandbox, heard: Vec::new(), gits })
+        Some(Fixture { sandbox, outputs: Vec::new(), gits })
     }
 
-    /// Somebody pushes a compose file of the service `name`, with all that belongs to it.
+    /// Pushes the compose file of the service `name`, with the files that hold its secrets.
     pub fn push(&self, name: &str, stack: &str) {
         let path = |file: &str| format!("{name}/{file}");
         let files = [
@@ -133,38 +134,38 @@ impl Stage {
         self.sandbox.commit(&files, name);
     }
 
-    /// Runs renew, and keeps what it says with the most talkative log.
+    /// Runs renew with debug logging, and records its output.
     #[track_caller]
-    pub fn hear<const N: usize>(&mut self, args: [&str; N]) -> Output {
+    pub fn run<const N: usize>(&mut self, args: [&str; N]) -> Output {
         let output = self.sandbox.renew_with(args, &[("RUST_LOG", "debug")]);
-        self.heard.push((args.join(" "), format!("{}{}", output.stdout, output.stderr)));
+        self.outputs.push((args.join(" "), format!("{}{}", output.stdout, output.stderr)));
         output
     }
 
     /// Plans and syncs.
     #[track_caller]
-    pub fn play(&mut self) -> Value {
-        self.hear(["plan", "--json"]);
-        self.hear(["sync", "--json"]).json()
+    pub fn plan_and_sync(&mut self) -> Value {
+        self.run(["plan", "--json"]);
+        self.run(["sync", "--json"]).json()
     }
 
-    /// Asks for all that can be asked for afterwards.
+    /// Runs every reporting command.
     #[track_caller]
-    pub fn ask(&mut self, names: &[&str]) {
-        self.hear(["validate"]);
-        self.hear(["plan"]);
-        self.hear(["status"]);
-        self.hear(["status", "--json"]);
-        self.hear(["history"]);
-        self.hear(["history", "--json"]);
+    pub fn run_reports(&mut self, names: &[&str]) {
+        self.run(["validate"]);
+        self.run(["plan"]);
+        self.run(["status"]);
+        self.run(["status", "--json"]);
+        self.run(["history"]);
+        self.run(["history", "--json"]);
         for name in names {
-            self.hear(["why", name]);
+            self.run(["why", name]);
         }
     }
 
-    /// Deploys a stack for each case, and checks what it complains of.
+    /// Deploys a stack for each case, and checks the reason of its error.
     #[track_caller]
-    pub fn play_cases(&mut self, cases: &[Case]) {
+    pub fn run_cases(&mut self, cases: &[Case]) {
         let names: Vec<&str> = cases.iter().map(|(name, ..)| *name).collect();
         self.sandbox.config(names.iter().map(|name| service(name, &json!({}))).collect());
         for (name, _, lines, more) in cases {
@@ -172,22 +173,22 @@ impl Stage {
             let alone = if lines.contains("networks:") { "" } else { "\n    network_mode: none" };
             self.push(name, &format!("services:\n  web:\n    {image}{lines}{alone}\n{more}\n"));
         }
-        let document = self.play();
-        self.ask(&names);
+        let document = self.plan_and_sync();
+        self.run_reports(&names);
         for (index, (name, reason, ..)) in cases.iter().enumerate() {
             let error = &document["services"][index]["error"];
             assert_eq!(error["reason"], *reason, "{name}: {error:#}");
         }
-        // Once more in plain text, as if it were news.
+        // Once more in plain text, as if the errors were new.
         self.sandbox.forget_reported();
-        let plain = self.hear(["sync"]);
+        let plain = self.run(["sync"]);
         assert_ne!(plain.code, 0, "{plain}");
     }
 
-    /// Fails where a secret is in what was said, in a file of the state that has no models, or in an argument.
+    /// Fails if a secret is in the output, in a state file that holds no models, or in a program's arguments.
     #[track_caller]
     pub fn assert_nothing_leaked(&self) {
-        let mut all = self.heard.clone();
+        let mut all = self.outputs.clone();
         collect(&self.sandbox.state(), &mut all);
         all.push(("an argument".to_owned(), format!("{:?}", self.sandbox.started())));
         all.push(("an argument of git".to_owned(), fs::read_to_string(&self.gits).expect("a log")));
@@ -214,10 +215,12 @@ pub fn service(name: &str, more: &Value) -> Value {
     service
 }
 
-/// What holds resolved models, secrets included, and is documented to: the rest of the state is read.
+/// The parts of the state that are documented to hold resolved models, secrets included. The rest is
+/// searched.
 const MODELS: [&str; 4] = ["models", "cache", "releases", "last-good-config.json"];
 
-/// The texts of the state directory. Of a record, which has the definitions that are in force, those that are shown.
+/// Collects the texts of the state directory. Records hold the deployed definitions, so only their
+/// user-visible fields are taken.
 fn collect(place: &Path, all: &mut Vec<(String, String)>) {
     for entry in fs::read_dir(place).expect("a folder").flatten() {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
@@ -231,32 +234,32 @@ fn collect(place: &Path, all: &mut Vec<(String, String)>) {
         let text = fs::read_to_string(&path).expect("a text");
         let shown = path.display().to_string();
         match shown.contains("/services/") {
-            true => told(&serde_json::from_str(&text).expect("a record"), &shown, all),
+            true => collect_messages(&serde_json::from_str(&text).expect("a record"), &shown, all),
             false => all.push((shown, text)),
         }
     }
 }
 
-fn told(record: &Value, path: &str, all: &mut Vec<(String, String)>) {
+fn collect_messages(record: &Value, path: &str, all: &mut Vec<(String, String)>) {
     for (key, value) in record.as_object().into_iter().flatten() {
         let is_shown =
             ["message", "resolution", "how", "local_url_answered"].contains(&key.as_str());
         if let (true, Some(text)) = (is_shown, value.as_str()) {
             all.push((format!("{key} in {path}"), text.to_owned()));
         }
-        // Not the definitions, nor what stands for them.
+        // Skips the definitions and the secrets that belong to them.
         if !["definition", "secrets"].contains(&key.as_str()) {
             value
                 .as_array()
                 .into_iter()
                 .flatten()
                 .chain([value])
-                .for_each(|one| told(one, path, all));
+                .for_each(|one| collect_messages(one, path, all));
         }
     }
 }
 
-/// Where a text has a part of a secret.
+/// Excerpts of a text around each secret in it.
 fn leaks(what: &str, text: &str) -> Vec<String> {
     let around = |at: usize| {
         let from = (0..=at.saturating_sub(80)).rev().find(|at| text.is_char_boundary(*at));
@@ -266,8 +269,8 @@ fn leaks(what: &str, text: &str) -> Vec<String> {
     marks.map(|at| format!("--- {what}\n{}", around(at))).collect()
 }
 
-/// The stage is worth nothing if compose does not read what was meant to be read.
-pub fn is_known(container: &Value) -> bool {
+/// Whether the secrets reached the container. If they did not, a test would prove nothing.
+pub fn has_secrets(container: &Value) -> bool {
     let env = container["Config"]["Env"].to_string();
     let read = Value::from(format!("B={READ}")).to_string();
     env.contains("A=c4n4rya") && env.contains("C=c4n4ryc") && env.contains(read.trim_matches('"'))

@@ -1,4 +1,4 @@
-//! Values that sops has encrypted reach no new container, and the file that has them is named.
+//! Values encrypted with sops never reach a new container, and the error names the file that has them.
 
 use std::fs;
 
@@ -41,7 +41,7 @@ fn is_blocked_by(sandbox: &Sandbox, file: &str) {
 }
 
 #[test]
-fn ciphertext_reaches_no_first_container() {
+fn ciphertext_blocks_a_first_start() {
     let Some(sandbox) = published() else { return };
     let by_file = stack(1, "env_file: secrets.enc.env");
     sandbox.commit(&[("compose.yaml", &by_file), ("secrets.enc.env", ENCRYPTED)], "By file");
@@ -73,7 +73,7 @@ fn a_container_that_was_taken_over_keeps_its_plain_values() {
     let files = [("compose.yaml", &*stack(1, "env_file: db.env")), ("db.env", ENCRYPTED)];
     sandbox.commit(&files, "Begin");
     sandbox.host_pull();
-    // Another tool decrypts the file for the time of its `up`.
+    // Another tool decrypts the file only while it runs `up`.
     fs::write(sandbox.host.join("db.env"), "DB_PASSWORD='ses$ame'\n").expect("an env file");
     sandbox.compose(["up", "-d"]);
     fs::write(sandbox.host.join("db.env"), ENCRYPTED).expect("an env file");

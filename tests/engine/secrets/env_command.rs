@@ -1,15 +1,15 @@
-//! Secrets that are encrypted in git, with the real age, and the real sops if it is installed.
+//! `env_command`: secrets that are encrypted in git, with the real age, and the real sops if it is installed.
 
 use serde_json::{Value, json};
 
 use crate::operator::doctor::{ONE, one_pulled, shell};
 use crate::support::{Sandbox, text};
-use crate::takeover::leave::carry_on;
+use crate::takeover::leave::run_printed_up;
 
 /// The place of the key, where sops looks for it.
 const KEY: &str = "home/.config/sops/age/keys.txt";
 
-/// Stands in for sops, which Debian lacks: its place for the key, its message and its exit code.
+/// Stands in for sops, which Debian lacks, with the same key location, error message and exit code.
 const SOPS: &str = r#"#!/bin/sh
 for file; do :; done
 [ "$1" != --encrypt ] || exec age -r "$3" "$file"
@@ -70,25 +70,25 @@ fn rotates_and_survives_a_lost_key(sandbox: &Sandbox, encrypt: &str, decrypt: &[
     sandbox.renew(["compose", "app", "--", "up", "-d"]).expect(0);
     sandbox.only_changed(&before, &[]);
 
-    // The output as a whole is nowhere; a value in use is only in private files of the state.
+    // The command's whole output is stored nowhere. A value in use is only in private files of the state.
     shell(sandbox, "! grep -rl hunter0unused .");
     let open =
         "find . -type f \\( -perm /077 -o ! -path './state/*' \\) | xargs grep -l 'hunter[23]'";
     shell(sandbox, &format!("! {open} | grep ."));
     let left = sandbox.renew(["leave"]).expect(0);
-    assert_eq!(carry_on(sandbox, &left).len(), 1, "{left}");
+    assert_eq!(run_printed_up(sandbox, &left).len(), 1, "{left}");
     shell(sandbox, "! grep -rl 'hunter[23]' .");
 }
 
 #[test]
-fn secrets_with_age() {
+fn secrets_with_age_rotate_and_survive_a_lost_key() {
     let Some(sandbox) = one_pulled() else { return };
     let key = sandbox.root().join(KEY).display().to_string();
     rotates_and_survives_a_lost_key(&sandbox, "age -r", &["age", "-d", "-i", &key, "secrets.env"]);
 }
 
 #[test]
-fn secrets_with_sops() {
+fn secrets_with_sops_rotate_and_survive_a_lost_key() {
     let Some(sandbox) = one_pulled() else { return };
     sandbox.write("sops", SOPS);
     shell(&sandbox, "command -v sops || install sops bin/");
@@ -100,7 +100,7 @@ fn secrets_with_sops() {
 }
 
 #[test]
-fn a_command_that_gives_no_whole_env_file_deploys_nothing() {
+fn a_command_that_prints_no_valid_env_file_deploys_nothing() {
     let Some(sandbox) = one_pulled() else { return };
     shell(&sandbox, "install /dev/null author/env.sh; install /bin/true SANDBOX/untracked");
     let mut config = service(&["./env.sh"]);

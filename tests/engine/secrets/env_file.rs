@@ -1,4 +1,4 @@
-//! The secret env file beside the repository is rotated, half written, lost and brought back.
+//! `env_file`: the file of secrets beside the repository is rotated, half written, lost and restored.
 
 use std::fs;
 use std::os::unix::fs::{FileExt, symlink};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Sandbox, wait_for};
 
-/// `db` reads the file, `web` does not, and `init` has done its work.
+/// `db` uses the file, `web` does not, and `init` is a one-shot.
 const SHOP: &str = "\
 services:
   db:
@@ -75,7 +75,7 @@ fn env_file(sandbox: &Sandbox) -> PathBuf {
     sandbox.root().join("app.env")
 }
 
-/// What a sync that ends with `code` says went wrong with the service.
+/// The error of the service in a sync that exits with `code`.
 #[track_caller]
 fn error(sandbox: &Sandbox, code: i32) -> Value {
     let mut document = sandbox.renew(["sync", "--json"]).expect(code).json();
@@ -83,7 +83,7 @@ fn error(sandbox: &Sandbox, code: i32) -> Value {
 }
 
 #[test]
-fn a_rotation_reaches_every_lasting_container_of_the_service_once() {
+fn a_rotation_recreates_every_long_running_container_of_the_service_once() {
     let Some(sandbox) = running(SHOP) else { return };
     let both = json!({ "compose_files": ["compose.yaml", "side/compose.yaml"] });
     configure(&sandbox, &both);
@@ -107,7 +107,7 @@ fn a_rotation_reaches_every_lasting_container_of_the_service_once() {
 }
 
 #[test]
-fn a_file_that_is_only_touched_or_replaced_by_its_like_costs_nothing() {
+fn a_file_that_is_touched_or_replaced_with_the_same_content_is_no_drift() {
     let Some(sandbox) = running(SHOP) else { return };
     let touched = std::time::SystemTime::now();
     fs::File::open(env_file(&sandbox)).and_then(|f| f.set_modified(touched)).expect("to touch it");
@@ -118,7 +118,7 @@ fn a_file_that_is_only_touched_or_replaced_by_its_like_costs_nothing() {
 }
 
 #[test]
-fn a_link_that_is_switched_over_is_a_rotation() {
+fn a_symlink_that_is_switched_is_a_rotation() {
     let Some(sandbox) = running(SHOP) else { return };
     let root = sandbox.root();
     for (folder, token) in [("v1", "first"), ("v2", "second")] {
@@ -142,16 +142,16 @@ fn a_link_that_is_switched_over_is_a_rotation() {
 }
 
 #[test]
-fn the_first_sight_of_a_file_restarts_nothing() {
+fn an_env_file_that_is_seen_for_the_first_time_restarts_nothing() {
     let Some(sandbox) = running(SHOP) else { return };
-    // Another container than compose would make of it, since `web` reads nothing.
+    // Without a state, a changed file is no rotation.
     let before = sandbox.ids();
     fs::remove_dir_all(sandbox.state()).expect("to lose the state");
     sandbox.write("app.env", "TOKEN=first\nNEW=1\n");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
-    // Configured later, for a stack that was there before.
+    // The file is configured later, for a stack that already runs.
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
     let plain = SHOP.replace("    environment: {TOKEN: \"${TOKEN}\"}\n", "");
     sandbox.commit(&[("compose.yaml", &plain)], "Nobody reads it");
@@ -208,7 +208,7 @@ fn a_file_that_cannot_be_read_restarts_nothing_and_stopped_containers_are_starte
     sandbox.only_changed(&before, &[]);
 }
 
-/// Somebody who writes a file all the time, until this is dropped.
+/// A thread that keeps writing a file until this is dropped.
 struct Writer {
     done: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -217,12 +217,13 @@ struct Writer {
 impl Writer {
     fn start(path: PathBuf) -> Writer {
         let done = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&done);
-        // It is overwritten in place: truncating waits for the disk, and a pause would count as rest.
+        let stop = Arc::clone(&done);
+        // Overwrites in place: truncating waits for the disk, and during that pause the file would look
+        // stable.
         let file = fs::File::create(path).expect("a file");
         let work = move || {
             let mut turn = 0;
-            while !told.load(Ordering::SeqCst) {
+            while !stop.load(Ordering::SeqCst) {
                 turn += 1;
                 file.write_all_at(format!("TOKEN=half-{turn}\n").as_bytes(), 0).expect("to write");
                 std::thread::sleep(Duration::from_millis(10));
@@ -261,7 +262,7 @@ fn a_file_that_is_being_written_is_left_for_the_next_run() {
 }
 
 #[test]
-fn a_refused_rotation_is_taken_up_again_but_not_while_the_file_is_away() {
+fn a_refused_rotation_is_retried_but_not_while_the_file_is_missing() {
     let Some(sandbox) = running(SHOP) else { return };
     let before = sandbox.ids();
     let refusing = json!({ "health": { "peer_urls": ["http://127.0.0.2:9/"], "timeout": "1s" } });
@@ -283,7 +284,7 @@ fn a_refused_rotation_is_taken_up_again_but_not_while_the_file_is_away() {
     sandbox.only_changed(&before, &["db", "web"]);
     assert!(sandbox.has_env("db", "TOKEN=second"));
     sandbox.settled();
-    // Refused, and then taken back: nothing was ever rotated.
+    // A rotation that is refused and then reverted changes nothing.
     let before = sandbox.ids();
     configure(&sandbox, &refusing);
     sandbox.write("app.env", "TOKEN=third\n");
@@ -294,7 +295,7 @@ fn a_refused_rotation_is_taken_up_again_but_not_while_the_file_is_away() {
     sandbox.settled();
 }
 
-/// `db` is on its own, and does not live with `TOKEN=bad`.
+/// `db` has no dependents, and exits with `TOKEN=bad`.
 const PICKY: &str = "\
 services:
   db:
@@ -309,7 +310,7 @@ services:
 ";
 
 #[test]
-fn a_bad_rotation_fails_until_it_is_mended_and_restarts_what_is_good_only_once() {
+fn a_bad_rotation_fails_until_it_is_fixed_and_restarts_good_containers_only_once() {
     let Some(sandbox) = running(PICKY) else { return };
     let before = sandbox.ids();
     sandbox.write("app.env", "TOKEN=bad\n");
@@ -326,7 +327,7 @@ fn a_bad_rotation_fails_until_it_is_mended_and_restarts_what_is_good_only_once()
     sandbox.settled();
 }
 
-/// `web` comes after `db`, which reads nothing, and takes its three seconds to stop.
+/// `web` depends on `db`, which uses no variable, and takes three seconds to stop.
 const SLOW: &str = "\
 services:
   db:
@@ -355,17 +356,17 @@ fn a_sync_killed_in_the_middle_of_a_rotation_is_finished_and_not_repeated() {
         } else {
             sync.kill_alone();
         }
-        assert_ne!(db, before["db"], "the story needs a first half");
+        assert_ne!(db, before["db"], "db must be recreated before the kill");
         sandbox.renew(["sync"]).expect(0);
         sandbox.runs(&["db", "web"]);
-        assert_eq!(sandbox.ids()["db"], db, "what has the new content is not made again");
+        assert_eq!(sandbox.ids()["db"], db, "db is not recreated a second time");
         assert!(sandbox.has_env("web", "TOKEN=second"));
         sandbox.settled();
     }
 }
 
 #[test]
-fn names_that_are_for_compose_itself_are_refused_by_key_and_line() {
+fn compose_settings_in_an_env_file_are_refused_by_key_and_line() {
     let Some(sandbox) = running(SHOP) else { return };
     let before = sandbox.ids();
     let secret = "hunter2-elsewhere.yaml";
@@ -383,9 +384,9 @@ fn names_that_are_for_compose_itself_are_refused_by_key_and_line() {
     sandbox.settled();
 }
 
-/// Everything that plan and sync say and start, with the most talkative log.
+/// The output of plan and sync with trace logging, and the command lines that they start.
 #[track_caller]
-fn everything_said(sandbox: &Sandbox, code: i32) -> String {
+fn all_output(sandbox: &Sandbox, code: i32) -> String {
     sandbox.forget_started();
     let mut all = String::new();
     for args in [["plan", "--json"], ["sync", "--json"]] {
@@ -397,7 +398,7 @@ fn everything_said(sandbox: &Sandbox, code: i32) -> String {
 }
 
 #[test]
-fn no_part_of_an_env_file_is_ever_said() {
+fn no_part_of_an_env_file_is_ever_printed() {
     let Some(sandbox) = running(SHOP) else { return };
     let [one, two] = ["hunter2one", "hunter2two"];
     // A rotation; `$` makes a variable of the rest of a password.
@@ -410,7 +411,7 @@ fn no_part_of_an_env_file_is_ever_said() {
         (format!("TO+KEN={one} \"{two}\\\n"), 1),
     ] {
         sandbox.write("app.env", &content);
-        let said = everything_said(&sandbox, code);
+        let said = all_output(&sandbox, code);
         for secret in [one, two] {
             assert!(!said.contains(secret), "{content}: {said}");
         }
@@ -419,18 +420,18 @@ fn no_part_of_an_env_file_is_ever_said() {
     assert_eq!(said["reason"], "env_file_syntax", "{said}");
     let message = said["message"].as_str().unwrap_or_default();
     assert!(message.contains(&env_file(&sandbox).display().to_string()), "{said}");
-    // It links to what is no env file at all.
+    // The path links to a file that is no env file.
     sandbox.write("shadow", &format!("root:$6${one}/{two}:19000:0:99999:7:::\n!{one}:{two}\n"));
     fs::remove_file(env_file(&sandbox)).expect("to remove it");
     symlink("shadow", env_file(&sandbox)).expect("a link");
-    let said = everything_said(&sandbox, 1);
+    let said = all_output(&sandbox, 1);
     assert!(!said.contains(one) && !said.contains(two), "{said}");
-    // It comes into a command that is not there, where only the engine sees it.
+    // The secret becomes a command that does not exist, so the engine's error quotes it.
     fs::remove_file(env_file(&sandbox)).expect("to remove it");
     sandbox.write("app.env", &format!("TOKEN=x\nTOOL='/{one}${two}'\n"));
     let tool = SHOP.replace("restart: unless", "command: [\"${TOOL}\"]\n    restart: unless");
     sandbox.commit(&[("compose.yaml", &tool)], "A command that is not there");
-    let said = everything_said(&sandbox, 2);
+    let said = all_output(&sandbox, 2);
     assert!(!said.contains(one) && !said.contains(two), "{said}");
 }
 

@@ -1,31 +1,31 @@
-//! The rest of the tables of `canary.rs`: every error that a secret can cause, and everybody who can repeat one.
+//! The full tables of `canary.rs`: every error that can quote a secret, and the output of scripts and peers.
 
 use serde_json::json;
 
-use crate::secrets::canary::{BAD, REFUSED, Stage, service};
+use crate::secrets::canary::{BAD, Fixture, REFUSED, service};
 use crate::support::Endpoint;
 
 #[test]
-fn what_compose_refuses_is_told_without_the_secret() {
-    let Some(mut stage) = Stage::open() else { return };
-    stage.play_cases(REFUSED);
-    stage.assert_nothing_leaked();
+fn errors_of_compose_are_reported_without_the_secret() {
+    let Some(mut fixture) = Fixture::open() else { return };
+    fixture.run_cases(REFUSED);
+    fixture.assert_nothing_leaked();
 }
 
 #[test]
-fn what_cannot_be_had_or_does_not_live_is_told_without_the_secret() {
-    let Some(mut stage) = Stage::open() else { return };
-    stage.play_cases(BAD);
-    stage.assert_nothing_leaked();
+fn blocked_and_failed_changes_are_reported_without_the_secret() {
+    let Some(mut fixture) = Fixture::open() else { return };
+    fixture.run_cases(BAD);
+    fixture.assert_nothing_leaked();
 }
 
-/// Prints what it can read, and objects.
+/// Prints the secrets that it can read, and fails.
 const SCRIPT: &str =
     "#!/bin/sh\ncat good/.env good/secret.txt good/web.env; base64 good/secret.txt; exit 3\n";
 
 #[test]
 fn scripts_and_peers_are_quoted_without_the_secret() {
-    let Some(mut stage) = Stage::open() else { return };
+    let Some(mut fixture) = Fixture::open() else { return };
     let own = Endpoint::at("127.0.0.1");
     let secret = |url: String| {
         let url = url.replace("http://", "http://me:c4n4ryu@");
@@ -44,15 +44,15 @@ fn scripts_and_peers_are_quoted_without_the_secret() {
         "local_url": secret(own.url()), "peer_urls": [peer], "timeout": "1s",
     } });
     let scripts = json!({ "pre_script": "script.sh" });
-    stage.sandbox.config(json!([service("good", &scripts), service("gate", &health)]));
-    stage.sandbox.commit(&[("script.sh", SCRIPT)], "A script");
-    names.iter().for_each(|name| stage.push(name, &web("one")));
-    let document = stage.play();
+    fixture.sandbox.config(json!([service("good", &scripts), service("gate", &health)]));
+    fixture.sandbox.commit(&[("script.sh", SCRIPT)], "A script");
+    names.iter().for_each(|name| fixture.push(name, &web("one")));
+    let document = fixture.plan_and_sync();
     assert!(document["exit_code"] == 0, "{document:#}");
-    names.iter().for_each(|name| stage.push(name, &web("two")));
-    let document = stage.play();
-    stage.ask(&names);
+    names.iter().for_each(|name| fixture.push(name, &web("two")));
+    let document = fixture.plan_and_sync();
+    fixture.run_reports(&names);
     assert_eq!(document["services"][0]["error"]["reason"], "pre_script", "{document:#}");
     assert_eq!(document["services"][1]["gate"], "refused", "{document:#}");
-    stage.assert_nothing_leaked();
+    fixture.assert_nothing_leaked();
 }

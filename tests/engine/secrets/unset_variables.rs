@@ -1,5 +1,5 @@
-//! Variables that nothing sets: they block only a change in which they are newly missing, and a
-//! first start waits only for passwords and mount paths.
+//! Unset variables. They block only a change in which they are newly missing, and a first start waits only
+//! for passwords and mount paths.
 
 use std::fs;
 
@@ -61,7 +61,7 @@ fn a_newly_missing_variable_blocks_only_its_own_change() {
 }
 
 #[test]
-fn a_value_from_the_shell_is_not_given_up_by_accept() {
+fn accept_does_not_drop_a_value_that_came_from_the_shell() {
     let Some(sandbox) = published() else { return };
     let web = |tag| [service("web", tag, "environment: {LEVEL: '${LEVEL}'}")];
     push(&sandbox, &web(1));
@@ -77,7 +77,7 @@ fn a_value_from_the_shell_is_not_given_up_by_accept() {
 }
 
 #[test]
-fn a_record_of_an_earlier_version_knows_what_was_blank() {
+fn a_record_of_an_earlier_version_still_shows_which_variables_were_unset() {
     let Some(sandbox) = published() else { return };
     let web = |tag| [service("web", tag, "environment: {RELAY: '${MAIL_RELAY}'}")];
     push(&sandbox, &web(1));

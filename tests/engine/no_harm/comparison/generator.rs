@@ -1,5 +1,5 @@
-//! Changes that are drawn from a seed: how long each compose service takes to start, how it exits,
-//! its health, its data and what it depends on. The oracle is the same change made by hand.
+//! Generates changes from a seed: how long each compose service takes to start, how it exits, its health, its
+//! data and its dependency. The oracle is the same change made by hand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
@@ -19,7 +19,7 @@ enum Start {
     AtOnce,
     /// Longer than its health check allows.
     Slow,
-    /// Longer than `verify.timeout`, and at work on its data.
+    /// Longer than `verify.timeout`, while it migrates its data.
     Overdue,
 }
 
@@ -31,7 +31,7 @@ enum Exit {
     Thrice,
     Always,
     /// Once, and it has no restart policy.
-    ForGood,
+    WithoutRestart,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ enum Health {
     /// Healthy once it listens, and unhealthy if that takes some seconds.
     Strict,
     /// The same, with a `start_period`.
-    Patient,
+    WithStartPeriod,
     /// The new version answers, and is never healthy.
     Wrong,
 }
@@ -54,9 +54,9 @@ enum Data {
     Migrated,
 }
 
-/// What the stack says of a dependency. The program exits without it in any case.
+/// How the stack declares a dependency. In every case the program exits if the dependency is down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Tie {
+enum Dependency {
     /// Only its environment names it.
     Named,
     Started,
@@ -74,13 +74,13 @@ struct Member {
     health: Health,
     data: Data,
     /// An earlier member.
-    needs: Option<(&'static str, Tie)>,
+    needs: Option<(&'static str, Dependency)>,
 }
 
 impl Member {
-    fn draw(random: &mut Random, earlier: &[Member]) -> Member {
-        use Exit::{Always, ForGood, Never, Once, Thrice};
-        use Health::{Patient, Strict, Unchecked, Wrong};
+    fn generate(random: &mut Random, earlier: &[Member]) -> Member {
+        use Exit::{Always, Never, Once, Thrice, WithoutRestart};
+        use Health::{Strict, Unchecked, WithStartPeriod, Wrong};
         let mut member = Member {
             name: NAMES[earlier.len()],
             version: 2,
@@ -91,28 +91,49 @@ impl Member {
                 Start::Slow,
                 Start::Overdue,
             ]),
-            exit: random.of(&[Never, Never, Never, Never, Never, Once, Thrice, Always, ForGood]),
-            health: random.of(&[Unchecked, Unchecked, Strict, Strict, Strict, Patient, Wrong]),
+            exit: random.of(&[
+                Never,
+                Never,
+                Never,
+                Never,
+                Never,
+                Once,
+                Thrice,
+                Always,
+                WithoutRestart,
+            ]),
+            health: random.of(&[
+                Unchecked,
+                Unchecked,
+                Strict,
+                Strict,
+                Strict,
+                WithStartPeriod,
+                Wrong,
+            ]),
             data: random.of(&[Data::None, Data::Kept, Data::Migrated, Data::Migrated]),
             needs: None,
         };
         if !earlier.is_empty() && random.below(3) > 0 {
             let other = random.of(earlier);
-            let tie = match random.of(&[Tie::Named, Tie::Started, Tie::Healthy]) {
-                // Compose refuses the first, and would wait at a closed gate in the second.
-                Tie::Healthy if other.health == Unchecked => Tie::Started,
-                Tie::Healthy if (other.health, other.start) == (Patient, Start::Overdue) => {
-                    Tie::Started
-                }
-                tie => tie,
-            };
-            member.needs = Some((other.name, tie));
+            let dependency =
+                match random.of(&[Dependency::Named, Dependency::Started, Dependency::Healthy]) {
+                    // Compose refuses the first, and would wait at a closed gate in the second.
+                    Dependency::Healthy if other.health == Unchecked => Dependency::Started,
+                    Dependency::Healthy
+                        if (other.health, other.start) == (WithStartPeriod, Start::Overdue) =>
+                    {
+                        Dependency::Started
+                    }
+                    dependency => dependency,
+                };
+            member.needs = Some((other.name, dependency));
         }
         if member.start == Start::Overdue {
             member.data = Data::Migrated;
         }
-        // Without a restart policy not even version 1 would outlast the start of its dependency.
-        if member.exit == ForGood && member.needs.is_some() {
+        // Without a restart policy even version 1 would not survive until its dependency has started.
+        if member.exit == WithoutRestart && member.needs.is_some() {
             member.exit = Always;
         }
         // At most one is left out of the change.
@@ -134,27 +155,27 @@ impl Member {
             "START": match start { Start::AtOnce => "0", Start::Slow => "8", Start::Overdue => "gate" },
             "CRASHES": match exit {
                 Exit::Never => "0",
-                Exit::Once | Exit::ForGood => "1",
+                Exit::Once | Exit::WithoutRestart => "1",
                 Exit::Thrice => "3",
                 Exit::Always => "100000",
             },
             "SICK": if version == 2 && self.health == Health::Wrong { "yes" } else { "" },
         });
-        if self.exit == Exit::ForGood {
+        if self.exit == Exit::WithoutRestart {
             service["restart"] = "no".into();
         }
         if self.health != Health::Unchecked {
             service["healthcheck"] = health_check("[ -e /healthy ]");
         }
-        if self.health == Health::Patient {
+        if self.health == Health::WithStartPeriod {
             service["healthcheck"]["start_period"] = "2m".into();
         }
         match self.needs {
-            Some((name, Tie::Started)) => service["depends_on"] = json!([name]),
-            Some((name, Tie::Healthy)) => {
+            Some((name, Dependency::Started)) => service["depends_on"] = json!([name]),
+            Some((name, Dependency::Healthy)) => {
                 service["depends_on"] = json!({ name: { "condition": "service_healthy" } });
             }
-            Some((_, Tie::Named)) | None => {}
+            Some((_, Dependency::Named)) | None => {}
         }
         if self.data == Data::None { service } else { with_data(service, self.name) }
     }
@@ -167,11 +188,11 @@ impl Member {
     }
 }
 
-fn draw(seed: u64) -> Vec<Member> {
+fn generate(seed: u64) -> Vec<Member> {
     let mut random = Random(seed);
     let mut members = Vec::new();
     for _ in 0..2 + random.below(2) {
-        members.push(Member::draw(&mut random, &members));
+        members.push(Member::generate(&mut random, &members));
     }
     members
 }
@@ -196,7 +217,7 @@ impl<'a> Stack<'a> {
         host.deploy("app", &stack.services(|_| 1)).expect(0);
         let all_answer = eventually(|| stack.answers().len() == members.len());
         assert!(all_answer, "{operator:?}: version 1 does not run\n{}", host.logs());
-        // A run may wait all of it for one that is not good.
+        // A run may wait the whole timeout for a member that is not good.
         if !members.iter().all(|member| member.is_good()) {
             host.verify_timeout("25s");
         }
@@ -229,15 +250,15 @@ impl<'a> Stack<'a> {
         sandbox.docker(run).lines().map(str::to_owned).collect()
     }
 
-    /// Waits until nothing will change any more by hand: until exactly those answer that compose has
-    /// started, that stay up, and whose dependency answers, and until no migration is under way.
+    /// Waits for the final state of the change by hand. Exactly those members answer that compose started,
+    /// that stay up, and whose dependency answers; and no migration is under way.
     fn outcome_by_hand(&self) -> Outcome {
         let mut expected = BTreeMap::new();
         for member in self.members {
             let version = member.version.to_string();
             let container = self.host.container(member.name, &version);
             if container.is_some_and(|one| text(&one, "/State/Status") != "created")
-                && !matches!(member.exit, Exit::Always | Exit::ForGood)
+                && !matches!(member.exit, Exit::Always | Exit::WithoutRestart)
                 && member.needs.is_none_or(|(name, _)| expected.contains_key(name))
             {
                 expected.insert(member.name.to_owned(), version);
@@ -256,7 +277,7 @@ impl<'a> Stack<'a> {
         found
     }
 
-    /// Waits until it is no worse than by hand, with further runs as from a timer. Fails if it stays worse.
+    /// Runs renew as a timer would until the outcome is no worse than by hand. Fails if it stays worse.
     fn catches_up_with(&self, by_hand: &Outcome) -> Outcome {
         let mut found = Outcome::default();
         let mut last_run = Instant::now();
@@ -288,16 +309,16 @@ fn compare(members: &[Member]) {
     };
     let Some(stack) = Stack::changed(Operator::Renew, members) else { return };
     stack.catches_up_with(&by_hand);
-    // What the first run left for later is judged by the next.
+    // The next run verifies what the first left undecided.
     stack.host.next_run();
     let by_renew = stack.catches_up_with(&by_hand);
-    // Undoing every change would keep the rule too.
+    // Rolling every change back would also be no worse, so require that a good change stays.
     if members.iter().all(|member| member.is_good()) && by_hand.answers.len() == members.len() {
         assert_eq!(by_renew, by_hand, "a good change was rolled back");
     }
 }
 
-/// Compares the changes of these seeds, four at a time. Names all that failed.
+/// Compares the changes of these seeds, four at a time. Reports every seed that failed.
 pub fn does_no_harm(seeds: impl Iterator<Item = u64> + Send) {
     let (seeds, failed) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     let next = || seeds.lock().expect("the seeds").next();
@@ -306,13 +327,14 @@ pub fn does_no_harm(seeds: impl Iterator<Item = u64> + Send) {
             scope.spawn(|| {
                 while let Some(seed) = next() {
                     let thread = std::thread::Builder::new().name(format!("SEED={seed}"));
-                    let comparing = thread.spawn(move || compare(&draw(seed))).expect("a thread");
+                    let comparing =
+                        thread.spawn(move || compare(&generate(seed))).expect("a thread");
                     if comparing.join().is_err() {
                         let members: Vec<String> =
-                            draw(seed).iter().map(|member| format!("  {member:?}")).collect();
-                        let told = format!("SEED={seed}\n{}", members.join("\n"));
-                        eprintln!("failed: {told}");
-                        failed.lock().expect("the failures").push(told);
+                            generate(seed).iter().map(|member| format!("  {member:?}")).collect();
+                        let report = format!("SEED={seed}\n{}", members.join("\n"));
+                        eprintln!("failed: {report}");
+                        failed.lock().expect("the failures").push(report);
                     }
                 }
             });

@@ -1,5 +1,5 @@
-//! The same events on two hosts: one is run by hand with compose, the other by renew. What answers
-//! in the end and which rows exist is compared; renew's own account of it is never trusted.
+//! Applies the same events to two hosts, one managed by hand with compose and one by renew. Compares which
+//! programs answer in the end and which rows exist, without relying on what renew reports.
 
 pub mod generator;
 pub mod notes;
@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 
 use crate::support::{Output, Running, Sandbox, text};
 
-/// How long a host may take to come to what is expected of it. Docker waits up to a minute before
-/// it restarts a container.
-const PATIENCE: Duration = Duration::from_secs(150);
+/// How long a host may take to reach an expected state. Docker waits up to a minute before it restarts a
+/// container.
+const TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Who brings the commits to a host.
+/// How commits are deployed on a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operator {
     /// `git pull` and `docker compose up -d`.
@@ -28,7 +28,7 @@ pub enum Operator {
     Renew,
 }
 
-/// What a user of a host finds.
+/// The state of a host as its users see it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
     /// The compose services that answer, each with its version.
@@ -44,7 +44,7 @@ impl Outcome {
         }
     }
 
-    /// The rule: all that answers by hand answers here, in whichever version, and no row is missing.
+    /// Whether everything that answers by hand answers here too, in any version, and no row is missing.
     pub fn is_no_worse_than(&self, by_hand: &Outcome) -> bool {
         by_hand.answers.keys().all(|name| self.answers.contains_key(name))
             && self.rows.is_superset(&by_hand.rows)
@@ -85,7 +85,7 @@ impl Host {
         });
     }
 
-    /// Has a program wait at `/gates/NAME`, so that no test depends on how long something takes.
+    /// Makes a program wait at `/gates/NAME`, so that no test depends on timing.
     pub fn close_gate(&self, name: &str) {
         self.sandbox.write(&format!("gates/{name}"), "");
     }
@@ -94,7 +94,7 @@ impl Host {
         fs::remove_file(self.sandbox.root().join("gates").join(name)).expect("a closed gate");
     }
 
-    /// A compose service that is restarted, sees the gates, and asks no name server but docker's.
+    /// A compose service with a restart policy and the gates mounted, which uses only docker's name server.
     pub fn compose_service(&self, image: &str, command: &str) -> Value {
         json!({
             "image": format!("IMAGES/{image}"),
@@ -131,7 +131,7 @@ impl Host {
         Running::start(compose)
     }
 
-    /// Waits for the end of a command, and prints what renew said, for the case that the test fails.
+    /// Waits for a command to end, and prints renew's output in case the test fails.
     pub fn finish(&self, running: Running) -> Output {
         let output = running.finish();
         if self.operator == Operator::Renew {
@@ -147,7 +147,7 @@ impl Host {
         self.finish(self.begin(name))
     }
 
-    /// The next run of renew, as from a timer. By hand nobody comes back.
+    /// Runs renew again, as a timer would. Does nothing on the host managed by hand.
     pub fn next_run(&self) {
         if self.operator == Operator::Renew {
             self.finish(self.sandbox.start_renew(["sync"]));
@@ -163,7 +163,7 @@ impl Host {
         })
     }
 
-    /// Waits until docker has called this version of a compose service healthy, or unhealthy.
+    /// Waits until docker reports this health for this version of a compose service.
     pub fn wait_for_health(&self, service: &str, version: &str, health: &str) {
         let reached = eventually(|| {
             let found = self.container(service, version);
@@ -199,9 +199,9 @@ pub fn health_check(test: &str) -> Value {
     json!({ "test": test, "interval": "2s", "timeout": "60s", "retries": 2 })
 }
 
-/// Whether something comes true before the patience ends.
+/// Whether the condition comes true within [`TIMEOUT`].
 pub fn eventually(mut holds: impl FnMut() -> bool) -> bool {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !holds() {
         if Instant::now() > end {
             return false;
@@ -222,7 +222,7 @@ pub fn get(address: SocketAddrV4, path: &str) -> Option<String> {
     (head.split(' ').nth(1) == Some("200")).then(|| body.trim().to_owned())
 }
 
-/// Those that answer now, each with its version.
+/// The servers that answer now, each with its version.
 pub fn answers<'a>(
     servers: impl IntoIterator<Item = (&'a str, SocketAddrV4)>,
 ) -> BTreeMap<String, String> {

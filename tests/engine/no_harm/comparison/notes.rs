@@ -1,5 +1,5 @@
-//! The application of `tests/programs/notes.sh` on a host: its compose services `web` and `db`, and
-//! what a user does with it.
+//! Drives the application `tests/programs/notes.sh` on a host: its compose services `web` and `db`, and a
+//! user's requests.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
@@ -98,8 +98,7 @@ impl<'a> Notes<'a> {
         assert!(reached, "{:?}: web does not restart\n{}", self.host.operator, self.host.logs());
     }
 
-    /// What answers of `web` and these others, and the rows, once `web` has come up and renew has
-    /// run once more.
+    /// The outcome for `web` and `others`, once `web` has come up and renew has run once more.
     pub fn outcome(&self, others: &[(&str, SocketAddrV4)]) -> Outcome {
         let serves = || eventually(|| get(self.address, "/cgi-bin/notes").is_some());
         if !(serves() && {
@@ -112,7 +111,7 @@ impl<'a> Notes<'a> {
         Outcome { answers: answers(servers), rows: self.rows() }
     }
 
-    /// The notes, read past the application.
+    /// The notes, read directly from the store.
     fn rows(&self) -> BTreeSet<String> {
         let sandbox = &self.host.sandbox;
         let rows = match self.store {
