@@ -1,5 +1,5 @@
-//! The life of the Debian package under a real systemd, from a signed apt repository to the purge.
-//! The units are as they ship.
+//! The Debian package under a real systemd, from a signed apt repository to the purge. The units are
+//! unmodified.
 
 use serde_json::json;
 
@@ -42,7 +42,7 @@ touch /srv/gate/one
 
 const SERVE: &str = "busybox httpd -p 127.0.0.1:80 -h /srv/apt";
 
-/// A sandbox whose engine is ready to be started by a machine.
+/// A sandbox with a stopped engine of its own, which a machine starts when it boots.
 pub fn sandbox() -> Option<Sandbox> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_a_small_engine(64);
@@ -89,7 +89,7 @@ pub fn commit(machine: &Machine, stack: &str) {
 }
 
 #[test]
-fn the_package_lives_from_install_to_purge() {
+fn the_package_installs_upgrades_downgrades_and_purges() {
     let Some(sandbox) = sandbox() else { return };
     crate::install::release::build(PROJECT.as_ref(), &sandbox.root().join("dist"));
     shell(&sandbox, &REPOSITORIES.replace("PROJECT", PROJECT));
@@ -117,7 +117,7 @@ fn the_package_lives_from_install_to_purge() {
     downgrades_with_an_instance(&machine);
     the_timer_takes_over(&machine);
     is_removed_and_purged(&machine);
-    assert_eq!(machine.script("docker ps -q"), container, "nothing of all that replaced it");
+    assert_eq!(machine.script("docker ps -q"), container, "no step replaced the container");
 }
 
 fn installs_and_waits_for_a_configuration(machine: &Machine) {

@@ -1,4 +1,5 @@
-//! The engine is the one that the docker command would talk to.
+//! renew chooses its engine as the docker command does: by `DOCKER_HOST`, `DOCKER_CONTEXT` or the current
+//! context.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -21,7 +22,7 @@ fn context(sandbox: &Sandbox, name: &str, host: &str) {
 }
 
 #[test]
-fn the_engine_is_that_of_the_docker_command() {
+fn the_engine_is_chosen_as_the_docker_command_chooses_it() {
     let Some(sandbox) = three_pushed() else { return };
     let [here, gone] = ["here.sock", "gone.sock"].map(|name| sandbox.root().join(name));
     symlink(sandbox.engine_socket(), &here).expect("a link");
@@ -33,10 +34,10 @@ fn the_engine_is_that_of_the_docker_command() {
         let config = json!({ "currentContext": name }).to_string();
         fs::write(sandbox.root().join("docker/config.json"), config).expect("a file");
     };
-    // The matrix names its engine in the variable, which would override every context.
+    // `scripts/matrix` sets `DOCKER_HOST`, which would override every context.
     let is_default = std::env::var_os("DOCKER_HOST").is_none();
     let unset = if is_default { vec![] } else { vec![("DOCKER_HOST", "")] };
-    // What is chosen, what the environment says, and what a plan complains of.
+    // The current context, the environment, and the words expected in the error.
     for (chosen, env, words) in [
         ("gone", vec![], vec!["gone.sock", "context gone"]),
         ("far", vec![], vec!["ssh://ann@far.example", "context far", "docker.host"]),

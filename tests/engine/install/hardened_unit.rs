@@ -1,5 +1,5 @@
-//! The packaged unit under a real systemd, with not a line of it changed: within its bounds a whole change
-//! works, from a fetch over ssh as the owner of the tree to the script that cleans up.
+//! The unmodified packaged unit under a real systemd. A whole change works under its hardening, from a fetch
+//! over ssh as the owner of the tree to `clean_script`.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ services:
   web: {image: 'IMAGES/web:1', network_mode: none, volumes: ['./site:/site:ro']}
 ";
 
-/// Asks the engine, and writes down which bounds it meets. `/tmp/outside` is in the machine's own `/tmp`.
+/// Calls the engine, and records which restrictions apply. `/tmp/outside` is in the machine's own `/tmp`.
 const SCRIPT: &str = r#"#!/bin/sh
 said="$RENEW_SCRIPT $(docker exec SANDBOX-web-1 cat /site/page)"
 touch /usr/written || said="$said read-only"
@@ -20,11 +20,11 @@ grep -q '^NoNewPrivs:.1' /proc/self/status && ! unshare --mount true && said="$s
 echo "$said" >>"/srv/ran-$RENEW_COMMIT"
 "#;
 
-/// Keeps the unit from starting with the boot; [`INSTALL`] takes it away.
+/// Keeps the unit from starting at boot. [`INSTALL`] removes this drop-in.
 const NOT_YET: &str = "[Unit]\nConditionPathExists=/nowhere\n";
 
-/// What an operator does. The unit does not see the sandbox, which lies in `/tmp`: it reaches remote and
-/// registry over the machine's loopback interface, and has everything else where a host has it.
+/// Sets the host up as an operator would. The unit cannot see the sandbox, which is in `/tmp`. It reaches the
+/// remote and the registry over the machine's loopback interface, and finds the rest in the usual places.
 const INSTALL: &str = r#"
 sandbox=$1 compose=$2 registry=$3
 umask 022
@@ -55,7 +55,7 @@ rm -r /etc/systemd/system/renew.service.d
 systemctl daemon-reload
 "#;
 
-/// A machine on which renew has only to be started.
+/// A machine on which renew is installed and configured, but not started.
 fn installed(sandbox: &Sandbox) -> Machine {
     let config = json!({
         "repo": { "dir": "/srv/stacks" }, "state_dir": "/var/lib/renew", "disk_floor": "0",
@@ -79,7 +79,7 @@ fn installed(sandbox: &Sandbox) -> Machine {
     machine
 }
 
-/// What the scripts of a commit wrote down, once the last of them has.
+/// Waits for the `clean_script` of a commit, and returns what the scripts of that commit recorded.
 fn ran(machine: &Machine, commit: &str) -> String {
     wait_for("the script that cleans up", 300, || {
         let ran = machine.call(&["cat", &format!("/srv/ran-{commit}")]).stdout;
@@ -88,7 +88,7 @@ fn ran(machine: &Machine, commit: &str) -> String {
 }
 
 #[test]
-fn a_whole_change_works_within_the_bounds_of_the_packaged_unit() {
+fn a_whole_change_works_under_the_hardening_of_the_packaged_unit() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(64);
     sandbox.kill_engine();
@@ -98,7 +98,7 @@ fn a_whole_change_works_within_the_bounds_of_the_packaged_unit() {
     let first = sandbox.commit(&files, "A site");
     let machine = installed(&sandbox);
 
-    // A start ends when the daemon has said that it is ready.
+    // `systemctl start` returns once the daemon has reported that it is ready.
     machine.call(&["systemctl", "start", "renew"]).expect(0);
     assert_eq!([machine.renew("Type"), machine.renew("DropInPaths")], ["notify", ""]);
     let fed = machine.renew("WatchdogTimestampMonotonic");
@@ -112,13 +112,13 @@ fn a_whole_change_works_within_the_bounds_of_the_packaged_unit() {
     sandbox.comes_up_as("web", "web:2");
     assert_eq!(text(&sandbox.the("web"), "/Mounts/0/Source"), "/srv/stacks/site");
 
-    wait_for("a word to the watchdog", 300, || {
+    wait_for("a watchdog ping", 300, || {
         std::thread::sleep(std::time::Duration::from_millis(250));
         (machine.renew("WatchdogTimestampMonotonic") != fed).then_some(())
     });
     assert_eq!([machine.renew("ActiveState"), machine.renew("NRestarts")], ["active", "0"]);
     let warned = machine.call(&["journalctl", "-q", "-p", "warning", "-t", "renew"]);
-    // A run may take longer than from one tick to the next.
+    // A run may take longer than the interval between ticks.
     assert!(warned.stdout.lines().all(|line| line.contains("ticks skipped")), "{warned}");
     machine.call(&["systemctl", "stop", "renew"]).expect(0);
     assert_eq!(machine.renew("Result"), "success");

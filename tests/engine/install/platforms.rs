@@ -1,8 +1,8 @@
-//! What `renew doctor` says of podman, rootless docker and swarm holds on the real ones.
+//! renew on real podman, rootless docker and swarm: each behaves as `renew doctor` reports.
 
 use serde_json::json;
 
-use crate::install::debian_package;
+use crate::install::debian_package as package;
 use crate::operator::doctor::{ONE, finds, one_pulled, shell};
 use crate::support::{Sandbox, wait_for};
 
@@ -48,7 +48,7 @@ unshare --net sh -c 'ip link set lo up; exec "$@"' engine dockerd --config-file 
 wait
 "#;
 
-/// Deploys, follows a tag, heals and goes back.
+/// Checks the warning of doctor, then deploys, follows a tag, heals and rolls back.
 fn works_on(engine: &str, warning: &str) {
     let Some(mut sandbox) = one_pulled() else { return };
     let engine = engine.replace("ADDRESS", &sandbox.registry_address());
@@ -63,12 +63,12 @@ fn works_on(engine: &str, warning: &str) {
     sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
     sandbox.plan_then_sync(0).did("web start stopped");
     let image = sandbox.the("web")["Image"].clone();
-    goes_back(&sandbox);
+    assert_rolls_back(&sandbox);
     assert_eq!(sandbox.the("web")["Image"], image);
 }
 
-/// Pushes a version of [`ONE`] with a new image that exits at once, and has renew undo it.
-pub fn goes_back(sandbox: &Sandbox) {
+/// Pushes a version of [`ONE`] with a new image that exits at once, and asserts that renew rolls it back.
+pub fn assert_rolls_back(sandbox: &Sandbox) {
     sandbox.publish("web:1");
     let bad = ONE.replace("none", "none, command: [/bin/sh, -c, 'exit 3']");
     sandbox.commit(&[("compose.yaml", &bad)], "A bad version");
@@ -79,7 +79,7 @@ pub fn goes_back(sandbox: &Sandbox) {
 }
 
 #[test]
-fn podman_is_named_and_works() {
+fn podman_is_detected_and_works() {
     works_on(PODMAN, "ok engine, warn platform engine_podman");
 }
 
@@ -123,7 +123,7 @@ fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
 }
 
 #[test]
-fn rootless_docker_is_named_and_works() {
+fn rootless_docker_is_detected_and_works() {
     works_on(ROOTLESS, "ok engine, warn platform engine_rootless");
 }
 

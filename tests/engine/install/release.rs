@@ -1,4 +1,4 @@
-//! The steps of docs/releasing.md in a copy of the project, with the binary of the tests and a
+//! The steps of docs/internals/releasing.md in a copy of the project, with the binary under test and a
 //! throw-away key.
 
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::support::{Output, run};
 
-/// Packages the binary of the tests with the scripts of `project`.
+/// Packages the binary under test with the scripts of `project`.
 pub fn build(project: &Path, out: &Path) {
     let mut build = Command::new(project.join("packaging/build-deb.sh"));
     build.args(["--binary", env!("CARGO_BIN_EXE_renew"), "--out"]).arg(out);
@@ -26,7 +26,7 @@ minisign -G -W -p ../public -s ../secret
 
 const PUBLISH: &str = "scripts/publish --key ../secret --to ../www --push ../remote";
 
-/// Checks the release as docs/install.md has a user do it, and compares the ways to install it.
+/// Verifies the release as docs/install.md describes, and compares the ways to install it.
 const VERIFY: &str = r#"
 git -C ../remote cat-file -e v99.0.0-rc.1
 packaging/place dist/*-musl /usr/local "$PWD/../installed"
@@ -48,7 +48,7 @@ jq -e '.components | INDEX(.name) | [.ring, .cc, .tempfile | .scope] == ["requir
 "#;
 
 #[test]
-fn a_release_is_versioned_built_alike_signed_and_tagged_once() {
+fn a_release_is_versioned_reproducible_signed_and_tagged_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let project = &dir.path().join("project");
     std::fs::create_dir(project).expect("a folder");

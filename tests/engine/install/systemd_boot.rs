@@ -1,5 +1,5 @@
-//! The packaged unit under a real systemd, on a machine of its own that has no network: it is ready,
-//! hangs, reloads, stops, and comes back after a reboot.
+//! The packaged unit under a real systemd, on a machine without a network: readiness, the watchdog, reload,
+//! stop, and healing after a reboot.
 
 use std::os::unix::net::UnixStream;
 
@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 
 use crate::support::{Machine, Sandbox, wait_for};
 
-/// No network to be made, since the machine has none. Who has a health check is not meant to end:
-/// told to stop as the machine goes down, both exit with 0.
+/// Needs no network, since the machine has none. Both containers exit with 0 at shutdown; their health checks
+/// mark them as long-running, so they are healed all the same.
 const LONE: &str = "services:\n  \
     db: &lone {image: IMAGES/db:1, network_mode: none, \
     healthcheck: {test: [CMD, /bin/true], interval: 1s}}\n  \
     web: {<<: *lone, image: IMAGES/web:1}\n";
 
-/// Everything but the state, the tree and the engine's socket can only be read. They lie in the machine's
-/// `/tmp`, of which the packaged unit has one of its own.
+/// Makes everything read-only but the state, the tree and the engine's socket. These are in the machine's
+/// `/tmp`, which `PrivateTmp` would hide.
 const DROP_IN: &str = "\
 [Service]
 WatchdogSec=10
@@ -26,8 +26,8 @@ ProtectSystem=strict
 ReadWritePaths=SANDBOX/state SANDBOX/ID
 ";
 
-/// Two containers that were made before a power cut, on a host that now finds neither its remote nor
-/// its registry.
+/// Two containers deployed before a power cut, on a host that now reaches neither its remote nor its
+/// registry.
 fn after_a_power_cut() -> Option<Sandbox> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_a_small_engine(64);
@@ -66,7 +66,7 @@ fn boot(sandbox: &Sandbox) -> Machine {
 }
 
 #[test]
-fn systemd_keeps_it_going_and_it_heals_after_each_boot() {
+fn systemd_supervises_the_daemon_and_it_heals_after_each_boot() {
     let Some(sandbox) = after_a_power_cut() else { return };
     let machine = boot(&sandbox);
     assert_eq!(machine.renew("ActiveState"), "active");
@@ -76,7 +76,7 @@ fn systemd_keeps_it_going_and_it_heals_after_each_boot() {
         (machine.renew("StatusText") == "1 of 1 in trouble: app").then_some(())
     });
 
-    // The journal has the times and the priorities, the lines have neither.
+    // Times and priorities are fields of the journal, not part of the message.
     let journal = machine.journal("cat");
     let healed = journal.lines().find(|line| line.starts_with("app: start web (stopped"));
     assert!(healed.is_some(), "{journal}");
@@ -87,7 +87,7 @@ fn systemd_keeps_it_going_and_it_heals_after_each_boot() {
     let priorities: Vec<Value> = warned.map(|entry| entry["PRIORITY"].clone()).collect();
     assert!(priorities.contains(&json!("4")), "{priorities:?}\n{journal}");
 
-    // It hangs.
+    // The watchdog restarts a daemon that hangs.
     let pid = machine.renew("MainPID");
     machine.call(&["kill", "-STOP", &pid]).expect(0);
     wait_for("a new start", 300, || (machine.renew("NRestarts") != "0").then_some(()));
@@ -95,7 +95,7 @@ fn systemd_keeps_it_going_and_it_heals_after_each_boot() {
     assert_ne!(machine.renew("MainPID"), pid);
     assert!(machine.journal("cat").contains("Watchdog timeout"), "{}", machine.journal("cat"));
 
-    // It reloads, stops and starts.
+    // Reload, stop and start.
     machine.call(&["systemctl", "reload", "renew"]).expect(0);
     wait_for("the configuration", 300, || {
         machine.journal("cat").contains("is loaded: 1 service").then_some(())
@@ -111,5 +111,5 @@ fn systemd_keeps_it_going_and_it_heals_after_each_boot() {
     machine.shut_down();
     let _machine = boot(&sandbox);
     sandbox.come_up(&["db", "web"]);
-    assert_eq!(sandbox.ids(), ids, "started, not made anew");
+    assert_eq!(sandbox.ids(), ids, "started, not recreated");
 }

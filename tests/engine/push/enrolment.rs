@@ -63,7 +63,7 @@ fn fleet_findings(sandbox: &Sandbox, env: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn a_code_works_once_in_time_and_only_whole() {
+fn an_invitation_works_once_and_only_if_unexpired_and_intact() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
     assert_eq!(host_findings(&sandbox, &[]), ["not_enrolled"]);
     sandbox.enrol_with(&sandbox.invite(&[], &clock("-16m"))).fails_with(REFUSED);
@@ -100,7 +100,7 @@ fn a_code_works_once_in_time_and_only_whole() {
 }
 
 #[test]
-fn a_proof_holds_for_one_connection_and_burns_the_invitation_first() {
+fn a_proof_is_bound_to_its_connection_and_consumes_the_invitation_at_once() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
     let code = InvitationCode::parse(&sandbox.invite(&[], &[])).expect("a code");
     let ca_cert = fs::read_to_string(sandbox.fleet_of("ann").join("ca.crt")).expect("a file");
@@ -116,7 +116,7 @@ fn a_proof_holds_for_one_connection_and_burns_the_invitation_first() {
 
     let answer = link.post_json("/v1/enrol", "", &request).expect("an answer");
     assert!(proofs.host.matches(text(&answer.document, "/proof")));
-    assert!(!sandbox.state().join("pki/invitation.json").exists(), "burnt before the answer");
+    assert!(!sandbox.state().join("pki/invitation.json").exists(), "consumed before the answer");
     let foreign = link.post_json("/v1/certificate", "", &json!({ "certificate": ca_cert }));
     assert_eq!(foreign.expect("an answer").status, 400);
     assert!(!sandbox.state().join("pki/host.pem").exists());
@@ -144,7 +144,7 @@ fn intercept(sandbox: &Sandbox, code: &str, key: &PrivateKey) -> (Output, Option
 }
 
 #[test]
-fn a_machine_in_the_middle_gains_nothing_even_with_the_key_of_the_host() {
+fn a_machine_in_the_middle_is_refused_even_with_the_key_of_the_host() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
     let code = sandbox.invite(&[], &[]);
     let (output, read) = intercept(&sandbox, &code, &PrivateKey::generate().expect("a key"));
@@ -191,7 +191,7 @@ fn certificates_are_renewed_expire_and_survive_an_unset_clock() {
 }
 
 #[test]
-fn a_host_that_cannot_be_renewed_learns_revocations_until_it_expires_and_then_obeys_nobody() {
+fn a_host_that_cannot_be_renewed_accepts_revocations_and_refuses_requests_once_expired() {
     let Some((sandbox, daemon)) = running() else { return };
     sandbox.as_operator("fleet operator add bob --out-dir ../bob/renew/fleet").expect(0);
     drop(daemon);
@@ -233,7 +233,7 @@ fn a_revocation_ends_a_push_that_is_still_uploading() {
 }
 
 #[test]
-fn a_revocation_reaches_the_host_and_never_gets_older() {
+fn a_revocation_reaches_the_host_and_an_older_list_does_not_undo_it() {
     let Some((sandbox, daemon)) = running() else { return };
     let push = |name| run(sandbox.operator(name, "push web1 --json", &[]));
     let printed = run(sandbox.operator("bob", "fleet operator key", &[])).expect(0).stdout;
@@ -277,7 +277,7 @@ fn a_revocation_reaches_the_host_and_never_gets_older() {
 }
 
 #[test]
-fn a_bundle_enrols_and_the_wrong_one_is_named() {
+fn a_bundle_enrols_a_host_and_a_wrong_bundle_is_reported() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
     let add = format!("fleet add web1 --address {}", sandbox.push_address());
     run(sandbox.operator("eve", "fleet init", &[])).expect(0);
@@ -324,7 +324,7 @@ fn a_bundle_enrols_and_the_wrong_one_is_named() {
 }
 
 #[test]
-fn a_restored_backup_revives_no_operator() {
+fn a_restored_backup_does_not_undo_a_revocation() {
     let Some(sandbox) = Sandbox::open() else { return };
     let _daemon = sandbox.start_enrolled();
     for name in ["bob", "eve"] {

@@ -1,4 +1,4 @@
-//! A push beside a remote branch, and under the deploy rules.
+//! Pushes to a host that also follows a remote branch, and the rules on signatures and fast-forwards.
 
 use serde_json::{Value, json};
 
@@ -66,7 +66,7 @@ fn a_push_remains_until_the_branch_contains_it_or_moves_on() {
 }
 
 #[test]
-fn signatures_and_fast_forward_hold_for_pushes() {
+fn signature_and_fast_forward_rules_apply_to_pushes() {
     let Some((sandbox, daemon)) = running() else { return };
     shell(
         &sandbox,
@@ -97,7 +97,7 @@ fn signatures_and_fast_forward_hold_for_pushes() {
 }
 
 #[test]
-fn a_push_may_bring_the_configuration() {
+fn a_push_can_change_the_configuration() {
     let Some((sandbox, daemon)) = running() else { return };
     drop(daemon);
     let mut config = Value::Null;
@@ -110,9 +110,9 @@ fn a_push_may_bring_the_configuration() {
 
     sandbox.draft("renew.json", "{");
     sandbox.as_operator("push web1 --json").hosts_are(&["refused config"]);
-    let mut deaf = config.clone();
-    deaf["push"] = json!({});
-    sandbox.draft("renew.json", &deaf.to_string());
+    let mut without_listener = config.clone();
+    without_listener["push"] = json!({});
+    sandbox.draft("renew.json", &without_listener.to_string());
     sandbox.as_operator("push web1").expect(3).shows(&["lacks push.listen"]);
     let side = json!({ "name": "side", "compose_files": ["side.yaml"], "compose_project_name": "SANDBOX-side" });
     config["services"].as_array_mut().expect("services").push(side);

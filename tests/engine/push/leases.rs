@@ -34,7 +34,7 @@ fn enrol(sandbox: &Sandbox, etcd: &EtcdCluster, name: &str) -> Running {
 }
 
 #[test]
-fn a_batch_takes_turns_at_the_lease_and_the_brake_holds() {
+fn a_batch_takes_turns_at_the_lease_and_a_failed_host_blocks_the_others() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let etcd = EtcdCluster::start(sandbox.root(), 1);

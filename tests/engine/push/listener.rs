@@ -1,4 +1,4 @@
-//! Strangers at the listener, and the runs behind it when connections and daemons end.
+//! The push listener: unauthenticated and malformed requests, and runs whose connection or daemon ends.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use super::{events, refusal, restart, running, shell, stack};
 use crate::support::{Running, Sandbox, run, text, wait_for};
 
 #[test]
-fn nothing_but_enrolment_answers_without_the_certificate_of_an_operator() {
+fn every_route_but_enrolment_requires_an_operator_certificate() {
     let Some(sandbox) = Sandbox::open() else { return };
     let _daemon = sandbox.start_enrolled();
     for path in [
@@ -63,7 +63,7 @@ fn nothing_but_enrolment_answers_without_the_certificate_of_an_operator() {
     );
 }
 
-/// A number of proc_pid_status(5).
+/// A numeric field of proc_pid_status(5).
 fn measure(daemon: &Running, name: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", daemon.pid().as_raw_nonzero()));
     let status = status.expect("a living daemon");
@@ -72,7 +72,7 @@ fn measure(daemon: &Running, name: &str) -> u64 {
 }
 
 /// Sends a real `ClientHello` with one byte changed, or a handshake message without an end.
-fn molest(address: &str, round: usize) -> std::io::Result<()> {
+fn send_bad_handshake(address: &str, round: usize) -> std::io::Result<()> {
     use renew::push::pki::tls::{ExpectedHost, client};
     let mut bytes = Vec::new();
     client(ExpectedHost::Pinned([0; 32]), None).expect("TLS").write_tls(&mut bytes)?;
@@ -96,7 +96,8 @@ fn a_flood_stops_no_push_and_costs_bounded_memory() {
     let (address, before) = (sandbox.push_address(), measure(&daemon, "VmHWM:"));
     let socket_address = address.parse().expect("an address");
     let connect = |_| TcpStream::connect_timeout(&socket_address, Duration::from_secs(1));
-    let silent: Vec<_> = (0..500).map(connect).collect::<Result<_, _>>().expect("room to wait");
+    let silent: Vec<_> =
+        (0..500).map(connect).collect::<Result<_, _>>().expect("space in the listen backlog");
     sandbox.draft("compose.yaml", &stack("b"));
     let push = Running::start(sandbox.operator("ann", "push web1 --json", &[]));
     let rounds = AtomicUsize::new(0);
@@ -104,7 +105,7 @@ fn a_flood_stops_no_push_and_costs_bounded_memory() {
         for _ in 0..8 {
             scope.spawn(|| {
                 while let round @ ..1000 = rounds.fetch_add(1, Ordering::SeqCst) {
-                    let _ = molest(&address, round);
+                    let _ = send_bad_handshake(&address, round);
                     assert!(measure(&daemon, "Threads:") < 70, "fewer threads than callers");
                 }
             });
@@ -121,7 +122,7 @@ fn a_flood_stops_no_push_and_costs_bounded_memory() {
 }
 
 #[test]
-fn a_port_that_is_taken_is_tried_again() {
+fn the_listener_retries_a_port_that_is_taken() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.takes_pushes();
     let rival = TcpListener::bind(sandbox.push_address()).expect("the port");
@@ -137,7 +138,7 @@ fn draft_slow(sandbox: &Sandbox, release: &str) {
     sandbox.draft("compose.yaml", &(stack(release) + check));
 }
 
-fn let_go(sandbox: &Sandbox, release: &str) {
+fn make_healthy(sandbox: &Sandbox, release: &str) {
     let script = format!(
         "docker exec {}-web-1 sh -c '[ $RELEASE = {release} ] && echo >/go && echo yes' || :",
         sandbox.id
@@ -146,7 +147,7 @@ fn let_go(sandbox: &Sandbox, release: &str) {
 }
 
 #[test]
-fn a_slow_run_shows_progress_and_outlives_its_caller_and_a_stop() {
+fn a_slow_run_shows_progress_and_finishes_despite_a_killed_caller_and_sigterm() {
     let Some((sandbox, daemon)) = running() else { return };
     let daemon =
         restart(&sandbox, daemon, |config| config["defaults"]["verify"]["timeout"] = json!("5m"));
@@ -159,14 +160,14 @@ fn a_slow_run_shows_progress_and_outlives_its_caller_and_a_stop() {
     assert_eq!(sandbox.curl_as_operator(&format!("/v1/runs/{id}"), &[]).0, 202);
 
     daemon.terminate();
-    let_go(&sandbox, "b");
+    make_healthy(&sandbox, "b");
     assert!(daemon.finish().expect(0).stderr.contains(&format!("run {id}: ")));
     let _daemon = sandbox.start_listener(&[]);
     sandbox.as_operator(&format!("push result web1 {id} --json")).expect(0).hosts_are(&["changed"]);
 }
 
 #[test]
-fn a_rollback_that_is_sent_twice_goes_back_once() {
+fn a_rollback_request_that_is_sent_twice_runs_once() {
     let Some((sandbox, _daemon)) = running() else { return };
     for release in ["b", "c"] {
         sandbox.draft("compose.yaml", &stack(release));

@@ -1,4 +1,4 @@
-//! The main path of a push: enrolment, a working tree, a bad version, and the way back.
+//! The main path of a push: enrolment, a working tree, a bad version, and its rollback.
 
 use serde_json::json;
 

@@ -1,5 +1,5 @@
-//! Three hosts without a remote, each in a network namespace with a cable to the operator's. They
-//! share one engine. Needs root.
+//! Three hosts without a remote, each in a network namespace with a veth link to the operator's. They share
+//! one engine. Needs root.
 
 use std::fs;
 use std::process::Command;
@@ -56,14 +56,14 @@ impl Namespace {
 }
 
 struct Site {
-    desk: Namespace,
+    workstation: Namespace,
     hosts: [Namespace; 3],
     sandbox: Sandbox,
 }
 
 impl Site {
     fn as_operator(&self, line: &str) -> Running {
-        self.desk.start(&self.sandbox.operator("ann", line, &[]))
+        self.workstation.start(&self.sandbox.operator("ann", line, &[]))
     }
 
     fn start_host(&self, n: usize) -> Running {
@@ -74,9 +74,10 @@ impl Site {
     }
 
     fn enrol(&self, n: usize, rejects: u32) -> Running {
-        let Site { desk, hosts, sandbox } = self;
-        desk.ip(&format!("link add h{n} type veth peer name eth0 netns {}", hosts[n].pid()));
-        for (side, device, last) in [(desk, format!("h{n}"), 1), (&hosts[n], "eth0".to_owned(), 2)]
+        let Site { workstation, hosts, sandbox } = self;
+        workstation.ip(&format!("link add h{n} type veth peer name eth0 netns {}", hosts[n].pid()));
+        for (side, device, last) in
+            [(workstation, format!("h{n}"), 1), (&hosts[n], "eth0".to_owned(), 2)]
         {
             side.ip(&format!("address add 10.0.{n}.{last}/24 dev {device}"));
             side.ip(&format!("link set {device} up"));
@@ -115,13 +116,16 @@ impl Site {
 }
 
 #[test]
-fn the_table_tells_the_fates_of_three_hosts_apart() {
+fn the_table_shows_a_separate_result_for_each_of_three_hosts() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     shell(&sandbox, &sandbox.fill("docker pull -q IMAGES/web:1; mkdir ../flags"));
     sandbox.as_operator("fleet init").expect(0);
-    let site =
-        Site { desk: Namespace::create(), hosts: [(); 3].map(|()| Namespace::create()), sandbox };
+    let site = Site {
+        workstation: Namespace::create(),
+        hosts: [(); 3].map(|()| Namespace::create()),
+        sandbox,
+    };
     let [_first, second, _third] = [site.enrol(0, 0), site.enrol(1, 2), site.enrol(2, 0)];
 
     site.draft(1);

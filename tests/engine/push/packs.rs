@@ -11,7 +11,7 @@ use super::{refusal, restart, running, shell, stack};
 use crate::support::Sandbox;
 
 /// Lists the files of the host's repository, and the state of pushes.
-fn traces(sandbox: &Sandbox) -> String {
+fn host_files(sandbox: &Sandbox) -> String {
     let script = "cd ..; find SANDBOX state/tmp -type f ! -name renew.lock | sort | xargs cksum; cat state/push* || :";
     shell(sandbox, &sandbox.fill(script))
 }
@@ -57,7 +57,7 @@ fn only_the_difference_is_sent_and_a_cut_upload_is_repeated() {
     eprintln!("a pack of {pack:?} bytes, {sent} with TLS and HTTP");
     assert!(pack.is_some_and(|pack| pack < sent) && sent < 2000);
 
-    // Without a memory of the last push, the guess is a commit that the host lacks.
+    // Without a record of the last push, the sender guesses a base commit that the host lacks.
     shell(
         &sandbox,
         "sed -i 's/\"commit\": \"[^\"]*/\"commit\": \"/' ../ann/renew/fleet/fleet.json",
@@ -68,9 +68,9 @@ fn only_the_difference_is_sent_and_a_cut_upload_is_repeated() {
 }
 
 #[test]
-fn a_plan_and_a_dry_run_change_nothing_and_keys_stay_at_home() {
+fn a_plan_and_a_dry_run_change_nothing_and_private_keys_are_not_sent() {
     let Some((sandbox, daemon)) = running() else { return };
-    let before = (traces(&sandbox), sandbox.ids());
+    let before = (host_files(&sandbox), sandbox.ids());
     sandbox.draft("compose.yaml", &stack("b"));
     sandbox
         .as_operator("push --all --plan")
@@ -78,7 +78,7 @@ fn a_plan_and_a_dry_run_change_nothing_and_keys_stay_at_home() {
         .shows(&["planned", "web1: app: recreate web"]);
     sandbox.draft("compose.yaml", &(stack("b") + "    devices: [/dev/no-such-device]\n"));
     sandbox.as_operator("push --all --plan").shows(&["/dev/no-such-device"]);
-    assert_eq!((traces(&sandbox), sandbox.ids()), before);
+    assert_eq!((host_files(&sandbox), sandbox.ids()), before);
 
     drop(daemon);
     sandbox.as_operator("push web1").expect(2).shows(&["unreachable", "push.listen"]);
@@ -129,7 +129,7 @@ const FORGERIES: &[(&str, &str)] = &[
 fn broken_packs_and_bombs_are_refused_before_any_effect() {
     let Some((sandbox, daemon)) = running() else { return };
     let daemon = restart(&sandbox, daemon, |config| config["push"]["max_bytes"] = json!("1MiB"));
-    let before = traces(&sandbox);
+    let before = host_files(&sandbox);
     let headers = "printf 'Renew-Commit: %s\\nRenew-Base: %s\\nContent-SHA256: %s\\n' $commit $base \
                    ${sum:-$(sha256sum <../pack | cut -c-64)} >../headers";
     for (forgery, expected) in FORGERIES {
@@ -139,14 +139,14 @@ fn broken_packs_and_bombs_are_refused_before_any_effect() {
             &["-H", "@../../../headers", "--data-binary", "@../../../pack"],
         );
         assert_eq!(refusal(answer.clone()), *expected, "{forgery}: {answer:?}");
-        assert_eq!(traces(&sandbox), before, "{forgery}");
+        assert_eq!(host_files(&sandbox), before, "{forgery}");
     }
     let _daemon = restart(&sandbox, daemon, |config| config["disk_floor"] = json!("1000TiB"));
     sandbox.as_operator("push web1 --json").hosts_are(&["refused disk_low"]);
 }
 
 #[test]
-fn a_tree_of_another_user_stays_that_user_s() {
+fn a_push_keeps_the_owner_of_the_working_tree() {
     let Some((sandbox, _daemon)) = running() else { return };
     shell(&sandbox, &sandbox.fill("chmod 755 ..; chown -R 65534:65534 ../SANDBOX ../remote.git"));
     sandbox.draft("compose.yaml", &stack("b"));
@@ -155,16 +155,16 @@ fn a_tree_of_another_user_stays_that_user_s() {
 }
 
 #[test]
-fn a_key_does_not_travel_in_an_earlier_commit() {
+fn a_private_key_in_an_earlier_commit_is_refused() {
     let Some((sandbox, _daemon)) = running() else { return };
-    let before = traces(&sandbox);
+    let before = host_files(&sandbox);
     shell(&sandbox, "cp ../ann/renew/fleet/ca.key notes; echo x >site.p12; git add notes site.p12");
     sandbox.author("commit -m Careless");
     sandbox.author("rm --cached notes site.p12");
     sandbox.draft(".gitignore", "notes\nsite.p12");
     sandbox.as_operator("push web1").expect(3).shows(&["earlier commits", "keys: notes, site.p12"]);
     sandbox.as_operator("push web1 --dry-run").fails_with("keys: notes, site.p12");
-    assert_eq!(traces(&sandbox), before);
+    assert_eq!(host_files(&sandbox), before);
     sandbox.author("commit --amend --allow-empty -m Careful");
     sandbox.as_operator("push web1 --json").hosts_are(&["ok"]);
 }

@@ -1,11 +1,12 @@
-//! A push among the scheduled runs of its daemon: shared looks, held locks and open problems.
+//! Pushes that overlap with scheduled runs: the facts that a round shares, held locks and open problems.
 
 use serde_json::{Value, json};
 
 use super::{events, running, shell, stack};
 use crate::support::{Running, Sandbox, wait_for};
 
-/// Lets a daemon with one worker begin with a round of the service `side`, and then `app`.
+/// Adds the service `side`, so that a daemon with one worker starts with a round of `side` and then `app`.
+/// The `pre_script` of `side` blocks while the file `hold` exists.
 fn add_side(sandbox: &Sandbox) {
     let script = "#!/bin/sh\nwhile [ -e ../hold ]; do touch ../held; sleep 0.1; done\n";
     sandbox.draft("pre.sh", script);
@@ -29,11 +30,12 @@ fn wait_for_round(sandbox: &Sandbox) {
 }
 
 #[test]
-fn a_push_in_the_middle_of_a_round_outdates_its_look() {
+fn a_push_during_a_round_invalidates_its_shared_facts() {
     let Some((sandbox, daemon)) = running() else { return };
     drop(daemon);
     add_side(&sandbox);
-    // After a new commit, app would need git and look for itself.
+    // Changes the env file: after a new commit, `app` would call git itself instead of using the shared
+    // facts.
     sandbox.write("side.env", "SIDE=b\n");
     sandbox.write("hold", "");
     let _daemon = sandbox.start_listener(&[]);
@@ -83,7 +85,7 @@ fn a_sync_that_began_earlier_undoes_neither_a_push_nor_a_commit() {
 }
 
 #[test]
-fn a_host_that_follows_only_pushes_shares_its_look() {
+fn a_host_that_follows_only_pushes_shares_git_facts_within_a_round() {
     let Some((sandbox, daemon)) = running() else { return };
     drop(daemon);
     add_side(&sandbox);
@@ -96,10 +98,10 @@ fn a_host_that_follows_only_pushes_shares_its_look() {
     let log = sandbox.records_git_calls();
     let n_gits = || std::fs::read_to_string(&log).expect("a log").lines().count();
     sandbox.renew(["sync"]).expect(0);
-    let one_look = n_gits();
+    let one_sync = n_gits();
     let _daemon = sandbox.start_listener(&[]);
     wait_for_round(&sandbox);
-    assert_eq!(n_gits() - one_look, one_look, "a round costs as much as one sync");
+    assert_eq!(n_gits() - one_sync, one_sync, "a round costs as much as one sync");
 }
 
 #[test]

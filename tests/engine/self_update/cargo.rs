@@ -15,7 +15,7 @@ fn tag_crate(site: &Site, major: u32, rust: &str, body: &str) {
 }
 
 #[test]
-fn a_built_version_ends_in_the_same_slot_and_trial() {
+fn a_version_built_by_cargo_gets_a_slot_and_a_trial() {
     let Some(site) = Site::open() else { return };
     site.set("method", "cargo");
     let path = format!("{}/bin:/usr/bin:/bin", site.sh("rustc --print sysroot"));

@@ -1,4 +1,4 @@
-//! Trials of the daemon. The test is its supervisor, unless it has none.
+//! Self-update trials of the daemon. Where there is a supervisor, the test acts as it.
 
 use std::os::unix::net::UnixDatagram;
 use std::time::Instant;
@@ -9,7 +9,7 @@ use super::{PACKAGE, Site, WEB, patched, stop, v};
 use crate::support::{Running, wait_for};
 
 #[test]
-fn it_exits_after_the_change_in_progress_and_passes_with_everything_unreachable() {
+fn the_daemon_restarts_after_the_change_in_progress_and_passes_its_trial_offline() {
     let Some(site) = Site::open() else { return };
     site.set("supervised", true);
     let old = site.daemon(PACKAGE);
@@ -52,7 +52,7 @@ fn it_exits_after_the_change_in_progress_and_passes_with_everything_unreachable(
 }
 
 #[test]
-fn clean_stops_and_clock_jumps_cost_nothing_but_crashes_do() {
+fn clean_stops_and_clock_jumps_cost_no_try_but_crashes_do() {
     let Some(site) = Site::open() else { return };
     site.install(2, "");
     let library = site.sh("ls /usr/lib/*/faketime/libfaketimeMT.so.1");
@@ -71,14 +71,14 @@ fn clean_stops_and_clock_jumps_cost_nothing_but_crashes_do() {
     for _ in 0..3 {
         site.daemon(&v(2)).kill_alone();
     }
-    let home = site.daemon(PACKAGE);
-    site.has_pinned(2, "3 starts failed");
+    let packaged = site.daemon(PACKAGE);
+    site.assert_marked_bad(2, "3 starts failed");
     site.await_event("update_bad");
-    stop(home);
+    stop(packaged);
 }
 
 #[test]
-fn runs_that_fail_in_a_new_way_end_at_the_deadline_even_without_a_supervisor() {
+fn a_trial_with_new_failures_returns_at_the_deadline_even_without_a_supervisor() {
     let Some(site) = Site::open() else { return };
     let old = Running::start(site.renew_command(&["run"], &[("RUST_LOG", "debug")]));
     old.wait_for_log(&format!("renew {PACKAGE} runs"));
@@ -101,7 +101,10 @@ fn runs_that_fail_in_a_new_way_end_at_the_deadline_even_without_a_supervisor() {
     let env = [("NOTIFY_SOCKET", path.to_str().expect("text"))];
     let daemon = Running::start(site.renew_command(&["run"], &env));
     daemon.wait_for_log(&format!("renew {PACKAGE} runs"));
-    site.has_pinned(2, "no proof within an hour (app fails in a new way: engine_not_running)");
+    site.assert_marked_bad(
+        2,
+        "no proof within an hour (app fails in a new way: engine_not_running)",
+    );
     assert!(!messages.join().expect("its messages").contains("STOPPING"), "systemd would kill it");
     stop(daemon);
 }
@@ -115,15 +118,15 @@ fn a_version_that_rejects_the_configuration_returns() {
     site.spend(3600 - 5);
     let daemon = site.daemon(&v(2));
     daemon.wait_for_log(&format!("renew {PACKAGE} runs"));
-    site.has_pinned(2, "it does not load the configuration");
+    site.assert_marked_bad(2, "it does not load the configuration");
     stop(daemon);
 
-    // Now the last good copy is for the package alone, too.
+    // Now the last good copy of the configuration admits only the package, too.
     site.amend_config(|config| config["requires"] = json!("*"));
     site.install(3, "");
     site.amend_config(|config| config["requires"] = json!("<2"));
     site.renew(["run"]).expect(1);
-    site.has_pinned(3, "it rejects the configuration");
+    site.assert_marked_bad(3, "it rejects the configuration");
     stop(site.daemon(PACKAGE));
 }
 
@@ -142,7 +145,7 @@ fn a_try_that_cannot_be_counted_is_not_made_and_causes_no_restart_loop() {
 }
 
 #[test]
-fn syncs_beside_an_old_daemon_prove_nothing() {
+fn syncs_beside_an_old_daemon_do_not_pass_the_trial() {
     let Some(site) = Site::open() else { return };
     let old = site.daemon(PACKAGE);
     site.install(2, "");
@@ -166,7 +169,7 @@ fn syncs_finish_the_trial_of_a_daemon_that_is_gone() {
     site.renew(["sync"]).expect(0);
     site.spend(3600);
     site.renew(["sync"]).expect(0);
-    site.has_pinned(3, "the daemon has not run it");
+    site.assert_marked_bad(3, "the daemon has not run it");
 }
 
 #[test]
@@ -179,6 +182,6 @@ fn mistakes_at_a_terminal_cost_no_try() {
         assert!(site.starts() == "2" && site.slots()["trial"]["tries"] == 3, "{line}");
     }
     site.renew(["sync", "--bogus"]).expect(64);
-    assert_eq!(site.slots()["trial"]["tries"], 2, "the line of a unit has to work");
+    assert_eq!(site.slots()["trial"]["tries"], 2, "without a terminal a usage error costs a try");
     stop(old);
 }

@@ -1,4 +1,4 @@
-//! Several hosts: splay, windows, the lease in a real etcd, and `renew push --include-self`.
+//! Self-update on several hosts: splay, windows, the lease in a real etcd, and `renew push --include-self`.
 
 use chrono::{TimeDelta, Utc};
 use serde_json::json;
@@ -32,7 +32,7 @@ fn an_update_waits_for_splay_window_and_probation() {
 }
 
 #[test]
-fn of_three_hosts_a_bad_version_costs_one_trial_on_one() {
+fn a_bad_version_is_tried_on_only_one_of_three_hosts() {
     let Some(site) = Site::open() else { return };
     let mut etcd = EtcdCluster::start(site.root(), 1);
     site.set("enabled", true);
@@ -53,11 +53,12 @@ fn of_three_hosts_a_bad_version_costs_one_trial_on_one() {
         HOSTS.map(|host| site.read_json(&format!("{host}/state/self/slots.json")))
     };
     site.release(2, "exit 9");
-    let told = wait_for("the others to hear of the failure", 600, || {
-        let told = sync_all().map(|slots| slots["search"].to_string().contains("3 starts failed"));
-        (told.iter().filter(|told| **told).count() == 2).then_some(told)
+    let informed = wait_for("the others to hear of the failure", 600, || {
+        let informed =
+            sync_all().map(|slots| slots["search"].to_string().contains("3 starts failed"));
+        (informed.iter().filter(|informed| **informed).count() == 2).then_some(informed)
     });
-    let first = HOSTS[told.iter().position(|told| !told).expect("one host")];
+    let first = HOSTS[informed.iter().position(|informed| !informed).expect("one host")];
     assert_eq!(site.starts(), "2 2 2");
     assert_eq!(etcd.holders("renew-self"), [first]);
 
@@ -89,7 +90,7 @@ fn of_three_hosts_a_bad_version_costs_one_trial_on_one() {
 }
 
 #[test]
-fn a_push_says_updated_returned_or_silent() {
+fn a_push_reports_updated_returned_or_silent() {
     let Some(site) = Site::open() else { return };
     let order = |body| site.curl_as_operator("/v1/update-self", &["-d", body]).0;
     let daemon = site.start_enrolled();

@@ -1,5 +1,5 @@
-//! The kill matrix of self-update: SIGKILL before each call that changes a file or makes it durable,
-//! in each phase. strace delivers it.
+//! The kill matrix of self-update. In each phase, strace delivers SIGKILL before each system call that
+//! changes a file or makes it durable.
 
 use super::{Site, v};
 
@@ -29,7 +29,7 @@ fn at_each_point(site: &Site, command: &str, check: impl Fn()) {
 }
 
 #[test]
-fn while_installing() {
+fn a_kill_during_the_install_leaves_no_broken_slot_in_use() {
     let Some(site) = Site::open() else { return };
     site.install(2, "");
     site.pass_trial();
@@ -50,27 +50,27 @@ fn while_installing() {
 }
 
 #[test]
-fn at_the_first_try() {
+fn a_kill_at_the_first_try_still_ends_in_a_return() {
     let Some(site) = Site::open() else { return };
     let record = site.record();
     site.install(2, BREAKS_THE_STATE);
     at_each_point(&site, "sync", || {
         assert_eq!(site.starts(), "", "the count is durable before the binary runs");
         assert!((0..4).any(|_| site.renew(["sync"]).code == 0));
-        site.has_pinned(2, "3 starts failed");
+        site.assert_marked_bad(2, "3 starts failed");
         assert_eq!(site.record(), record);
     });
 }
 
 #[test]
-fn while_returning() {
+fn a_kill_during_the_return_still_restores_the_state() {
     let Some(site) = Site::open() else { return };
     let record = site.record();
     site.install(2, BREAKS_THE_STATE);
     assert_eq!([(); 3].map(|()| site.renew(["sync"]).code), [9; 3]);
     at_each_point(&site, "sync", || {
         if site.sh("cat state/services/app.json") != "junk" {
-            site.has_pinned(2, "3 starts failed");
+            site.assert_marked_bad(2, "3 starts failed");
         }
         site.renew(["sync"]).expect(0);
         assert!(site.starts().is_empty() && site.count_events("update_bad") > 0);
@@ -79,7 +79,7 @@ fn while_returning() {
 }
 
 #[test]
-fn while_keeping() {
+fn a_kill_at_the_end_of_a_passed_trial_still_keeps_the_version() {
     let Some(site) = Site::open() else { return };
     site.install(2, "");
     site.renew(["sync"]).expect(0);

@@ -6,7 +6,7 @@ use super::{PACKAGE, Site, WEB, patched, v};
 use crate::support::wait_for;
 
 #[test]
-fn syncs_keep_a_good_version_and_an_operator_goes_back() {
+fn syncs_keep_a_good_version_and_an_operator_can_return_to_an_earlier_one() {
     let Some(site) = Site::open() else { return };
     let ids = site.ids();
     site.renew(["self-update", "--back"]).fails_with("runs from its package");
@@ -29,12 +29,12 @@ fn syncs_keep_a_good_version_and_an_operator_goes_back() {
     site.renew(["self-update"]).expect(0).shows(&["is up to date"]);
     site.renew(["self-update", "--back"]).expect(0).shows(&[&v(2)]);
     site.renew(["sync"]).expect(0);
-    site.has_pinned(4, "an operator went back");
+    site.assert_marked_bad(4, "an operator went back");
     site.renew(["self-update", "--to", &v(3)]).expect(0);
     site.pass_trial();
     site.renew(["self-update", "--to", &v(2)]).expect(0);
     site.pass_trial();
-    site.has_pinned(3, "chose a lower version");
+    site.assert_marked_bad(3, "chose a lower version");
     site.renew(["self-update", "--to", "0.0.1"]).fails_with("wins over a lower version");
     site.renew(["self-update", "--to", PACKAGE]).expect(0);
     site.renew(["sync"]).expect(0);
@@ -43,7 +43,7 @@ fn syncs_keep_a_good_version_and_an_operator_goes_back() {
 }
 
 #[test]
-fn three_crashes_before_the_configuration_lead_home_with_the_old_state() {
+fn three_crashes_before_loading_the_configuration_return_to_the_package_and_old_state() {
     let Some(site) = Site::open() else { return };
     let (ids, record) = (site.ids(), site.record());
     site.install(
@@ -58,7 +58,7 @@ fn three_crashes_before_the_configuration_lead_home_with_the_old_state() {
     }
     site.sh("cp renew.json good.json; echo broken >>renew.json");
     site.renew(["sync"]).expect(1);
-    site.has_pinned(2, "3 starts failed");
+    site.assert_marked_bad(2, "3 starts failed");
     assert_eq!(site.record(), record);
     site.sh("mv good.json renew.json; ! test -e state/self/state-before");
     site.renew(["sync"]).expect(0);
@@ -71,14 +71,14 @@ fn three_crashes_before_the_configuration_lead_home_with_the_old_state() {
 }
 
 #[test]
-fn a_slot_that_cannot_run_gives_way_in_the_same_start() {
+fn the_launcher_falls_back_in_the_same_start_if_a_slot_cannot_run() {
     let Some(site) = Site::open() else { return };
     site.release(2, "");
     for damage in ["truncate -s 20", "sed -i s/case/CASE/", "rm", "chmod 755", "chown 1", "fifo"] {
         site.renew(["self-update"]).expect(0);
         site.sh(&format!("fifo() {{ rm $1; mkfifo $1; }}; {damage} state/self/a/renew"));
         site.renew(["sync"]).expect(0);
-        site.has_pinned(2, "cannot be executed");
+        site.assert_marked_bad(2, "cannot be executed");
         site.renew(["retry", "--self"]).expect(0);
     }
     let noexec =
@@ -86,7 +86,7 @@ fn a_slot_that_cannot_run_gives_way_in_the_same_start() {
     site.renew_by_shell(noexec, ["self-update"]).fails_with("mounted noexec");
     site.renew(["self-update"]).expect(0);
     site.renew_by_shell(noexec, ["sync"]).expect(0);
-    site.has_pinned(2, "Permission denied");
+    site.assert_marked_bad(2, "Permission denied");
 
     // The kernel knows no such format, as with a binary for another machine.
     site.install(3, "");
@@ -98,7 +98,7 @@ fn a_slot_that_cannot_run_gives_way_in_the_same_start() {
 }
 
 #[test]
-fn with_both_slots_bad_the_package_runs_and_updates_wait_for_a_person() {
+fn with_both_slots_bad_the_package_runs_and_updates_wait_for_retry() {
     let Some(site) = Site::open() else { return };
     site.install(2, "");
     site.pass_trial();
@@ -160,7 +160,7 @@ fn a_newer_package_wins_in_the_middle_of_a_trial() {
 }
 
 #[test]
-fn two_instances_install_once_and_only_the_one_that_switched_proves() {
+fn two_instances_install_once_and_only_the_one_that_switched_runs_the_trial() {
     let Some(site) = Site::open() else { return };
     site.release(2, "while [ -e hold ]; do sleep 0.2; done");
     let both = [(); 2].map(|()| site.start_renew(["self-update"]));
@@ -195,15 +195,15 @@ fn a_version_that_alone_cannot_reach_git_or_writes_a_newer_format_is_not_kept() 
     site.sh("mkdir faulty; install git faulty");
     site.install(2, "PATH=$PWD/faulty:$PATH");
     assert_eq!([(); 4].map(|()| site.renew(["sync"]).code), [1, 1, 1, 0]);
-    site.has_pinned(2, "app fails in a new way: git_fetch");
+    site.assert_marked_bad(2, "app fails in a new way: git_fetch");
     site.install(3, r#"echo '{"format": 2}' >state/push-runs.json"#);
     assert_eq!([(); 4].map(|()| site.renew(["sync"]).code), [0; 4]);
-    site.has_pinned(3, "cannot read push-runs.json");
+    site.assert_marked_bad(3, "cannot read push-runs.json");
     assert!(!site.state().join("push-runs.json").exists());
 }
 
 #[test]
-fn an_old_error_is_no_evidence() {
+fn an_error_from_before_the_update_does_not_fail_the_trial() {
     let Some(site) = Site::open() else { return };
     site.commit(&[("compose.yaml", "services: 5")], "Broken");
     site.renew(["sync"]).expect(1);
@@ -215,7 +215,7 @@ fn an_old_error_is_no_evidence() {
 }
 
 #[test]
-fn a_return_undoes_neither_a_deployment_nor_an_order() {
+fn a_return_undoes_no_deployment_hold_or_pause() {
     let Some(site) = Site::open() else { return };
     for (major, is_held) in [(2, false), (3, true)] {
         site.install(major, "");

@@ -1,5 +1,5 @@
-//! Self-update, with real signatures, tags and processes. Another version of renew is a copy of this
-//! build with other bytes for its number; a faulty one has a shell script in front of that copy.
+//! Self-update, with real signatures, tags and processes. Another version of renew is a copy of this build
+//! with its version number patched. A faulty version is a shell script that wraps such a copy.
 
 mod cargo;
 mod daemon;
@@ -23,7 +23,7 @@ const PACKAGE: &str = env!("CARGO_PKG_VERSION");
 const WEB: &str = "services:\n  web: {image: IMAGES/web:1, network_mode: none, \
                    healthcheck: {test: [CMD, /bin/true], interval: 5s}}\n";
 
-/// A version above the package, as long as its own: only the first digit differs.
+/// A version above the package, with the same length: only the first digit differs.
 fn v(major: u32) -> String {
     format!("{major}{}", &PACKAGE[1..])
 }
@@ -117,8 +117,8 @@ impl Site {
         ));
     }
 
-    /// Releases a version that notes each `run` and `sync`, and first runs the shell code `fault`.
-    /// `$renew` is the sound binary there.
+    /// Releases a version that logs each `run` and `sync` to the file `starts`, and first runs the shell code
+    /// `fault`. In that code `$renew` is the working binary.
     fn release(&self, major: u32, fault: &str) {
         let (root, real) = (self.root().display(), patched(major));
         self.sh(&format!("ln '{0}' . || cp '{0}' .", real.display()));
@@ -137,7 +137,7 @@ impl Site {
         self.renew(["self-update"]).expect(0).shows(&[&v(major), "goes on trial"]);
     }
 
-    /// Lets the version on trial pass by two syncs, with a minute between them on the books.
+    /// Passes the current trial with two syncs, and a minute of recorded time between them.
     #[track_caller]
     fn pass_trial(&self) {
         let version = self.slots()["trial"]["version"].clone();
@@ -177,9 +177,9 @@ impl Site {
         });
     }
 
-    /// Expects that version `major` is the last one pinned, for the reason `why`.
+    /// Asserts that version `major` is the last one marked bad, for the reason `why`.
     #[track_caller]
-    fn has_pinned(&self, major: u32, why: &str) {
+    fn assert_marked_bad(&self, major: u32, why: &str) {
         let slots = self.slots();
         let bad = slots["bad"].as_array().and_then(|all| all.last()).unwrap_or(&Value::Null);
         assert!(bad["version"] == v(major) && text(bad, "/why").contains(why), "{slots}");

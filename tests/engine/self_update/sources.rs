@@ -1,4 +1,4 @@
-//! Tags, downloads, signatures and the self-test: everything before a trial.
+//! The steps of self-update before a trial: tags, downloads, signatures and the self-test.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -10,7 +10,7 @@ use super::{PACKAGE, Site, asset, stop, target, v};
 use crate::support::{Front, Turn, wait_for};
 
 #[test]
-fn the_highest_tag_of_the_channel_counts() {
+fn the_highest_tag_of_the_channel_is_chosen() {
     let Some(site) = Site::bare() else { return };
     site.set("channel", "stable");
     site.sh(&format!("for t in v0.0.1 v{PACKAGE} vnext v9 9.0.0; do git -C source tag $t; done"));
@@ -26,7 +26,7 @@ fn the_highest_tag_of_the_channel_counts() {
 }
 
 #[test]
-fn a_lost_source_and_a_new_version_are_each_told_once() {
+fn a_lost_source_and_a_new_version_are_each_reported_once() {
     let Some(site) = Site::bare() else { return };
     site.release(2, "");
     site.set("mode", "notify");
@@ -56,7 +56,7 @@ fn a_download_that_is_not_the_signed_release_is_refused() {
     site.sh("cp -a out good; minisign -G -W -p other.pub -s other");
     site.sh(&format!("echo '<html>' >{}.minisig", asset(3)));
     site.renew(["self-update"]).fails_with("no minisign signature");
-    assert!(site.slots().is_null(), "that pins nothing");
+    assert!(site.slots().is_null(), "no version is marked bad");
     for (attack, refusal) in [
         ("truncate -s -1 $new", "does not match its signature"),
         ("cp $old $new; cp $old.minisig $new.minisig", "it is signed as `renew 2"),
@@ -100,7 +100,7 @@ fn a_download_that_stalls_does_not_hold_up_a_stop() {
 }
 
 #[test]
-fn a_download_follows_redirects_and_a_cut_one_pins_nothing() {
+fn a_download_follows_redirects_and_a_truncated_one_marks_nothing_bad() {
     let Some(site) = Site::bare() else { return };
     site.release(2, "");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -137,15 +137,15 @@ fn a_binary_that_fails_its_self_test_gets_no_slot() {
     site.write("foreign", "\x7fELF\0\0");
     site.release_file(2, Path::new("foreign"));
     site.renew(["self-update"]).expect(1);
-    site.has_pinned(2, "it does not run");
+    site.assert_marked_bad(2, "it does not run");
     site.amend_config(|config| config["requires"] = json!("<3"));
     site.release(3, "");
     site.renew(["self-update"]).expect(1);
-    site.has_pinned(3, "it rejects the configuration");
-    site.has_pinned(3, "the file is for <3");
+    site.assert_marked_bad(3, "it rejects the configuration");
+    site.assert_marked_bad(3, "the file is for <3");
     site.release_file(4, Path::new("script"));
     site.renew(["self-update"]).expect(1);
-    site.has_pinned(4, "it calls itself `renew 3");
+    site.assert_marked_bad(4, "it calls itself `renew 3");
     assert!(!site.state().join("self/a").exists());
 }
 

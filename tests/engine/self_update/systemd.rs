@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{Site, patched, v};
 use crate::support::{Machine, Sandbox, wait_for};
 
-/// The restart settings stay as they are packaged. The sandbox lies in the machine's `/tmp`.
+/// Keeps the packaged restart settings. The sandbox is in the machine's `/tmp`.
 const DROP_IN: &str = "[Service]\nPrivateTmp=no\nWatchdogSec=30\nTimeoutAbortSec=1\nLimitCORE=0\n";
 
 fn boot(site: &Site) -> Machine {
@@ -26,7 +26,7 @@ fn await_starts(machine: &Machine, major: u32, count: usize) {
 }
 
 #[test]
-fn an_update_a_reboot_a_bad_update_and_the_return() {
+fn a_good_update_survives_a_reboot_and_a_bad_one_returns() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(64);
     let site = Site::of(sandbox).deployed();
@@ -50,7 +50,7 @@ fn an_update_a_reboot_a_bad_update_and_the_return() {
     site.await_slots("/current/version", &v(2));
     assert_eq!(machine.renew("NRestarts"), "0");
 
-    // Its tries end by a power cut, by the watchdog and by a crash. It can give no proof meanwhile.
+    // Its three tries end in a power cut, a watchdog kill and a crash. It cannot pass the trial meanwhile.
     let fault = format!(
         r#"echo '{{"format": 2}}' >{0}/state/push-runs.json
            [ $(wc -l <{0}/starts) -lt 3 ] || kill -SEGV $$"#,
@@ -65,9 +65,9 @@ fn an_update_a_reboot_a_bad_update_and_the_return() {
     machine.call(&["kill", "-STOP", &machine.renew("MainPID")]).expect(0);
     site.await_event("update_bad");
     await_starts(&machine, 2, 1);
-    site.has_pinned(3, "3 starts failed");
+    site.assert_marked_bad(3, "3 starts failed");
 
-    // The fastest crash loop there is stays below the start limit.
+    // Even the fastest crash loop stays below systemd's start limit.
     site.release(4, "exit 9");
     await_starts(&machine, 2, 2);
     let journal = machine.journal("cat");
@@ -76,9 +76,10 @@ fn an_update_a_reboot_a_bad_update_and_the_return() {
     assert!(site.ids() == ids && site.the("web")["State"]["StartedAt"] == started);
 }
 
-/// `MemoryMax=` sets this limit. The machine has no memory controller on a host with cgroup v1.
+/// Sets the cgroup limit that `MemoryMax=` would set. On a host with cgroup v1 the booted machine has no
+/// memory controller.
 #[test]
-fn a_kill_for_lack_of_memory_counts() {
+fn an_out_of_memory_kill_costs_a_try() {
     let Some(site) = Site::open() else { return };
     site.install(2, "exec dd if=/dev/zero of=/dev/null bs=512M count=1");
     let limited = site.fill(
@@ -92,5 +93,5 @@ fn a_kill_for_lack_of_memory_counts() {
            sh -ec 'echo $$ >$0/cgroup.procs; exec "$@"' $group "$@""#,
     );
     assert_eq!([(); 4].map(|()| site.renew_by_shell(&limited, ["sync"]).code), [137, 137, 137, 0]);
-    site.has_pinned(2, "3 starts failed");
+    site.assert_marked_bad(2, "3 starts failed");
 }
