@@ -12,7 +12,6 @@ TESTS ?= $(STORIES)
 # Eight at a time on any machine: the tests mostly wait.
 SUPERVISED = RUST_TEST_THREADS=8 DEADLINE=$(DEADLINE) \
 	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
-TEST_EXECUTABLES = $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 
 # Every test that needs no engine, and the main path of every feature on a real docker engine.
 test: setup-test
@@ -50,7 +49,7 @@ fuzz:
 
 # The tests that need no docker engine.
 unit:
-	SHARD= $(SUPERVISED) --lib $(addprefix --test ,$(filter-out engine engine_api endless,$(TEST_EXECUTABLES)))
+	SHARD= $(SUPERVISED) --lib --test local --test repo
 
 # --all-targets leaves out the suites with `test = false`.
 clippy:

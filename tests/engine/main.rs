@@ -14,6 +14,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod api;
 mod change {
     pub mod files;
     pub mod oneshot;

@@ -5,7 +5,7 @@ mod corpus;
 mod generator;
 mod parsers;
 mod player;
-#[path = "../schedule/random.rs"]
+#[path = "../local/schedule/random.rs"]
 #[allow(dead_code, reason = "shared with the schedule tests, which use all of it")]
 mod random;
 mod worker;

@@ -15,7 +15,7 @@ pub mod image;
 mod machine;
 pub mod needs;
 mod parity;
-mod port;
+pub mod port;
 mod process;
 mod programs;
 mod random;

@@ -1,0 +1,153 @@
+//! Stories about the first clone: whole or not at all, and never over what is there.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use renew::git::{self, CloneSource, CredentialFiles};
+use renew::problem::Problem;
+use renew::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
+
+use crate::git::fixture::{World, snapshot, write};
+
+fn clone(world: &World, dir: &Path, exec: &dyn Exec, branch: &str) -> Result<(), Problem> {
+    let url = world.remote.display().to_string();
+    let source = CloneSource { url: &url, remote: "origin", branch };
+    git::clone::create(
+        &source,
+        dir,
+        &CredentialFiles::default(),
+        &|_| Ok(()),
+        Duration::from_secs(60),
+        exec,
+    )
+    .map(|_| ())
+}
+
+fn names(dir: &Path) -> Vec<PathBuf> {
+    let mut names: Vec<_> =
+        fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into()).collect();
+    names.sort();
+    names
+}
+
+#[test]
+fn a_tree_that_is_not_there_is_cloned() {
+    let world = World::with(&[("a", "1"), ("d/b", "2")]);
+    world.git(&world.dev, &["tag", "v1"]);
+    world.git(&world.dev, &["push", "-q", "origin", "HEAD:refs/heads/other", "v1"]);
+    let dir = world.root.path().join("new/deep/tree");
+    clone(&world, &dir, &world.exec, "main").unwrap();
+    assert_eq!(names(dir.parent().unwrap()), [PathBuf::from("tree")], "nothing is left beside");
+    assert_eq!(names(&dir), [".git", "a", "d"].map(PathBuf::from));
+    assert_eq!(world.git(&dir, &["status", "--porcelain"]), "");
+    let refs = world.git(&dir, &["for-each-ref", "--format=%(refname)"]);
+    assert!(refs.contains("refs/remotes/origin/main") && !refs.contains("other"), "{refs}");
+    assert!(!refs.contains("tags"), "{refs}");
+    let git = world.open_at(&dir);
+    git::fetch::remote_branch(&git, "origin", "main").unwrap();
+    assert_eq!(git::position::read(&git, "origin", "main").unwrap().branch, "refs/heads/main");
+}
+
+#[test]
+fn a_folder_with_files_of_its_own_keeps_them() {
+    let world = World::with(&[("a", "1"), ("same", "x")]);
+    let dir = world.root.path().join("config");
+    write(&dir.join("renew.json"), "{}");
+    write(&dir.join(".renew/state"), "s");
+    write(&dir.join("same"), "x");
+    clone(&world, &dir, &world.exec, "main").unwrap();
+    assert_eq!(names(&dir), [".git", ".renew", "a", "renew.json", "same"].map(PathBuf::from));
+    let status = world.git(&dir, &["status", "--porcelain"]);
+    assert_eq!(status, "?? .renew/\n?? renew.json");
+    let again = clone(&world, &dir, &world.exec, "main").unwrap_err();
+    assert_eq!(again.cause.key(), "repo_dir", "{again}");
+}
+
+#[test]
+fn a_file_in_the_way_is_named_and_kept() {
+    let world = World::with(&[("a", "1"), ("b", "1")]);
+    let dir = world.root.path().join("config");
+    write(&dir.join("a"), "mine");
+    let problem = clone(&world, &dir, &world.exec, "main").unwrap_err();
+    assert_eq!(problem.cause.key(), "untracked_in_the_way", "{problem}");
+    assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "mine");
+    fs::remove_file(dir.join("a")).unwrap();
+    let git = world.open_at(&dir);
+    let position = git::position::read(&git, "origin", "main").unwrap();
+    let missing = git::differences::list(&git, &position.head).unwrap();
+    assert_eq!(missing.len(), 2, "the next run brings them");
+}
+
+/// Lets the clone work, then ends as a child that was killed does.
+struct Killed;
+
+impl Exec for Killed {
+    fn run(&self, job: &Job) -> Result<Done, ExecError> {
+        SystemExec::default().run(job)?;
+        Err(ExecError::Cancelled)
+    }
+}
+
+#[test]
+fn a_clone_that_does_not_end_well_leaves_nothing() {
+    let world = World::with(&[("a", "1")]);
+    let before = snapshot(world.root.path());
+    let dir = world.root.path().join("tree");
+    assert_eq!(clone(&world, &dir, &Killed, "main").unwrap_err().cause.key(), "interrupted");
+    assert_eq!(clone(&world, &dir, &world.exec, "gone").unwrap_err().cause.key(), "no_such_branch");
+    let nowhere = CloneSource { url: "/no/such/repository", remote: "origin", branch: "main" };
+    let limit = Duration::from_secs(60);
+    let said = git::clone::create(
+        &nowhere,
+        &dir,
+        &CredentialFiles::default(),
+        &|_| Ok(()),
+        limit,
+        &world.exec,
+    );
+    assert_eq!(said.err().unwrap().cause.key(), "git_fetch");
+    let odd = CloneSource { url: "ext::sh -c id", ..nowhere };
+    let said = git::clone::create(
+        &odd,
+        &dir,
+        &CredentialFiles::default(),
+        &|_| Ok(()),
+        limit,
+        &world.exec,
+    );
+    assert_eq!(said.err().unwrap().cause.key(), "repo_url");
+    let names = |files: &crate::git::fixture::Snapshot| files.keys().cloned().collect::<Vec<_>>();
+    assert_eq!(names(&before), names(&snapshot(world.root.path())));
+}
+
+#[test]
+fn leftovers_of_a_killed_renew_go_with_the_next_clone() {
+    let world = World::with(&[("a", "1")]);
+    let place = world.root.path().join(".tree.renew-clone");
+    // No process has an id above the kernel's largest limit, 2^22 (proc(5), `pid_max`).
+    write(&place.join("renew~9999999-0/tree/half"), "");
+    clone(&world, &world.root.path().join("tree"), &world.exec, "main").unwrap();
+    assert!(!place.exists());
+}
+
+#[test]
+fn a_folder_of_somebody_gets_a_clone_of_theirs() {
+    if !crate::needs::root() {
+        return;
+    }
+    let world = World::with(&[("a", "1")]);
+    let somebody = 54_321;
+    for path in snapshot(&world.remote).keys() {
+        lchown(path, Some(somebody), Some(somebody)).unwrap();
+    }
+    let dir = world.root.path().join("theirs");
+    fs::create_dir(&dir).unwrap();
+    lchown(&dir, Some(somebody), Some(somebody)).unwrap();
+    clone(&world, &dir, &world.exec, "main").unwrap();
+    for path in snapshot(&dir).keys() {
+        assert_eq!(path.symlink_metadata().unwrap().uid(), somebody, "{}", path.display());
+    }
+    assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "1");
+}

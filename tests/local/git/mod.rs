@@ -1,0 +1,25 @@
+//! Git stories: the library and `renew sync`, against the real git command and real repositories
+//! below a temporary folder. Nothing here reaches beyond the loopback interface.
+
+mod checkout;
+mod clone;
+mod differences;
+mod fetch;
+mod fixture;
+mod http_server;
+mod init;
+mod interrupted_checkout;
+mod local_work;
+mod locks;
+mod ownership;
+mod partial_clones;
+mod position;
+mod preview;
+mod repair;
+mod signature_headers;
+mod signatures;
+mod ssh;
+mod submodules;
+mod sync;
+mod tokens;
+mod untracked_files;
