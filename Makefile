@@ -1,4 +1,4 @@
-# Shortcuts for cargo and scripts/. docs/testing.md describes the test targets.
+# Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
 .PHONY: build test thorough endless chaos leases soak unit clippy lint matrix demo bench release package deny setup setup-test install fuzz
 PREFIX ?= /usr/local
@@ -6,9 +6,18 @@ PREFIX ?= /usr/local
 build:
 	cargo build --release $(CARGO_FLAGS)
 
+# Older names: STORIES for TESTS, and NIGHTS and NIGHT for SEEDS and SEED of the random rollbacks.
+# Other tests read SEEDS and SEED too, so the last two select only the random rollbacks by default.
+TESTS ?= $(or $(STORIES),$(if $(NIGHTS)$(NIGHT),rollback::random::))
+ifdef NIGHTS
+thorough: export SEEDS = $(NIGHTS)
+endif
+ifdef NIGHT
+thorough chaos: export SEED = $(NIGHT)
+endif
+
 # The seconds that one test may take. A test that was asked for more than its fixed sample gets a day.
-DEADLINE ?= $(if $(SEEDS)$(STACKS)$(NIGHTS)$(TRIALS)$(REPO_MB),86400,1200)
-TESTS ?= $(STORIES)
+DEADLINE ?= $(if $(SEEDS)$(STACKS)$(TRIALS)$(REPO_MB),86400,1200)
 # Eight at a time on any machine: the tests mostly wait.
 SUPERVISED = RUST_TEST_THREADS=8 DEADLINE=$(DEADLINE) \
 	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
@@ -25,17 +34,17 @@ thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 endless:
 	SHARD= $(SUPERVISED) --test endless
 
-# A hundred random failing deployments, then the kill matrix. POINT=change:engine:3:before:all runs one point;
+# A hundred random rollbacks, then the kill matrix. POINT=change:engine:3:before:all runs one point;
 # RESUME=FILE records progress in FILE and resumes from it.
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required NIGHTS=100 cargo test $(CARGO_FLAGS) --test thorough -- nights::whatever --nocapture)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 # A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.
 leases: setup-test
-	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- lease::no_slot
-	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- in_turn::
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- fleet::lease::no_slot
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- fleet::lease_rollout::
 
 # A daemon that ticks every second for 20 minutes: it must not grow. MINUTES=2 for less.
 soak: setup-test
@@ -45,9 +54,9 @@ soak: setup-test
 # PARSER=manifest selects a parser.
 fuzz:
 	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) cargo test $(CARGO_FLAGS) --lib \
-		-- --exact fuzz::player::whatever_a_stranger_writes_is_read_or_refused --nocapture
+		-- --exact fuzz::runner::parsers_accept_or_reject_any_input --nocapture
 
-# The tests that need no docker engine.
+# Every test that needs no docker engine, except the slow `endless`.
 unit:
 	SHARD= $(SUPERVISED) --lib --test local --test repo
 
@@ -59,7 +68,7 @@ clippy:
 lint: clippy
 	cargo fmt --check
 
-# The engine tier against several engines and compose plugins, by hand: MATRIX="28.5 20.10/2.40".
+# The engine tests against several engines and compose plugins, by hand: MATRIX="28.5 20.10/2.40".
 matrix: setup
 	scripts/matrix $(MATRIX)
 

@@ -1,9 +1,9 @@
-//! A hundred thousand ticks of the daemon, as fast as they go: at each minute of its clock it loads its
-//! configuration, which wakes it. What it holds after the last tick it held after the first thousands.
-//! Alone in its process, whose memory is looked at.
+//! The daemon's memory does not grow over 100,000 ticks of a simulated clock. A reload of the
+//! configuration wakes it at each simulated minute. This is a separate executable because it
+//! measures the memory of its own process.
 
-#![allow(clippy::disallowed_methods, reason = "a test is not the product: it reads files")]
-#![allow(clippy::unwrap_used, reason = "a test says no by panicking")]
+#![allow(clippy::disallowed_methods, reason = "tests use files directly")]
+#![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
@@ -19,9 +19,9 @@ use renew::reconcile::Report;
 use renew::sys::clock::Clock;
 
 const TICKS: u64 = 100_000;
-/// From here on nothing may grow.
+/// The number of ticks after which memory must not grow.
 const WARM: u64 = 10_000;
-/// An allocator takes memory in pieces.
+/// The allocator requests memory in chunks.
 const GROWTH_KIB_MAX: u64 = 512;
 
 /// Two of three services are due at every minute, one at every second one.
@@ -30,11 +30,11 @@ const CONFIG: &str = r#"{"state_dir": "state", "workers": 2, "services": [
     {"name": "b", "compose_files": ["b.yaml"], "schedule": "@every 1m"},
     {"name": "c", "compose_files": ["c.yaml"], "schedule": "*/2 * * 1-12 0-7"}]}"#;
 
-/// Seconds since the beginning.
+/// A simulated clock, in seconds since the start.
 #[derive(Default)]
-struct Played(AtomicU64);
+struct SimulatedClock(AtomicU64);
 
-impl Clock for Played {
+impl Clock for SimulatedClock {
     fn now(&self) -> DateTime<Utc> {
         let seconds = self.0.load(Ordering::SeqCst).cast_signed();
         DateTime::UNIX_EPOCH + TimeDelta::days(20_000) + TimeDelta::seconds(seconds)
@@ -56,12 +56,12 @@ fn anonymous_kib() -> u64 {
 }
 
 #[test]
-fn a_hundred_thousand_ticks_leave_nothing_behind() {
+fn memory_does_not_grow_over_a_hundred_thousand_ticks() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("renew.json");
     std::fs::write(&path, CONFIG).unwrap();
     let load = || config::parse(CONFIG.as_bytes(), &path).unwrap();
-    let clock = Arc::new(Played::default());
+    let clock = Arc::new(SimulatedClock::default());
     let inbox = Setup::inbox();
     let (ran, held) = (Arc::new(AtomicU64::new(0)), Arc::new(Mutex::new(Vec::new())));
     let (count, looks) = (Arc::clone(&ran), Arc::clone(&held));

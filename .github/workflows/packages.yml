@@ -1,4 +1,4 @@
-# Builds and tries the packages. Started by hand with "publish", it also releases them: see docs/releasing.md.
+# Builds and tries the packages. Started by hand with "publish", it also releases them: see docs/internals/releasing.md.
 # A tag does not start it, because hosts that update themselves must not see a tag before its files.
 name: packages
 

@@ -1,5 +1,5 @@
-//! From a push until the new container answers, and the time in which none does: `renew sync` and
-//! what one types by hand, in turn, with the registry on loopback.
+//! The time from a push until the new container answers, and the downtime: `renew sync` and the
+//! manual commands in turn, with the registry on loopback.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -13,8 +13,8 @@ use crate::table::{Figure, Table};
 
 const SERVICES: u32 = 100;
 const RESIDENT_BUDGET: u64 = 4 << 20;
-/// How long it is watched, and a look at the configuration every two seconds; one more where the
-/// window begins with one.
+/// The measuring period. The budget allows one check of the configuration every two seconds, and
+/// one more if the period starts with one.
 const WATCHED: Duration = Duration::from_secs(20);
 const WAKES_BUDGET: u64 = 11;
 

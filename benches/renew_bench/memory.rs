@@ -10,7 +10,8 @@ use crate::table::{Figure, Table};
 
 /// What renew may take beside git, which runs at the same time.
 const MEMORY_BUDGET: u64 = 4 << 20;
-/// The kernel counts what is resident in steps, for each processor: the median of so many tells.
+/// The kernel counts resident memory in batches per processor, so the median of several runs is
+/// used.
 const SAMPLES: usize = 9;
 const BINARY_BUDGET: u64 = 6_000_000;
 
@@ -51,7 +52,7 @@ pub fn binary() -> PathBuf {
     binaries().pop().expect("a binary").1
 }
 
-/// A sandbox in which that binary plays.
+/// A sandbox that runs that binary.
 pub fn sandbox() -> Option<Sandbox> {
     Some(Sandbox::open()?.with_binary(binary()))
 }

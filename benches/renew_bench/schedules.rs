@@ -106,7 +106,7 @@ pub fn measure(table: &mut Table) {
     table.row("  one wake-up, the due computed again and put back", wakes, Some(BUDGET));
     table.row("  such a wake-up when 1,000 or more are due", busy, None);
 
-    // A clone has asked its calendar nothing yet, like a schedule that was just read.
+    // A clone has an empty cache, like a schedule that was just parsed.
     let first = (0..50)
         .map(|_| {
             let fresh = services.clone();

@@ -14,9 +14,9 @@ use crate::table::{Figure, Table, middle};
 /// The kernel counts in hundredths of a second: a sample is the mean of so many runs.
 const RUNS: u32 = 100;
 const SAMPLES: u32 = 5;
-/// The script takes long; its few runs are enough to tell.
+/// The script is slow, so it gets fewer runs.
 const SCRIPT_RUNS: u32 = 10;
-/// At most so many times the fetch, and this part of the script.
+/// The budgets: a multiple of the fetch, and a fraction of the script.
 const OF_FETCH: f64 = 1.0;
 const OF_SCRIPT: f64 = 1.0 / 40.0;
 
@@ -57,7 +57,7 @@ pub fn measure(table: &mut Table) {
     let started = Figure::Count(sandbox.started().len() as u64);
     table.figure("  docker and compose processes it starts", started, Some(Figure::Count(0)));
     memory::measure(table, &sandbox);
-    // What it says goes nowhere: the sandbox keeps it in files.
+    // Discard the output, which the sandbox would write to files.
     let quiet = || {
         let mut renew = sandbox.renew_command(&["sync"], &[]);
         renew.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -67,7 +67,7 @@ pub fn measure(table: &mut Table) {
     table.figure("  bytes written to disk by a settled sync", written(&quiet), nothing());
     let broken = STACK.replace("web:1\n  worker", "no-such\n  worker");
     sandbox.commit(&[("compose.yaml", &broken)], "An image that nobody has");
-    // The second time in a row it is written down until when that is left alone.
+    // The second failure in a row stores a backoff.
     for _ in 0..2 {
         drop(sandbox.renew(["sync"]).expect(2));
     }

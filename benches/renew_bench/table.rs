@@ -1,5 +1,4 @@
-//! The table of results, and the stopwatch. Never judges: a budget that is missed is shown, and
-//! tests are what fails.
+//! The table of results, and the stopwatch. A missed budget is shown but does not fail the run.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -101,7 +100,7 @@ pub fn timed<T>(work: impl FnOnce() -> T) -> (Duration, T) {
     (start.elapsed(), result)
 }
 
-/// The median; nothing takes no time.
+/// The median; zero for no samples.
 pub fn middle(runs: &[Duration]) -> Duration {
     let mut sorted = runs.to_vec();
     sorted.sort_unstable();

@@ -1,5 +1,5 @@
-//! `renew validate` of 1,000 services as a process: from its start to its end, compose files on
-//! disk included. It asks nobody and changes nothing.
+//! The run time of the process `renew validate` for 1,000 services, with their compose files on
+//! disk.
 
 use std::fs;
 use std::process::{Command, Stdio};

@@ -1,5 +1,5 @@
-//! The engine's socket and registries for real: an engine, a registry, images made on the spot.
-//! Without an engine these tests are left out; with RENEW_ENGINE_TIER=required that is a failure.
+//! The library's engine and registry clients against a real engine and registry, without the renew
+//! binary. Skipped without an engine, unless `RENEW_ENGINE_TIER=required` makes that a failure.
 
 #![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
@@ -196,7 +196,7 @@ fn local(engine: &Engine, name: &Named) -> Option<Image> {
 }
 
 #[test]
-fn a_plain_registry_from_push_to_pull() {
+fn an_image_in_a_plain_registry_is_resolved_and_pulled() {
     let Some(engine) = engine() else { return };
     let info = engine.info().unwrap();
     assert!(Path::new(&info.root_dir).is_absolute());
@@ -247,7 +247,7 @@ fn a_plain_registry_from_push_to_pull() {
 }
 
 #[test]
-fn a_registry_with_a_password() {
+fn a_registry_with_a_password_requires_a_login() {
     let Some(engine) = engine() else { return };
     let docker = Docker::new();
     let auth = "auth: {htpasswd: {realm: r, path: \"{dir}/htpasswd\"}}\n";
@@ -283,7 +283,7 @@ fn a_registry_with_a_password() {
 
 #[cfg(feature = "tls")]
 #[test]
-fn a_registry_with_a_private_certificate_authority() {
+fn a_private_certificate_authority_must_be_trusted_first() {
     let Some(_) = engine() else { return };
     let dir = tempfile::tempdir().unwrap();
     let script = r#"cd "$0" && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 \
@@ -305,7 +305,7 @@ fn a_registry_with_a_private_certificate_authority() {
         let insecure = InsecureRegistries::new(named, Vec::new());
         client(insecure, keychain.clone(), certs.path().to_owned()).digest(&name)
     };
-    // It answers, and does not have the image: that is how far we got.
+    // "Not found" proves that the TLS connection succeeded.
     assert!(matches!(ask(false), Err(RegistryError::NotFound(_))), "insecure: any certificate");
     let Err(RegistryError::Unreachable { why, .. }) = ask(true) else { panic!("no authority") };
     assert!(why.contains("TLS") && why.contains("/etc/docker/certs.d/"), "{why}");
@@ -316,7 +316,7 @@ fn a_registry_with_a_private_certificate_authority() {
 }
 
 #[test]
-fn containers_of_a_project() {
+fn containers_of_a_project_are_listed_inspected_and_controlled() {
     let Some(engine) = engine() else { return };
     let docker = Docker::new();
     let (image, project) = (unique("image"), unique("project"));

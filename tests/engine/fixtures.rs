@@ -1,8 +1,8 @@
-//! The stages that many stories begin on.
+//! Stacks and sandboxes that many tests start from.
 
 use crate::support::Sandbox;
 
-/// The stack that most stories begin with.
+/// The stack that most tests start with.
 pub const THREE: &str = "\
 services:
   cache:
@@ -31,7 +31,7 @@ pub fn three_running() -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// A stack whose `web` takes its full three seconds to stop, so that there is a middle to hit.
+/// A stack whose `web` takes three seconds to stop, so that a test can act during a recreation.
 pub const SLOW: &str = "\
 services:
   db:

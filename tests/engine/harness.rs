@@ -1,4 +1,4 @@
-//! The rig proves itself: what the stories lean on works without renew, and nothing is left over.
+//! Tests of the harness in `tests/support`: it works without renew, and leaves nothing behind.
 
 use std::fs;
 use std::process::Command;
@@ -36,7 +36,7 @@ fn a_registry_that_came_back_still_has_its_images() {
 }
 
 #[test]
-fn containers_obey_when_told_to_stop() {
+fn test_containers_stop_on_sigterm() {
     let Some(sandbox) = three_pushed() else { return };
     sandbox.host_pull();
     sandbox.compose(["up", "-d", "web"]);
@@ -44,7 +44,7 @@ fn containers_obey_when_told_to_stop() {
         (sandbox.docker(["logs", &sandbox.ids()["web"][0]]) == "ready").then_some(())
     });
     sandbox.compose(["stop", "web"]);
-    // One that does not hear TERM is killed in the end, and that is 137.
+    // A container that ignores TERM is killed, and exits with 137.
     assert_eq!(sandbox.the("web")["State"]["ExitCode"], 0);
 }
 
@@ -74,7 +74,7 @@ fn a_snapshot_sees_every_kind_of_change() {
 }
 
 #[test]
-fn the_wrappers_write_down_what_is_started_and_pass_it_on() {
+fn the_wrappers_record_and_forward_each_command() {
     let Some(sandbox) = Sandbox::open() else { return };
     let plugin = sandbox.root().join("docker/cli-plugins/docker-compose");
     let output = Command::new(plugin).args(["version", "--short"]).output().expect("compose");

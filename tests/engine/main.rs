@@ -1,16 +1,16 @@
-//! The engine tier: the real binary against a real engine, registry, compose and git. Every story
-//! plays in a sandbox of its own; where something changes, the plan is checked against the sync.
-//! `thorough.rs` beside this file has the rest of the stories, which `make thorough` plays.
+//! The engine tests of `make test`: the main path of each feature, with the real binary against a
+//! real engine, registry, compose and git. Each test has its own sandbox, and checks the plan
+//! against the sync wherever something changes. Failures and rare cases are in `thorough.rs`.
 
 #![allow(
     clippy::expect_used,
     clippy::panic,
     clippy::print_stderr,
     clippy::disallowed_methods,
-    reason = "a test is not the product: it drives processes and clocks, and says no by panicking"
+    reason = "tests use processes and clocks directly, and fail by panicking"
 )]
 
-#[allow(dead_code, unused_imports, reason = "each half of the stories needs another part of it")]
+#[allow(dead_code, unused_imports, reason = "each test executable uses only a part of it")]
 #[path = "../support/mod.rs"]
 mod support;
 

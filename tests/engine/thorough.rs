@@ -1,15 +1,15 @@
-//! The rest of the engine tier: what goes wrong, what is refused, and what is seldom asked for. Apart
-//! from the main stories because all together take longer than one likes to wait before a commit.
+//! The engine tests of `make thorough`: failures, refusals and rare cases. They are separate from
+//! `main.rs` because they take too long to run before every commit.
 
 #![allow(
     clippy::expect_used,
     clippy::panic,
     clippy::print_stderr,
     clippy::disallowed_methods,
-    reason = "a test is not the product: it drives processes and clocks, and says no by panicking"
+    reason = "tests use processes and clocks directly, and fail by panicking"
 )]
 
-#[allow(dead_code, unused_imports, reason = "each half of the stories needs another part of it")]
+#[allow(dead_code, unused_imports, reason = "each test executable uses only a part of it")]
 #[path = "../support/mod.rs"]
 mod support;
 

@@ -1,13 +1,14 @@
-//! The examples of a parser, one a file in `tests/fuzz/corpus`: made with the real tools, or found by playing.
+//! The examples of each parser, one per file in `tests/fuzz/corpus`: output of the real tools, or
+//! failures found by fuzzing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// One input that every run plays.
+/// An input that every fuzz run includes.
 pub(super) struct Example {
     /// Its file.
     pub path: PathBuf,
-    /// What is played.
+    /// Its content, expanded if the file ends in `.grown`.
     pub input: Vec<u8>,
 }
 
@@ -33,8 +34,8 @@ pub(super) fn examples(parser: &str) -> Vec<Example> {
     paths.into_iter().map(example).collect()
 }
 
-/// What is long without taking much room: a number on a line of its own, and a text. The part of it between ⟦
-/// and ⟧ is there so many times, each time with its own number in the place of №.
+/// Expands the compact form of a long example: a count on the first line, then a text. The part
+/// between ⟦ and ⟧ is repeated that often, with its index in place of №.
 fn grown(text: &str) -> Vec<u8> {
     let parts = || {
         let (count, text) = text.split_once('\n')?;
@@ -48,6 +49,6 @@ fn grown(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_long_example_is_written_in_short() {
+fn a_compact_example_is_expanded() {
     assert_eq!(grown("3\n[⟦\"a№\",⟧0]\n"), b"[\"a0\",\"a1\",\"a2\",0]\n");
 }

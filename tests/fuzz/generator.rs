@@ -1,11 +1,11 @@
-//! Makes inputs that nobody expects out of real ones. The same seed makes the same ones.
+//! Mutates real examples into new inputs, deterministically for a seed.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::random::Random;
 
-/// What lies at the edge of some type, and what is no number after all.
+/// Numbers at the limits of their types, and strings that only look like numbers.
 const NUMBERS: &[&str] = &[
     "0",
     "-0",
@@ -45,7 +45,7 @@ const NUMBERS: &[&str] = &[
     "NaN",
 ];
 
-/// What some parser somewhere takes for more than a letter.
+/// Characters and sequences that are special to some parser.
 const WORDS: &[&str] = &[
     "\0",
     "\n",
@@ -123,7 +123,7 @@ const WORDS: &[&str] = &[
     "[::1]",
 ];
 
-/// What opens and closes. Some only open.
+/// Opening and closing delimiters. Some have no closing one.
 const PAIRS: &[(&str, &str)] = &[
     ("[", "]"),
     ("{\"a\":", "}"),
@@ -142,13 +142,13 @@ const PAIRS: &[(&str, &str)] = &[
 /// How deep such pairs are nested.
 const DEPTHS: &[usize] = &[1, 2, 31, 33, 129, 1_000, 50_000];
 
-/// A token that is one of very many says nothing new.
+/// Limits the tokens that are taken from the examples.
 const TOKENS_MAX: usize = 2_000;
 
-/// Longer examples are played and not changed.
+/// Longer examples are run but not mutated.
 const EXAMPLE_BYTES_MAX: usize = 32 << 10;
 
-/// One way to change an input.
+/// A kind of mutation.
 type Change = fn(&mut Generator, &mut Vec<u8>);
 
 const CHANGES: &[Change] = &[
@@ -291,8 +291,8 @@ impl Generator {
         let start = self.token(input).start;
         let value = start..value_end(input, start);
         let (open, close) = *self.random.pick(PAIRS);
-        let room = self.bytes_max.saturating_sub(input.len()) / (open.len() + close.len());
-        let depth = room.min(*self.random.pick(DEPTHS));
+        let pairs_max = self.bytes_max.saturating_sub(input.len()) / (open.len() + close.len());
+        let depth = pairs_max.min(*self.random.pick(DEPTHS));
         let closers = if self.below(4) == 0 { 0 } else { depth };
         input.splice(value.end..value.end, close.repeat(closers).into_bytes());
         input.splice(value.start..value.start, open.repeat(depth).into_bytes());
@@ -327,7 +327,7 @@ impl Generator {
     }
 }
 
-/// The places of all runs of bytes of one kind.
+/// The ranges of all runs of bytes of one kind.
 fn runs(input: &[u8], kind: impl Fn(&u8) -> bool) -> Vec<Range<usize>> {
     let mut found: Vec<Range<usize>> = Vec::new();
     for (at, _) in input.iter().enumerate().filter(|(_, byte)| kind(byte)) {
@@ -339,7 +339,7 @@ fn runs(input: &[u8], kind: impl Fn(&u8) -> bool) -> Vec<Range<usize>> {
     found
 }
 
-/// The places of all words, texts in quotes and signs; blanks are between them.
+/// The ranges of all tokens: words, quoted strings and punctuation, without the blanks.
 fn tokens(input: &[u8]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut at = 0;
@@ -378,7 +378,7 @@ fn text_length(rest: &[u8]) -> usize {
     1
 }
 
-/// Where the value ends that begins at a place: behind the bracket that closes it, or behind its token.
+/// The end of the value that starts at an offset: after its closing bracket, or after its token.
 fn value_end(input: &[u8], start: usize) -> usize {
     let mut open = 0_usize;
     let mut at = start;
@@ -396,7 +396,7 @@ fn value_end(input: &[u8], start: usize) -> usize {
     input.len()
 }
 
-/// The same of a member of an object, if one begins there: its key, a colon, and its value.
+/// The end of the object member that starts at an offset, if any: key, colon and value.
 fn member_end(input: &[u8], start: usize) -> usize {
     let is_blank = |at: &usize| input.get(*at).is_some_and(u8::is_ascii_whitespace);
     let past_blanks = |from: usize| (from..).find(|at| !is_blank(at)).unwrap_or(from);

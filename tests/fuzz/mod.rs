@@ -1,13 +1,13 @@
-//! Plays everything that reads what a stranger wrote: real examples, changed in ways that nobody expects.
-//! The parsers are private, so this is a part of the library's own tests; it never ships.
+//! A mutation fuzzer for every parser of untrusted input, seeded with real examples. The parsers
+//! are private, so this module is compiled into the library's unit tests.
 
 mod corpus;
 mod generator;
 mod parsers;
-mod player;
 #[path = "../local/schedule/random.rs"]
 #[allow(dead_code, reason = "shared with the schedule tests, which use all of it")]
 mod random;
+mod runner;
 mod worker;
 
 use std::borrow::Cow;
@@ -16,22 +16,23 @@ use std::fmt::{Debug, Write};
 use std::hash::Hasher;
 use std::path::PathBuf;
 
-/// Something that reads what a stranger wrote.
+/// A fuzz target: a parser of untrusted input.
 pub(crate) struct Parser {
     /// Its name, and that of its folder in `tests/fuzz/corpus`.
     pub name: &'static str,
-    /// The files of `src` that it plays.
+    /// The files of `src` that it covers.
     pub sources: &'static [&'static str],
-    /// Words that mean something to it, beside those of the examples.
+    /// Its dictionary of tokens, in addition to those in the examples.
     pub words: &'static [&'static str],
-    /// How many microseconds of an unoptimised build a byte may cost: ten times what it does.
+    /// The time limit per byte in an unoptimised build, in microseconds: ten times the measured
+    /// cost.
     pub pace_us: u32,
-    /// Reads an input, and panics if what comes out breaks a promise. Gives what [`seen`] makes of it, or
-    /// nothing for an input that is refused.
+    /// Parses an input, and panics if the result violates an invariant. Returns [`seen`] of the
+    /// result, or `None` if the input is rejected.
     pub read: fn(&[u8]) -> Option<u64>,
 }
 
-/// A hash of everything in a value: the same input has to give the same one each time.
+/// Hashes a parsed value, to check that the same input always gives the same result.
 pub(crate) fn seen(value: &impl Debug) -> Option<u64> {
     struct Hashed(DefaultHasher);
     impl Write for Hashed {
@@ -45,12 +46,12 @@ pub(crate) fn seen(value: &impl Debug) -> Option<u64> {
     Some(hashed.0.finish())
 }
 
-/// An input as most parsers get it.
+/// Converts an input to text, lossily.
 pub(crate) fn text(input: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(input)
 }
 
-/// A folder for parsers that read files. Whoever started this process removes it.
+/// A folder for parsers that read files. The parent process removes it.
 pub(crate) fn folder() -> PathBuf {
     worker::folder().join("files")
 }

@@ -1,5 +1,5 @@
-//! The table of all parsers that read what a stranger wrote, made of one for each layer. A source that reads
-//! and stands in neither list below is an error.
+//! The table of all fuzz targets, collected from each layer. A source file that parses input must
+//! be covered by a target or listed as exempt.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -42,7 +42,7 @@ const SHOWN: &[Parser] = &[Parser {
     read: shown_text,
 }];
 
-/// What others say is shown without driving a terminal, and told in the same words as before.
+/// Checks that sanitised text has no control characters, and that normalising is idempotent.
 fn shown_text(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let shown = one_line(&text);
@@ -55,14 +55,14 @@ fn shown_text(input: &[u8]) -> Option<u64> {
     seen(&(shown, told, lines))
 }
 
-/// What shows that a source reads something.
+/// Strings that indicate that a source file parses input.
 const SIGNS: &[&str] =
     &["serde_json::from_", "Deserializer::from_", "from_utf8", "fn parse", "FromStr for"];
 
-/// Sources that read and need not be played, and why.
+/// Source files that parse input but need no fuzzing, with the reason.
 const OTHERS: &[(&str, &[&str])] = &[
     (
-        "hands what it reads to others, which are played",
+        "passes its input to parsers that are fuzzed",
         &[
             "docker/registry/mod.rs",
             "reconcile/apply/from_worktree.rs",
@@ -128,7 +128,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Every source with its text, but for what only tests have.
+/// Returns the path and text of every source file, except those of tests.
 fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let (mut found, mut open) = (Vec::new(), vec![root.clone()]);
@@ -150,21 +150,21 @@ fn sources() -> Vec<(String, String)> {
 }
 
 #[test]
-fn every_source_that_reads_is_in_the_table() {
-    let played: BTreeSet<&str> = all().flat_map(|parser| parser.sources).copied().collect();
+fn every_source_that_parses_is_fuzzed_or_exempt() {
+    let fuzzed: BTreeSet<&str> = all().flat_map(|parser| parser.sources).copied().collect();
     let others: BTreeSet<&str> = OTHERS.iter().flat_map(|(_, sources)| *sources).copied().collect();
     let sources = sources();
-    for name in played.union(&others) {
+    for name in fuzzed.union(&others) {
         assert!(sources.iter().any(|(known, _)| known == name), "there is no source {name}");
     }
     for (name, text) in &sources {
         let product = text.split("#[cfg(test)]\nmod tests").next().unwrap();
         let sign = SIGNS.iter().find(|sign| product.contains(**sign));
-        let is_known = played.contains(name.as_str()) || others.contains(name.as_str());
+        let is_known = fuzzed.contains(name.as_str()) || others.contains(name.as_str());
         assert!(
             is_known || sign.is_none(),
-            "src/{name} reads something ({sign:?}): play it in the fuzz.rs of its layer, or say here \
-             why no stranger writes that"
+            "src/{name} parses input ({sign:?}): fuzz it in the fuzz.rs of its layer, or say here \
+             why that input is trusted"
         );
     }
 }

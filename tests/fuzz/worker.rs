@@ -1,5 +1,5 @@
-//! What a process does that plays one parser. Each input is written down before it is played, so that whoever
-//! started the process knows at which one it ended.
+//! The child process that fuzzes one parser. It writes each input to a file before parsing it, so
+//! that the parent knows which one caused a crash.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -16,42 +16,42 @@ use super::{Parser, corpus, parsers};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
 
-/// Tells a process what to play: the seed, how much, the parser, and a folder for files.
+/// The environment variable with the worker's task: seed, amount, parser and working folder.
 pub(super) const ORDER: &str = "RENEW_FUZZ";
 
-/// The input that is played.
+/// The file with the current input.
 pub(super) const INPUT: &str = "input";
 
-/// How many inputs were played, how many of them were accepted, and how many microseconds a byte of a long one
-/// took at most.
-pub(super) const PLAYED: &str = "played";
+/// The file with the statistics: inputs run, inputs accepted, and the highest cost per byte of a
+/// long input, in microseconds.
+pub(super) const STATISTICS: &str = "statistics";
 
-/// What any input may take of the processor, however short it is.
-const PATIENCE: Duration = Duration::from_millis(250);
+/// The processor time that any input may take, in addition to its limit per byte.
+const BASE_TIME: Duration = Duration::from_millis(250);
 
-/// An input that has taken so much is not waited for any longer.
-const ENDLESS: Duration = Duration::from_secs(60);
+/// The processor time after which an input counts as a hang.
+const HANG_TIME: Duration = Duration::from_secs(60);
 
-/// What the process may take beside what it has at first: some hundred times the longest input.
+/// The limit on additional memory: a few hundred times the longest input.
 const MEMORY_BYTES_MAX: u64 = 64 << 20;
 
-/// What the threads of the daemon have.
+/// The stack size of the daemon's threads.
 const STACK_BYTES: usize = 2 << 20;
 
-/// The longest input where a number of them is to be played, and where a time is to be filled.
+/// The maximum input length when fuzzing by count, and when fuzzing by time.
 const BYTES_MAX: (usize, usize) = (16 << 10, 256 << 10);
 
-/// What a shorter input takes is not measured well in hundredths of a second.
+/// Shorter inputs are too fast to time in hundredths of a second.
 const LONG_BYTES: usize = 8 << 10;
 
-/// How much is played.
+/// How much to fuzz.
 #[derive(Clone, Copy)]
 enum Amount {
-    /// The one input that lies there.
+    /// Only the input in the working folder.
     Given,
-    /// So many made ones, after the examples.
+    /// The examples, then this many generated inputs.
     Inputs(u64),
-    /// Made ones for so long, after the examples.
+    /// The examples, then generated inputs for this long.
     Time(Duration),
 }
 
@@ -65,25 +65,25 @@ impl Amount {
     }
 }
 
-/// The parts of the order, if this process has one.
+/// Returns the parts of the task, if this process is a worker.
 fn order() -> Option<[String; 4]> {
     let order = env::text(ORDER)?;
     let parts: Vec<String> = order.splitn(4, ' ').map(str::to_owned).collect();
     Some(parts.try_into().expect("a seed, an amount, a parser and a folder"))
 }
 
-/// Where the files of this process are.
+/// The working folder of this worker.
 pub(super) fn folder() -> PathBuf {
-    let [_, _, _, folder] = order().expect("a process that was told what to play");
+    let [_, _, _, folder] = order().expect("a worker process");
     folder.into()
 }
 
-/// How many inputs were begun.
+/// The number of inputs started so far.
 static BEGUN: AtomicU64 = AtomicU64::new(0);
 
-/// Plays one parser if it is told so; `player` starts it.
+/// The entry point of a worker, which `runner` starts. Does nothing in a normal test run.
 #[test]
-fn plays_what_it_is_told() {
+fn fuzzes_the_requested_parser() {
     let Some([seed, amount, name, _]) = order() else { return };
     let parser = parsers::all().find(|parser| parser.name == name).expect("a parser");
     fs::create_dir_all(super::folder()).unwrap();
@@ -91,21 +91,21 @@ fn plays_what_it_is_told() {
     let (ends, ended) = channel::<()>();
     let work = move || {
         let _ends = ends;
-        play(parser, seed.parse().unwrap(), Amount::read(&amount));
+        fuzz(parser, seed.parse().unwrap(), Amount::read(&amount));
     };
-    let player = thread::Builder::new().stack_size(STACK_BYTES).spawn(work).unwrap();
+    let fuzzer = thread::Builder::new().stack_size(STACK_BYTES).spawn(work).unwrap();
     let mut last = (0, Duration::ZERO);
     while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
         let now = (BEGUN.load(Ordering::Relaxed), processor_time("self"));
         if now.0 != last.0 {
             last = now;
         }
-        assert!(now.1.saturating_sub(last.1) < ENDLESS, "it does not come to an end");
+        assert!(now.1.saturating_sub(last.1) < HANG_TIME, "the parser hangs");
     }
-    assert!(player.join().is_ok(), "a promise is broken, see above");
+    assert!(fuzzer.join().is_ok(), "an invariant is violated, see above");
 }
 
-fn play(parser: &Parser, seed: u64, amount: Amount) {
+fn fuzz(parser: &Parser, seed: u64, amount: Amount) {
     let folder = folder();
     let (bytes_max, last, end) = match amount {
         Amount::Given => {
@@ -116,14 +116,14 @@ fn play(parser: &Parser, seed: u64, amount: Amount) {
         Amount::Time(time) => (BYTES_MAX.1, u64::MAX, time),
     };
     let file = File::create(folder.join(INPUT)).unwrap();
-    let (mut played, mut accepted, mut pace) = (0_u64, 0_u64, 0);
+    let (mut inputs, mut accepted, mut pace) = (0_u64, 0_u64, 0);
     let mut one = |input: &[u8]| {
         file.set_len(0).unwrap();
         file.write_all_at(input, 0).unwrap();
         BEGUN.fetch_add(1, Ordering::Relaxed);
         let (is_accepted, took) = judge(parser, input);
         accepted += u64::from(is_accepted);
-        played += 1;
+        inputs += 1;
         if input.len() >= LONG_BYTES {
             pace = pace.max(took.as_micros().div_ceil(input.len() as u128));
         }
@@ -139,11 +139,11 @@ fn play(parser: &Parser, seed: u64, amount: Amount) {
             break;
         }
     }
-    fs::write(folder.join(PLAYED), format!("{played} {accepted} {pace}")).unwrap();
+    fs::write(folder.join(STATISTICS), format!("{inputs} {accepted} {pace}")).unwrap();
 }
 
-/// Has an input read twice and holds what it takes against the limits. Says whether it was accepted, and
-/// what it took.
+/// Parses an input twice, and checks the time limit and that the results agree. Returns whether it
+/// was accepted, and the time it took.
 fn judge(parser: &Parser, input: &[u8]) -> (bool, Duration) {
     let read = || {
         let before = processor_time("thread-self");
@@ -152,7 +152,7 @@ fn judge(parser: &Parser, input: &[u8]) -> (bool, Duration) {
     };
     let ((first, took), (second, took_again)) = (read(), read());
     let pace = Duration::from_micros(parser.pace_us.into());
-    let limit = PATIENCE + pace * u32::try_from(input.len()).unwrap();
+    let limit = BASE_TIME + pace * u32::try_from(input.len()).unwrap();
     let took = took.min(took_again);
     let bytes = input.len();
     assert!(took <= limit, "{bytes} bytes take {took:?} of the processor, and may take {limit:?}");
@@ -160,7 +160,7 @@ fn judge(parser: &Parser, input: &[u8]) -> (bool, Duration) {
     (first.is_some(), took)
 }
 
-/// What a process or a thread has had of the processor: fields 14 and 15 of proc(5) `/proc/PID/stat`, in
+/// The processor time of a process or thread: fields 14 and 15 of `/proc/PID/stat` in proc(5), in
 /// hundredths of a second.
 fn processor_time(whose: &str) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{whose}/stat")).unwrap();
@@ -170,7 +170,7 @@ fn processor_time(whose: &str) -> Duration {
     Duration::from_millis(ticks.sum::<u64>() * 10)
 }
 
-/// From here on, whoever asks for too much memory gets none, which ends the process.
+/// Limits the data segment, so that an excessive allocation aborts the process.
 fn limit_memory() {
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let data = status.lines().find_map(|line| line.strip_prefix("VmData:")).unwrap();

@@ -1,5 +1,5 @@
-//! renew as a person or a script meets it: the real binary and real git repositories. It needs no
-//! docker: there is none at the address these tests name.
+//! The command line of the real binary: output, JSON and exit codes, with real git repositories.
+//! `DOCKER_HOST` names a socket that does not exist.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,10 +14,10 @@ use tempfile::TempDir;
 
 use crate::needs;
 
-/// No command of these tests takes longer.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for anything that a test waits for.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A service that this host has nothing to do for: a pass over it needs no engine.
+/// A service of another host: a pass over it needs no engine.
 const ELSEWHERE: &str =
     r#"{"name": "shop", "compose_files": ["shop/c.yml"], "hosts": ["elsewhere"]}"#;
 const HERE: &str = r#"{"name": "shop", "compose_files": ["shop/c.yml"]}"#;
@@ -25,20 +25,20 @@ const HERE: &str = r#"{"name": "shop", "compose_files": ["shop/c.yml"]}"#;
 const ELSEWHERE_BLOG: &str =
     r#"{"name": "blog", "compose_files": ["blog/c.yml"], "hosts": ["elsewhere"]}"#;
 
-/// A remote, the clone of somebody who pushes, and a host's clone.
+/// A remote, an author's clone and the host's clone.
 struct World {
     root: TempDir,
 }
 
-/// What a command left.
+/// The exit code and output of a command.
 #[derive(Debug)]
-struct Said {
+struct Finished {
     code: i32,
     out: String,
     err: String,
 }
 
-impl Said {
+impl Finished {
     /// The one JSON document on standard output; nothing else may be there.
     #[track_caller]
     fn json(&self) -> Value {
@@ -61,7 +61,7 @@ impl World {
     fn new(config: &str) -> World {
         let world = World { root: tempfile::tempdir().expect("a folder") };
         let root = world.path("");
-        // renew looks for an executable file; nothing here gets as far as starting it.
+        // renew only checks that the plugin is executable; these tests never start it.
         fs::create_dir_all(world.path("docker/cli-plugins")).expect("folders");
         let plugin = world.path("docker/cli-plugins/docker-compose");
         fs::write(&plugin, "").expect("a file");
@@ -110,17 +110,17 @@ impl World {
     }
 
     #[track_caller]
-    fn renew(&self, args: &str) -> Said {
+    fn renew(&self, args: &str) -> Finished {
         self.renew_in("host", args)
     }
 
     #[track_caller]
-    fn renew_in(&self, dir: &str, args: &str) -> Said {
+    fn renew_in(&self, dir: &str, args: &str) -> Finished {
         let output = self.command(dir, args).output().expect("renew");
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("UTF-8");
         let status = output.status;
         let code = status.code().unwrap_or_else(|| panic!("ended by {:?}", status.signal()));
-        Said { code, out: text(&output.stdout), err: text(&output.stderr) }
+        Finished { code, out: text(&output.stdout), err: text(&output.stderr) }
     }
 }
 
@@ -137,9 +137,9 @@ fn git(dir: &Path, args: &[&str]) {
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// What a person must never see.
+/// Asserts that the output has no internal details.
 #[track_caller]
-fn plain(said: &Said) {
+fn plain(said: &Finished) {
     let text = format!("{}{}", said.out, said.err);
     for bad in ["panicked", "Some(", "Error {", "\\n", "RUST_BACKTRACE", "/.renew/tmp/"] {
         assert!(!text.contains(bad), "{bad} in {said:?}");
@@ -147,7 +147,7 @@ fn plain(said: &Said) {
 }
 
 #[test]
-fn a_broken_configuration_in_the_repository_is_mended_by_a_push() {
+fn a_broken_configuration_in_the_repository_is_fixed_by_a_push() {
     let world = World::with(&[ELSEWHERE]);
     assert_eq!(world.renew("sync").code, 0);
 
@@ -173,7 +173,7 @@ fn a_broken_configuration_in_the_repository_is_mended_by_a_push() {
 }
 
 #[test]
-fn a_configuration_that_cannot_be_read_is_told_once_and_in_json() {
+fn an_unreadable_configuration_is_reported_once_and_in_json() {
     let world = World::with(&[HERE]);
     let dir = world.path("rubbish");
     fs::create_dir(&dir).expect("a folder");
@@ -220,7 +220,7 @@ fn a_configuration_that_cannot_be_read_is_told_once_and_in_json() {
 }
 
 #[test]
-fn the_configuration_is_found_from_below_and_named_before_and_after() {
+fn the_configuration_is_found_upwards_or_named_before_or_after_the_command() {
     let world = World::with(&[ELSEWHERE]);
     fs::create_dir_all(world.path("host/a/b")).expect("folders");
     let path = world.path("host/renew.json");
@@ -248,7 +248,7 @@ fn the_configuration_is_found_from_below_and_named_before_and_after() {
 }
 
 #[test]
-fn a_service_that_is_not_there_has_a_neighbour() {
+fn an_unknown_service_gets_a_suggestion() {
     let world = World::with(&[ELSEWHERE]);
     for command in ["sync", "plan"] {
         let said = world.renew(&format!("{command} --service shp"));
@@ -257,7 +257,7 @@ fn a_service_that_is_not_there_has_a_neighbour() {
         let said = world.renew(&format!("{command} --json --service shop --service shp"));
         assert_eq!((said.code, said.problems().len(), said.err.as_str()), (1, 1, ""), "{said:?}");
     }
-    // One that the next fetch brings can be named at once, by a sync as by a plan.
+    // Both sync and plan accept a service that only the next fetch brings.
     world.push(&[("renew.json", &config(&[&ELSEWHERE.replace("shop", "blog")]))]);
     assert_eq!(world.renew("plan --service blog").code, 0);
     let said = world.renew("sync --service blog");
@@ -266,7 +266,7 @@ fn a_service_that_is_not_there_has_a_neighbour() {
 }
 
 #[test]
-fn what_is_wrong_with_the_repository_is_told_once_and_in_json() {
+fn a_repository_error_is_reported_once_and_in_json() {
     let two = [HERE, &HERE.replace("shop", "blog")];
     let world = World::with(&two);
     let host = world.path("host");
@@ -289,7 +289,7 @@ fn what_is_wrong_with_the_repository_is_told_once_and_in_json() {
 }
 
 #[test]
-fn a_wrong_repository_is_told_although_no_service_is_meant_for_this_host() {
+fn a_repository_error_is_reported_even_without_a_service_on_this_host() {
     let world = World::with(&[ELSEWHERE]);
     let path = world.path("mistyped");
     let text = format!("{{\"repo\": {{\"dir\": {path:?}}}, \"services\": [{ELSEWHERE}]}}");
@@ -301,7 +301,7 @@ fn a_wrong_repository_is_told_although_no_service_is_meant_for_this_host() {
 }
 
 #[test]
-fn nothing_is_made_where_there_is_no_repository() {
+fn nothing_is_created_without_a_repository() {
     let world = World::with(&[HERE]);
     fs::create_dir(world.path("empty")).expect("a folder");
     for dir in ["empty", "mistyped"] {
@@ -316,7 +316,7 @@ fn nothing_is_made_where_there_is_no_repository() {
 }
 
 #[test]
-fn wrong_command_lines_end_64_and_print_nothing() {
+fn usage_errors_exit_with_64_and_empty_stdout() {
     let world = World::with(&[ELSEWHERE]);
     for args in [
         "snyc",
@@ -335,7 +335,7 @@ fn wrong_command_lines_end_64_and_print_nothing() {
 }
 
 #[test]
-fn a_pause_is_told_and_kept_until_it_is_over() {
+fn a_pause_is_reported_and_kept_until_it_ends() {
     let world = World::with(&[HERE, ELSEWHERE_BLOG]);
     let said = world.renew("pause shop --for 90m --reason disk");
     assert_eq!((said.code, said.err.as_str()), (0, ""), "{said:?}");
@@ -370,7 +370,7 @@ fn a_pause_is_told_and_kept_until_it_is_over() {
 }
 
 #[test]
-fn a_history_is_told_and_what_cannot_be_read_is_an_error() {
+fn history_lists_runs_and_fails_on_an_unreadable_file() {
     let world = World::with(&[HERE, ELSEWHERE_BLOG]);
     let said = world.renew("history");
     assert_eq!((said.code, said.out.as_str()), (0, "nothing was changed yet\n"), "{said:?}");
@@ -407,7 +407,7 @@ fn a_history_is_told_and_what_cannot_be_read_is_an_error() {
 }
 
 #[test]
-fn a_status_tells_how_services_stand_and_who_is_needed() {
+fn status_shows_each_service_and_what_needs_a_human() {
     let world = World::with(&[HERE, ELSEWHERE_BLOG]);
     let said = world.renew("status");
     assert_eq!((said.code, said.err.as_str()), (0, ""), "{said:?}");
@@ -420,7 +420,7 @@ fn a_status_tells_how_services_stand_and_who_is_needed() {
     assert_eq!((&shop["state"], &shop["since"]), (&"never_run".into(), &Value::Null), "{said:?}");
     assert!(shop["next"].is_null(), "nobody follows the schedule: {said:?}");
 
-    // There is no engine: that is the service's trouble, and everybody's is that there is no remote.
+    // The missing engine is an error of the service, the missing remote one of the whole host.
     fs::rename(world.path("remote.git"), world.path("gone.git")).expect("renamed");
     world.renew("sync");
     let said = world.renew("status --json");
@@ -466,7 +466,7 @@ fn a_status_tells_how_services_stand_and_who_is_needed() {
 }
 
 #[test]
-fn a_story_is_told_although_docker_does_not_answer() {
+fn why_works_without_an_engine() {
     let world = World::with(&[HERE]);
     let said = world.renew("why shop");
     assert_eq!(said.code, 0, "{said:?}");
@@ -502,7 +502,7 @@ fn a_story_is_told_although_docker_does_not_answer() {
 }
 
 #[test]
-fn a_broken_configuration_keeps_nobody_from_pausing() {
+fn pause_works_with_a_broken_configuration() {
     let world = World::with(&[HERE]);
     world.renew("sync");
     fs::write(world.path("host/renew.json"), "no JSON at all").expect("a file");
@@ -517,7 +517,7 @@ fn a_broken_configuration_keeps_nobody_from_pausing() {
 }
 
 #[test]
-fn a_reader_that_leaves_does_not_change_the_exit_code() {
+fn a_closed_pipe_does_not_change_the_exit_code() {
     let world = World::new("{\"services\": []}");
     for (args, expected) in [("validate", 1), ("plan --json", 1), ("--help", 0)] {
         let (reader, writer) = std::io::pipe().expect("a pipe");
@@ -570,7 +570,7 @@ fn the_signal_decides_the_exit_code() {
 }
 
 fn wait_for(file: &Path) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !file.exists() {
         assert!(Instant::now() < end, "{} does not come", file.display());
         std::thread::sleep(Duration::from_millis(10));

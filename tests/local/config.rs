@@ -1,4 +1,4 @@
-//! The rules of renew.json, one line a case: what is written, and what is said about it where.
+//! The rules of renew.json, as tables of an input and its diagnostics with their positions.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -72,7 +72,7 @@ fn the_smallest_file_has_every_default() {
 }
 
 #[test]
-fn keys() {
+fn wrong_keys_are_reported() {
     let s = service;
     check(&[
         (s("\"scedule\": 1"), &["2:1 services[0].scedule: unknown key \"scedule\""]),
@@ -129,7 +129,7 @@ fn keys() {
 }
 
 #[test]
-fn who_is_contained_and_may_have_what() {
+fn contained_and_its_exceptions_are_resolved_per_service() {
     let of = |text: &str| -> Option<Vec<String>> {
         let allow = good(text).config.services[0].contained.clone()?;
         Some(allow.iter().map(ToString::to_string).collect())
@@ -144,7 +144,7 @@ fn who_is_contained_and_may_have_what() {
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a table")]
-fn values() {
+fn invalid_values_are_reported() {
     let s = service;
     check(&[
         (s("\"schedule\": 5"), &["2:13 services[0].schedule: expected text, found a number"]),
@@ -283,10 +283,10 @@ fn values() {
 }
 
 #[test]
-fn a_bad_schedule_is_pointed_at_within_its_text() {
+fn a_schedule_error_points_into_the_expression() {
     for (text, place) in [
         ("\"schedule\": \"0 61 * * *\"", (2, 16)),
-        // With an escape in the text its bytes are no longer those of the file.
+        // With an escape sequence, offsets in the value no longer match those in the file.
         ("\"schedule\": \"\\u0030 61 * * *\"", (2, 13)),
     ] {
         let found = parse(&service(text)).map(|_| ()).expect_err(text);
@@ -297,7 +297,7 @@ fn a_bad_schedule_is_pointed_at_within_its_text() {
 }
 
 #[test]
-fn notify_entries() {
+fn invalid_notify_entries_are_reported() {
     check(&[
         (top("\"notify\": [{}]"), &["2:12 notify[0]: needs \"url\" or \"command\""]),
         (
@@ -340,7 +340,7 @@ fn notify_entries() {
 }
 
 #[test]
-fn what_git_gets() {
+fn unsafe_branches_remotes_and_urls_are_refused() {
     check(&[
         (
             top("\"repo\": {\"branch\": \"--force\"}"),
@@ -368,7 +368,7 @@ fn what_git_gets() {
 }
 
 #[test]
-fn compose_files() {
+fn compose_files_are_validated() {
     let s = |files: &str| {
         format!("{{\"services\": [{{\"name\": \"web\",\n\"compose_files\": {files}}}]}}")
     };
@@ -409,7 +409,7 @@ fn compose_files() {
 }
 
 #[test]
-fn services_together() {
+fn conflicts_between_services_are_reported() {
     let two = |a: &str, b: &str| {
         format!(
             "{{\"services\": [\n{{\"name\": \"a\", \"compose_files\": [\"c.yml\"]{a}}},\n\
@@ -438,7 +438,7 @@ fn services_together() {
 }
 
 #[test]
-fn defaults_lie_under_every_service() {
+fn defaults_apply_to_every_service() {
     let text = r#"{
         "defaults": {"mode": "observe", "verify": {"timeout": "5m", "soak": "1s"}, "hosts": ["web*"],
             "per_service": {"db": {"mode": "observe", "files_action": "none"}}},
@@ -484,7 +484,7 @@ fn every_error_is_reported_at_once_in_order() {
 }
 
 #[test]
-fn a_schedule_that_is_none_hides_no_other_error() {
+fn an_invalid_schedule_hides_no_other_error() {
     let text = r#"{"services": [{"name": "a", "compose_files": ["x"], "schedule": "61 * * * *",
         "verify": {"soak": "2"}, "heal": "al", "env_file": 7}]}"#;
     let found = parse(text).map(|_| ()).expect_err("errors");
@@ -494,7 +494,7 @@ fn a_schedule_that_is_none_hides_no_other_error() {
 }
 
 #[test]
-fn syntax_errors_have_a_place_too() {
+fn syntax_errors_have_a_position() {
     for (text, expected) in [
         (b"".as_slice(), "1:1 : is empty"),
         (b"{\"a\": 1,\n \"b\"}", "2:5 : not JSON: expected `:`"),
@@ -514,7 +514,7 @@ fn syntax_errors_have_a_place_too() {
 }
 
 #[test]
-fn a_file_for_another_version_says_so_and_nothing_else() {
+fn a_file_for_another_version_gets_only_that_error() {
     let text = "{\"requires\": \">=99\", \"new_key\": 1, \"services\": 5}";
     let found = parse(text).map(|_| ()).expect_err("another version");
     let own = env!("CARGO_PKG_VERSION");
@@ -555,7 +555,7 @@ fn fields_without_an_effect_are_warned_about() {
 }
 
 #[test]
-fn no_secret_is_repeated() {
+fn diagnostics_contain_no_secret() {
     let text = top(
         "\"repo\": {\"url\": \"xx://user:hunter2@h/\"}, \"heartbeat\": {\"url\": \"hunter2\"}, \"notify\": [{\"url\": \"http://h/hunter2\"}]",
     );
@@ -568,7 +568,7 @@ fn no_secret_is_repeated() {
 fn every_field_of_the_table_is_read() {
     use renew::config::fields::FIELDS;
     for field in FIELDS.iter().filter(|field| !["services", "notify"].contains(&field.path)) {
-        // A value of the wrong type in every place: whoever reads the field must complain.
+        // Put a value of the wrong type into each field: a field that is read must report it.
         let mut keys: Vec<&str> = field.path.split('.').collect();
         let mut value = "{\"x-wrong\": null}".to_owned();
         if keys[0] == "services[]" && !["name", "compose_files"].contains(&keys[1]) {
@@ -619,7 +619,7 @@ fn the_last_good_copy_stands_in_for_a_broken_file() {
             LoadResult::Good(_) => panic!("{broken} loads"),
         }
     }
-    // A copy of another file is nobody's.
+    // The copy of another configuration file is not used.
     let other = dir.path().join("other.json");
     fs::write(&other, "{\"state_dir\": \"state\"").expect("a file");
     assert!(matches!(

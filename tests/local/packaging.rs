@@ -1,5 +1,5 @@
-//! What is packaged beside the program: the man page and the completions know all that its help tells, and
-//! every unit has the same narrow sandbox.
+//! The packaged files: the man page and the completions cover everything in `--help`, and all
+//! systemd units have the same hardening.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,7 +14,7 @@ fn packaging() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/packaging"))
 }
 
-/// What a program prints that has to succeed.
+/// Runs a program that must succeed, and returns its output.
 fn output(program: impl AsRef<std::ffi::OsStr>, args: &[&str]) -> String {
     let done = Command::new(program).args(args).output().expect("a program");
     assert!(done.status.success(), "{args:?}: {done:?}");
@@ -71,7 +71,7 @@ fn man_shows_every_command_and_flag_without_a_warning() {
     }
 }
 
-/// For each shell, a script that prints a line of offers for each line of the file `typed`.
+/// For each shell, a script that prints the completions for each line of the file `typed`.
 const SHELLS: [(&str, &str); 3] = [
     (
         "bash",
@@ -161,7 +161,7 @@ fn real_shells_complete_every_command_and_flag_and_the_services() {
     }
 }
 
-/// What a unit may do: the settings behind its comment on `renew.service`.
+/// Returns a unit's hardening: the settings after the comment that refers to `renew.service`.
 fn sandbox(unit: &str) -> Vec<String> {
     let text = fs::read_to_string(packaging().join(unit)).expect("a unit");
     let (_, rest) = text.split_once("\nCapabilityBoundingSet=").expect("a sandbox");

@@ -1,4 +1,4 @@
-//! `renew validate` as a person and as a script see it, on files in a real directory.
+//! The text and JSON output of `renew validate`, for files in a real directory.
 
 use std::fs;
 use std::path::PathBuf;
@@ -117,7 +117,7 @@ fn errors_are_file_line_column_path() {
 }
 
 #[test]
-fn files_are_looked_at() {
+fn missing_files_and_unlisted_overrides_are_reported() {
     let config = "{\"services\": [{\"name\": \"web\",\n\"compose_files\": [\"a/c.yml\", \"b/c.yml\", \"d\"],\n\"pre_script\": \"s.sh\"}]}";
     let sandbox =
         Sandbox::new(config, &[("a/c.yml", ""), ("a/compose.override.yml", ""), ("d/x", "")]);
@@ -142,7 +142,7 @@ fn files_are_looked_at() {
 }
 
 #[test]
-fn a_link_may_not_lead_out() {
+fn a_link_out_of_the_repository_is_refused() {
     let sandbox = Sandbox::new(ONE, &[]);
     let outside = tempfile::tempdir().expect("a directory");
     fs::write(outside.path().join("c.yml"), "").expect("a file");
@@ -153,7 +153,7 @@ fn a_link_may_not_lead_out() {
 }
 
 #[test]
-fn stacks_that_fall_into_one_project_are_named() {
+fn stacks_that_share_a_project_name_are_reported() {
     let config = "{\"services\": [{\"name\": \"a\", \"compose_files\": [\"a/app/c.yml\"]},\n{\"name\": \"b\", \"compose_files\": [\"b/app/c.yml\"]}]}";
     let sandbox = Sandbox::new(config, &[("a/app/c.yml", ""), ("b/app/c.yml", "")]);
     let expected =
@@ -169,7 +169,7 @@ fn stacks_that_fall_into_one_project_are_named() {
 }
 
 #[test]
-fn files_that_only_a_variable_names_are_told() {
+fn files_listed_only_in_compose_file_get_a_warning() {
     let config = "{\"services\": [{\"name\": \"a\", \"compose_files\": [\"a/c.yml\"]}]}";
     let sandbox = Sandbox::new(config, &[("a/c.yml", ""), ("a/prod.yml", "")]);
     sandbox.write("a/.env", "COMPOSE_FILE=c.yml\n");
@@ -191,7 +191,7 @@ fn a_file_for_another_machine_can_be_checked() {
 }
 
 #[test]
-fn a_thousand_services_and_their_files() {
+fn a_thousand_services_are_validated_quickly() {
     let services: Vec<String> = (0..1_000)
         .map(|n| format!("{{\"name\": \"s{n}\", \"compose_files\": [\"s{n}/compose.yml\"], \"hosts\": [\"h{n}\"]}}"))
         .collect();
@@ -206,7 +206,7 @@ fn a_thousand_services_and_their_files() {
 }
 
 #[test]
-fn a_quorum_that_cannot_be_reached_is_named() {
+fn an_unreachable_quorum_is_reported() {
     for (peers, required, warns) in [
         ("\"http://node2/\"", 1, false),
         ("\"http://node1/\", \"http://node2/\"", 1, false),
@@ -226,7 +226,7 @@ fn a_quorum_that_cannot_be_reached_is_named() {
 }
 
 #[test]
-fn it_all_fits_eighty_columns() {
+fn the_output_fits_eighty_columns() {
     let files: Vec<String> =
         (0..9).map(|n| format!("\"a-long-directory-name/compose.part-{n}.yml\"")).collect();
     let config = format!(
@@ -244,7 +244,7 @@ fn it_all_fits_eighty_columns() {
 }
 
 #[test]
-fn without_a_file_it_says_where_it_looked() {
+fn a_missing_file_is_reported_with_the_searched_paths() {
     let sandbox = Sandbox::new(ONE, &[]);
     fs::remove_file(sandbox.config()).expect("removed");
     let (code, out, _) = sandbox.run(true);
@@ -253,7 +253,7 @@ fn without_a_file_it_says_where_it_looked() {
 }
 
 #[test]
-fn a_schedule_that_never_fires_in_a_window_is_told() {
+fn a_schedule_that_never_fires_in_a_window_is_reported() {
     let service = |windows: &str, schedule: &str| {
         format!(
             r#"{{"services": [{{"name": "web", "compose_files": ["c.yml"],
@@ -280,7 +280,7 @@ fn a_schedule_that_never_fires_in_a_window_is_told() {
 }
 
 #[test]
-fn what_lets_others_take_over_the_host_is_warned_about() {
+fn insecure_settings_get_a_warning() {
     use std::os::unix::fs::PermissionsExt;
     let config = r#"{"repo": {"url": "http://git.example.org/x"},
         "services": [{"name": "a", "compose_files": ["a/compose.yml"], "env_file": "a.env"}]}"#;

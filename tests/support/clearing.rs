@@ -1,5 +1,5 @@
-//! Taking away what the engine has of a sandbox. Its guard does the same with the docker command, a process
-//! for each question; it has to where a story was killed.
+//! Removes a sandbox's objects through the engine's API. If a test is killed, the sandbox's guard
+//! does the same with the slower docker command.
 
 use serde_json::Value;
 
@@ -7,11 +7,11 @@ use super::Sandbox;
 use super::engine::text;
 
 impl Sandbox {
-    /// Removes containers, networks, volumes and images. Whether all of them went.
+    /// Removes containers, networks, volumes and images. Returns whether all were removed.
     pub(super) fn clear_engine(&self) -> bool {
         let containers = self.labelled("containers");
         let mounts = containers.iter().filter_map(|one| one["Mounts"].as_array()).flatten();
-        // One without a name that compose took over from another container has a name to the engine.
+        // An anonymous volume that compose moved to a new container counts as named to the engine.
         let volumes: Vec<&str> = mounts.filter_map(|mount| mount["Name"].as_str()).collect();
         let ids = |all: &[Value]| all.iter().map(|one| text(one, "/Id").to_owned()).collect();
         let ids: Vec<String> = ids(&containers);
@@ -29,7 +29,7 @@ impl Sandbox {
             let answer = self.tell_engine("DELETE", &path);
             answer.is_ok_and(|(status, _)| [200, 204, 404].contains(&status))
         };
-        // All of them, whatever became of the first.
+        // Try all of them, even after a failure.
         let gone: Vec<bool> = paths.map(gone).collect();
         !gone.contains(&false)
     }

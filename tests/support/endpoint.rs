@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 
-/// An HTTP endpoint of another host: it answers with the status it is told to, or, told 0, hangs up.
+/// An HTTP endpoint that answers with a chosen status, or hangs up if that is 0.
 #[derive(Clone)]
 pub struct Endpoint {
     address: SocketAddr,
@@ -14,7 +14,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// One on a free port of this address, which says 200.
+    /// Starts an endpoint that answers 200, on a free port of this address.
     pub fn at(ip: &str) -> Endpoint {
         let listener = TcpListener::bind((ip, 0)).expect("a port");
         let address = listener.local_addr().expect("its address");
@@ -33,12 +33,12 @@ impl Endpoint {
         Endpoint { address, status }
     }
 
-    /// From now on it says that.
+    /// Sets the status of all further answers.
     pub fn says(&self, status: u16) {
         self.status.store(status, Ordering::SeqCst);
     }
 
-    /// Where it is asked.
+    /// Returns its URL.
     pub fn url(&self) -> String {
         format!("http://{}/health", self.address)
     }

@@ -1,5 +1,5 @@
-//! What the engine knows of a sandbox, asked with the docker command past the wrappers, and what an
-//! operator may do to it by hand. It never shows anything of another sandbox.
+//! Inspection of a sandbox's containers, and manual docker commands that bypass the wrappers.
+//! Objects of other sandboxes are never included.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -18,13 +18,13 @@ const SERVICE: &str = "com.docker.compose.service";
 const HOLDER: &str = "renew.holder";
 
 impl Sandbox {
-    /// Runs docker, as an operator would; gives its trimmed output.
+    /// Runs docker, as an operator would, and returns its trimmed output.
     #[track_caller]
     pub fn docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> String {
         self.tries_docker(args).expect(0).stdout.trim().to_owned()
     }
 
-    /// The same, however it ends.
+    /// Runs docker without checking its exit code.
     #[track_caller]
     pub fn tries_docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Output {
         let mut docker = Command::new(&self.wrappers.docker);
@@ -59,8 +59,8 @@ impl Sandbox {
         run(compose).expect(0).stdout.trim().to_owned()
     }
 
-    /// `docker inspect` of every container that came out of this sandbox's images, but for those that
-    /// only hold one.
+    /// `docker inspect` of every container of this sandbox's images, except those that only retain
+    /// an image.
     #[track_caller]
     pub fn containers(&self) -> Vec<Value> {
         let mut all = self.containers_and_holders();
@@ -68,7 +68,7 @@ impl Sandbox {
         all
     }
 
-    /// Those that only hold an image.
+    /// `docker inspect` of the containers that only retain an image.
     #[track_caller]
     pub fn holders(&self) -> Vec<Value> {
         let mut all = self.containers_and_holders();
@@ -79,12 +79,12 @@ impl Sandbox {
     #[track_caller]
     fn containers_and_holders(&self) -> Vec<Value> {
         let listed = self.labelled("containers");
-        // One that is being replaced may be gone by now; the others are told all the same.
+        // A container that is being replaced may be gone by now; the others are still printed.
         let inspect = |one: &Value| self.ask(&format!("/containers/{}/json", text(one, "/Id")));
         listed.iter().filter_map(inspect).collect()
     }
 
-    /// What the engine lists of a kind that carries this sandbox's label.
+    /// Lists the engine's objects of one kind that carry this sandbox's label.
     #[track_caller]
     pub fn labelled(&self, kind: &str) -> Vec<Value> {
         // `{"label":["NAME=VALUE"]}`, as a part of a URL.
@@ -107,15 +107,15 @@ impl Sandbox {
         networks.map(|one| ("network", text(one, "/Id").to_owned())).chain(volumes).collect()
     }
 
-    /// Where the engine listens.
+    /// The path of the engine's socket.
     pub fn engine_socket(&self) -> String {
         let host = self.docker_host().and_then(|host| host.into_string().ok());
         let socket = host.as_deref().and_then(|host| host.strip_prefix("unix://"));
         socket.unwrap_or("/var/run/docker.sock").to_owned()
     }
 
-    /// What the engine answers to a question; nothing if it does not have it. The docker command would
-    /// ask the same, and take a hundred times as long for it.
+    /// Sends a GET to the engine; `None` if the object does not exist. The docker command would
+    /// take a hundred times as long.
     #[track_caller]
     fn ask(&self, path: &str) -> Option<Value> {
         let (status, body) = self
@@ -128,10 +128,10 @@ impl Sandbox {
         }
     }
 
-    /// Status and body of an answer.
+    /// Sends a request to the engine, and returns the status and body.
     pub(super) fn tell_engine(&self, method: &str, path: &str) -> std::io::Result<(u16, String)> {
         let mut engine = UnixStream::connect(self.engine_socket())?;
-        // With this version of HTTP the answer ends with the connection, and has no other parts.
+        // With HTTP/1.0 the response is not chunked, and ends with the connection.
         engine.write_all(format!("{method} {path} HTTP/1.0\r\n\r\n").as_bytes())?;
         let mut answer = String::new();
         engine.read_to_string(&mut answer)?;
@@ -157,7 +157,7 @@ impl Sandbox {
         found.into_iter().next().expect("one")
     }
 
-    /// Compose service to the ids of its containers, sorted. Running or not.
+    /// The sorted container ids of each compose service, running or not.
     #[track_caller]
     pub fn ids(&self) -> BTreeMap<String, Vec<String>> {
         let mut ids: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -210,7 +210,7 @@ impl Sandbox {
         });
     }
 
-    /// The same for one, with content that was published as this.
+    /// Waits until a compose service runs the given image version.
     #[track_caller]
     pub fn comes_up_as(&self, service: &str, name_and_tag: &str) {
         super::wait_for(&format!("{service} to run {name_and_tag}"), 300, || {
@@ -227,8 +227,7 @@ impl Sandbox {
         (text(&one, "/State/Status") == "running").then_some(one)
     }
 
-    /// The content that the one container of a compose service was made from, as
-    /// [`Sandbox::publish`] numbered it.
+    /// The image version of a compose service's only container, as given to [`Sandbox::publish`].
     #[track_caller]
     pub fn version(&self, service: &str) -> String {
         label(&self.the(service), "version").expect("a test image").to_owned()
@@ -254,7 +253,7 @@ impl Sandbox {
         });
     }
 
-    /// Starts renew and kills it, with its first `compose up`, before that has done anything.
+    /// Starts renew, and kills it and its first `compose up` before that has done anything.
     pub fn kill_before_up<const N: usize>(&self, args: [&str; N]) {
         self.forget_started();
         std::fs::write(&self.wrappers.block_up, "").expect("a file");
@@ -266,7 +265,7 @@ impl Sandbox {
         std::fs::remove_file(&self.wrappers.block_up).expect("to remove it");
     }
 
-    /// All that an undo has to bring back, of one compose service.
+    /// The properties of a compose service that a rollback must restore.
     pub fn essence(&self, service: &str) -> Value {
         let one = self.the(service);
         let sorted = |pointer: &str| {
@@ -296,7 +295,7 @@ pub fn label<'a>(container: &'a Value, name: &str) -> Option<&'a str> {
     container.pointer("/Config/Labels")?.get(name)?.as_str()
 }
 
-/// A text in an inspected container; empty if it is not there.
+/// The string at a JSON pointer in an inspected container; empty if it is missing.
 pub fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! A sandbox's host as a member of a fleet. The operator `ann` works in the author's checkout.
+//! Helpers for the push tests: the sandbox's host as a fleet member, and an operator named `ann`
+//! who works in the author's checkout.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,5 +1,5 @@
-//! A server of the test's own before a real one: it passes requests on, answers some itself, leaves
-//! headers out, or breaks off in the middle. It understands requests without a body or with a length.
+//! A scripted HTTP proxy that injects faults: it forwards a request, answers it itself, drops a
+//! header or cuts the response short. A request body needs a `Content-Length`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -13,30 +13,30 @@ const TLS_HANDSHAKE: u8 = 22;
 
 /// What is done with a request.
 pub enum Turn {
-    /// It is passed on.
+    /// Forwards it.
     Pass,
-    /// It is passed on, and this header is left out of the answer.
+    /// Forwards it, and drops this header from the response.
     Without(&'static str),
-    /// It is passed on, and the connection breaks after so many bytes of the answer.
+    /// Forwards it, and closes the connection after this many bytes of the response.
     Break(usize),
-    /// It is passed on; once the whole answer is there this is called, and then it is delivered.
+    /// Forwards it, and calls this between receiving the whole response and delivering it.
     Then(Box<dyn FnOnce() + Send>),
-    /// This is the whole answer.
+    /// Sends this response instead.
     Answer(String),
 }
 
 type Script = dyn Fn(&str, &str) -> Turn + Send + Sync;
 
-/// A front; it serves until the test process ends.
+/// A running proxy; it serves until the test process ends.
 pub struct Front {
     /// `127.0.0.1:PORT`, or the path of a Unix socket.
     pub address: String,
     asked: Arc<Mutex<Vec<String>>>,
-    /// Whether it takes connections and says nothing, and how many it took so.
+    /// Whether it leaves connections unanswered, and how many it has left so.
     silence: Arc<(AtomicBool, AtomicUsize)>,
 }
 
-/// Where requests are passed on to.
+/// The upstream server.
 #[derive(Clone)]
 enum Behind {
     Tcp(String),
@@ -71,8 +71,8 @@ impl Stream for UnixStream {
 }
 
 impl Front {
-    /// A front on a free loopback port before the server at `behind`. The script is told the request
-    /// line and the whole head, in lower case.
+    /// Starts a proxy for the server at `behind`, on a free loopback port. The script gets the
+    /// request line and the whole head, in lower case.
     pub fn tcp(behind: &str, script: impl Fn(&str, &str) -> Turn + Send + Sync + 'static) -> Front {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
@@ -85,7 +85,7 @@ impl Front {
         front
     }
 
-    /// A front at the Unix socket `at` before the one at `behind`.
+    /// Starts a proxy at the Unix socket `at` for the server at `behind`.
     pub fn unix(
         at: &Path,
         behind: &Path,
@@ -114,22 +114,22 @@ impl Front {
         let serve = move |stream| {
             if quiet.0.load(Ordering::SeqCst) {
                 quiet.1.fetch_add(1, Ordering::SeqCst);
-                // Whoever called hangs up some time; nothing is read, and nothing said.
+                // Neither read nor answer: the client hangs up eventually.
                 return std::mem::forget(stream);
             }
             let (behind, seen, script) = (behind.clone(), seen.clone(), script.clone());
-            // Whoever breaks off does so on purpose.
+            // Broken connections are intended here.
             std::thread::spawn(move || drop(serve(stream, &behind, &seen, &*script)));
         };
         (Front { address, asked, silence }, serve)
     }
 
-    /// From now on it takes connections and never says a word, or answers again.
+    /// Sets whether new connections are accepted but never answered.
     pub fn be_silent(&self, silent: bool) {
         self.silence.0.store(silent, Ordering::SeqCst);
     }
 
-    /// How many called while it was silent.
+    /// The number of connections that were left unanswered.
     pub fn unanswered(&self) -> usize {
         self.silence.1.load(Ordering::SeqCst)
     }
@@ -147,7 +147,7 @@ fn serve(
     script: &Script,
 ) -> std::io::Result<()> {
     let mut client = BufReader::new(client);
-    // Who tries TLS first goes on without it only after words of HTTP, as most servers say them.
+    // A client that tries TLS first falls back only after a plain HTTP error, as most servers send.
     let hello = client.fill_buf()?;
     if hello.first() == Some(&TLS_HANDSHAKE) {
         let length = hello.len();
@@ -173,7 +173,7 @@ fn serve(
         Behind::Tcp(address) => Box::new(TcpStream::connect(address)?),
         Behind::Unix(path) => Box::new(UnixStream::connect(path)?),
     });
-    // One request a connection: the end of the answer is the end of the stream.
+    // One request per connection, so the response ends with the stream.
     let kept = head.iter().filter(|line| !line.to_lowercase().starts_with("connection:"));
     let lines: String = kept.map(|line| format!("{line}\r\n")).collect();
     write!(server.get_mut(), "{lines}Connection: close\r\n\r\n")?;
@@ -185,7 +185,7 @@ fn serve(
         return client.get_mut().write_all(&whole);
     }
     if line.contains("/events?") {
-        // It may never end by itself: whoever asked does not wait for it.
+        // A streaming response may never end, so close it when the client disconnects.
         let (mut asks, answers) = (client.get_ref().again()?, server.get_ref().again()?);
         std::thread::spawn(move || {
             let _ = asks.read(&mut [0]);

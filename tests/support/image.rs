@@ -1,5 +1,5 @@
-//! Tiny images made from nothing but the static busybox of this machine: two layers, a
-//! configuration and a manifest, as bytes. It never talks to an engine or a registry.
+//! Builds tiny images from this machine's static busybox, in memory: two layers, a configuration
+//! and a manifest.
 
 use std::fmt::Write;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 /// sandbox.
 pub const LABEL: &str = "renew-test-sandbox";
 
-/// Runs until it is told to stop, and then stops at once. Before it says so it does not hear.
+/// Runs until TERM, then exits at once. It handles the signal only after printing `ready`.
 const MAIN: &str = "trap 'exit 0' TERM; echo ready; sleep 100000 & wait";
 
 const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar";
@@ -21,7 +21,7 @@ pub const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 /// The media type of an index.
 pub const INDEX_TYPE: &str = "application/vnd.oci.image.index.v1+json";
 
-/// Bytes and their digest, which is dear to compute in a test build.
+/// Bytes with their cached digest, which is slow to compute in a test build.
 #[derive(Clone)]
 pub struct Blob {
     /// The content.
@@ -69,7 +69,7 @@ pub fn base(sandbox: &str) -> Blob {
 }
 
 impl Image {
-    /// Has the manifest say another size of one layer than it has.
+    /// Makes the manifest declare a false size for one layer.
     pub fn swell(&mut self, layer: usize, bytes: u64) {
         let mut manifest: Value =
             serde_json::from_slice(&self.manifest.bytes).expect("a manifest of ours");
@@ -108,10 +108,10 @@ impl Image {
     }
 }
 
-/// The processor an image is made for.
+/// The architecture of an image.
 #[derive(Clone, Copy)]
 pub enum Machine {
-    /// This one's.
+    /// That of this machine.
     Here,
     /// One that this machine cannot run.
     Elsewhere,

@@ -1,6 +1,6 @@
-//! A machine of the sandbox's own, booted by a real systemd: the files of this host below a layer that
-//! is gone when the machine is off, processes, mounts and a network of its own, which leads nowhere.
-//! What is in the sandbox's folder stays. The sandbox's guard switches it off.
+//! A machine booted by a real systemd, in its own pid, mount and isolated network namespaces. Its
+//! root is an overlay on this host's, discarded at power-off; the sandbox's folder persists. The
+//! sandbox's guard powers it off.
 
 use std::fs;
 use std::process::Command;
@@ -8,8 +8,8 @@ use std::process::Command;
 use super::process::Output;
 use super::{Running, Sandbox, run, wait_for};
 
-/// Becomes unshare(1), the holder of the machine's namespaces; its arguments name the sandbox, so that
-/// the guard knows it. Its own cgroup is the root of the machine's.
+/// Executes unshare(1), which holds the machine's namespaces. Its arguments name the sandbox, so
+/// that the guard recognises it. Its cgroup is the machine's root cgroup.
 const HOLDER: &str = r#"
 own=$1 id=$2 boot=$3
 tree=/sys/fs/cgroup/unified
@@ -21,8 +21,8 @@ exec unshare --mount --pid --uts --ipc --net --cgroup --fork --kill-child=KILL \
     /bin/sh -euc "$boot" boot "$@"
 "#;
 
-/// Puts the machine's files together and becomes its systemd. What of the kernel is not the machine's
-/// own it can only read.
+/// Assembles the machine's file system and executes systemd. Kernel interfaces that are shared with
+/// the host are read-only.
 const BOOT: &str = r#"
 own=$1 sandbox=$4 renew=$5 unit=$6
 ip link set lo up
@@ -73,7 +73,7 @@ exec env -i container=renew-test PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/b
     sh -c 'umount -l /old; exec /lib/systemd/systemd --unit=multi-user.target --show-status=0'
 "#;
 
-/// The engine's unit: the engine of the sandbox's own, with its disk.
+/// The systemd unit of the sandbox's own engine.
 const DOCKER_UNIT: &str = "\
 [Service]
 Type=notify
@@ -84,7 +84,7 @@ ExecStart=/usr/sbin/dockerd --config-file ENGINE/daemon.json --host unix://ENGIN
 --iptables=false --ip6tables=false --exec-opt native.cgroupdriver=cgroupfs
 ";
 
-/// A machine that is on. Dropping it is a power cut.
+/// A running machine. Dropping it simulates a power cut.
 pub struct Machine {
     holder: Running,
 }
@@ -99,8 +99,8 @@ impl Sandbox {
         run(mount).expect(0);
     }
 
-    /// Switches a machine on that has this sandbox's own engine, which was killed before, and `renew` as
-    /// it is packaged, with `config` in `/etc/renew` and `drop_in` beside its unit. Waits for the boot.
+    /// Boots a machine with the sandbox's own engine, which must have been killed, and the packaged
+    /// `renew`, with `config` in `/etc/renew` and `drop_in` beside its unit. Waits for the boot.
     #[track_caller]
     pub fn boot(&self, config: &str, drop_in: &str) -> Machine {
         let own = self.root().join("machine");
@@ -161,13 +161,13 @@ impl Machine {
         output.stdout.trim().to_owned()
     }
 
-    /// What renew's unit told the journal, in a form of journalctl(1).
+    /// The journal of renew's unit, in an output format of journalctl(1).
     #[track_caller]
     pub fn journal(&self, form: &str) -> String {
         self.call(&["journalctl", "--no-pager", "-u", "renew", "-o", form]).expect(0).stdout
     }
 
-    /// Goes down in order, as for a reboot.
+    /// Shuts down cleanly, as for a reboot.
     #[track_caller]
     pub fn shut_down(mut self) {
         self.call(&["systemctl", "reboot"]).expect(0);
@@ -176,7 +176,7 @@ impl Machine {
 }
 
 impl Drop for Machine {
-    /// What the machine knows of a test that fails is gone with it.
+    /// The machine's logs are lost with it, so a failing test prints them now.
     fn drop(&mut self) {
         if std::thread::panicking() {
             let journal =

@@ -1,6 +1,6 @@
-//! The sandbox in which the engine tier plays: a git remote, a host's checkout, a registry and
-//! containers of its own, so that a test reads as a story and leaves nothing behind. It never
-//! touches a container, image, network or volume that a sandbox did not make.
+//! The harness of the engine tests. Each test gets a [`Sandbox`] with its own git remote, checkout,
+//! registry and containers, which is removed afterwards. The harness never touches a container,
+//! image, network or volume that it did not create.
 
 mod certificates;
 mod clearing;
@@ -61,8 +61,8 @@ pub fn wait_for<T>(what: &str, limit_s: u64, mut look: impl FnMut() -> Option<T>
     }
 }
 
-/// A port that nobody has, on a loopback address that no other test uses: between this look and the
-/// use of the port, nobody who asks for any port of 127.0.0.1 can be given it.
+/// Returns a free port on a loopback address that no other test uses, so that it stays free until
+/// the caller binds it.
 pub fn free_address() -> std::net::SocketAddrV4 {
     static ASKED: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
     let asked = ASKED.fetch_add(1, std::sync::atomic::Ordering::SeqCst);

@@ -2,7 +2,7 @@
 //! `RENEW_ENGINE_TIER=required` it fails: it never passes in silence.
 
 #![allow(dead_code, reason = "each test executable needs another part of it")]
-#![allow(clippy::disallowed_methods, reason = "a test is not the product")]
+#![allow(clippy::disallowed_methods, reason = "tests read the environment directly")]
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -13,7 +13,10 @@ use std::path::PathBuf;
 pub fn has(what: &str, is_there: bool) -> bool {
     if !is_there {
         let is_required = std::env::var("RENEW_ENGINE_TIER").is_ok_and(|tier| tier == "required");
-        assert!(!is_required, "this test needs {what}: see docs/testing.md and scripts/setup");
+        assert!(
+            !is_required,
+            "this test needs {what}: see docs/internals/testing.md and scripts/setup"
+        );
         left_out(&format!("it needs {what}"));
     }
     is_there

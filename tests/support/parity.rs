@@ -1,5 +1,5 @@
-//! What two containers that were made from the same declaration have in common: all that `inspect`
-//! says, and all that the container sees, without what differs between any two.
+//! Parity of containers that renew creates with those of a manual `docker compose up`. It compares
+//! `inspect` and the files that a container sees, without values that always differ.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use super::Sandbox;
 use super::engine::{label, text};
 use super::process::{Output, run};
 
-/// What inspect says that is another one each time, at any depth.
+/// Keys of `inspect` that differ for every container, at any depth.
 const EACH_TIME: &[&str] = &[
     "Created",
     "Pid",
@@ -35,7 +35,7 @@ const EACH_TIME: &[&str] = &[
     "com.docker.compose.replace",
     "RestartCount",
 ];
-/// Lists whose order means something.
+/// Lists whose order is significant.
 const IN_ORDER: &[&str] = &["Cmd", "Entrypoint", "Args", "Test", "Dns", "DnsSearch", "DnsOptions"];
 
 const CONFIG_FILES: &str = "com.docker.compose.project.config_files";
@@ -49,9 +49,9 @@ busybox find / \"$@\" -xdev \\( $skip \\) -prune -o -type f -exec busybox md5sum
 ";
 
 impl Sandbox {
-    /// Every container by its name, as far as another one of the same declaration is the same.
+    /// The normalised state of every container, by name.
     pub fn comparable_state(&self) -> BTreeMap<String, Value> {
-        // A one-shot that nobody waits for may end between the list and the look into it.
+        // A one-shot may exit between being listed and being inspected.
         (0..10)
             .find_map(|_| self.comparable_state_now())
             .expect("a look into every container that runs")
@@ -73,15 +73,15 @@ impl Sandbox {
             told["Sees"] = seen;
             // Ports and addresses that docker chooses.
             forget(&mut told["NetworkSettings"], &["HostPort", "MacAddress", "IPPrefixLen"]);
-            // Whether its first check was through by now.
+            // Depends on whether the first health check has run yet.
             forget(&mut told["State"]["Health"], &["Status"]);
             let labels = &mut told["Config"]["Labels"];
             if joins_others(one) {
-                // Compose takes the ids of the others into its hash.
+                // Compose includes the ids of other containers in its hash.
                 forget(labels, &["com.docker.compose.config-hash"]);
             }
             if may_write_stack {
-                // Then compose is given what was planned, in a file of renew's.
+                // In this case compose gets the planned model from a file that renew writes.
                 forget(labels, &[CONFIG_FILES, ENV_FILE]);
             }
             if let Some(on) = labels["com.docker.compose.depends_on"].as_str() {
@@ -101,8 +101,9 @@ impl Sandbox {
         Some(found)
     }
 
-    /// Makes the stack of the commit that was pushed last by hand and by renew, and compares. In the end renew's
-    /// containers run, and neither finds anything to do after the other. False if compose refuses by hand.
+    /// Creates the stack of the latest commit by hand and by renew, and compares the two.
+    /// Afterwards renew's containers run, and neither finds anything to do. Returns false if
+    /// compose refuses the stack.
     #[track_caller]
     pub fn assert_created_as_by_hand(&self) -> bool {
         self.host_pull();
@@ -119,7 +120,7 @@ impl Sandbox {
             self.would_be_adopted();
         }
         self.goes_down();
-        // Folders that compose made for mounts are for renew to make again.
+        // Remove the mount folders that compose created, so that renew has to create them again.
         self.git(&self.host, &["clean", "-ffdxq"]);
         if exposes {
             self.renew(["accept", "app"]).expect(0);
@@ -140,7 +141,7 @@ impl Sandbox {
         })
     }
 
-    /// Renew finds nothing to do and nothing to say about what was made by hand from the commit.
+    /// Asserts that renew takes over the manually created stack without a change or a message.
     #[track_caller]
     fn would_be_adopted(&self) {
         let plan = self.renew(["plan", "--json"]).expect(0).json();
@@ -151,8 +152,8 @@ impl Sandbox {
         }
     }
 
-    /// Has renew change what runs to the commit that was pushed last, and compares with what is made by hand
-    /// where nothing was. What it would not do by itself is accepted.
+    /// Lets renew update the running stack to the latest commit, and compares the result with a
+    /// fresh manual `up`. A change that renew refuses is accepted first.
     #[track_caller]
     pub fn assert_changed_as_by_hand(&self) {
         let mut sync = self.renew(["sync"]);
@@ -177,13 +178,13 @@ impl Sandbox {
         self.settled();
     }
 
-    /// Somebody takes the stack down by hand, volumes and all.
+    /// Takes the stack down by hand, with its volumes.
     pub fn goes_down(&self) {
         if self.tries(&["config", "--quiet"]).code != 0 {
-            // Nobody could make anything of it.
+            // Compose could not read the stack either.
             return;
         }
-        // Compose gives up where a container ends with the one whose processes it shares.
+        // Compose fails if a container exits along with the one whose pid namespace it shares.
         super::wait_for("the stack to be gone", 300, || {
             let done = self.tries(&["down", "-v", "-t", "0"]);
             // Under load engine 20.10 miscounts the endpoints of a network, and then keeps it for good.
@@ -192,12 +193,12 @@ impl Sandbox {
         });
     }
 
-    /// Whoever works by hand names these files, profiles and so on before each command of compose.
+    /// Sets the files, profiles and other arguments of every manual compose command.
     pub fn by_hand(&self, words: &[&str]) {
         self.by_hand.replace(words.iter().map(|word| (*word).to_owned()).collect());
     }
 
-    /// Runs the compose plugin in the checkout, as a person does; it may fail.
+    /// Runs the compose plugin in the checkout, without checking its exit code.
     pub fn tries(&self, args: &[&str]) -> Output {
         let mut compose = Command::new(&self.wrappers.compose);
         compose.current_dir(&self.host).args(&*self.by_hand.borrow()).args(args);
@@ -206,7 +207,7 @@ impl Sandbox {
         run(compose)
     }
 
-    /// Nothing runs, and renew knows of nothing.
+    /// Removes the containers and renew's state.
     pub fn starts_over(&self) {
         self.goes_down();
         fs::remove_dir_all(self.state()).expect("a state directory");
@@ -214,7 +215,7 @@ impl Sandbox {
 
     fn sees(&self, container: &Value) -> Option<Value> {
         let mounts = container["Mounts"].as_array().expect("mounts");
-        // What of the host lies elsewhere changes under everybody's hands.
+        // Host paths outside the sandbox change all the time.
         let is_own = |mount: &&Value| {
             text(mount, "/Type") != "bind"
                 || Path::new(text(mount, "/Source")).starts_with(self.root())
@@ -233,7 +234,7 @@ impl Sandbox {
         Some(lines.into())
     }
 
-    /// Fails unless both have the same containers, and these are alike.
+    /// Fails unless both have the same containers with equal state.
     #[track_caller]
     pub fn assert_parity(by_hand: &BTreeMap<String, Value>, by_renew: &BTreeMap<String, Value>) {
         let names = |all: &BTreeMap<String, Value>| all.keys().cloned().collect::<Vec<_>>();
@@ -246,7 +247,7 @@ impl Sandbox {
     }
 }
 
-/// Whether what runs in it can write the files that compose reads.
+/// Whether the container can write the files that compose reads.
 fn mounts_its_compose_file(container: &Value) -> bool {
     let folder = label(container, "com.docker.compose.project.working_dir").unwrap_or_default();
     let mut mounts = container["Mounts"].as_array().into_iter().flatten();
@@ -256,7 +257,7 @@ fn mounts_its_compose_file(container: &Value) -> bool {
     })
 }
 
-/// Whether it has a namespace or volumes of another container.
+/// Whether the container shares a namespace or volumes of another.
 fn joins_others(container: &Value) -> bool {
     let host = &container["HostConfig"];
     let modes = ["NetworkMode", "IpcMode", "PidMode"].into_iter();
@@ -275,7 +276,7 @@ fn forget(value: &mut Value, keys: &[&str]) {
     }
 }
 
-/// Puts lists in order, and one name in the place of those that docker invents for volumes.
+/// Sorts lists, and replaces the generated names of anonymous volumes with a fixed one.
 fn sort(value: &mut Value, key: &str) {
     match value {
         Value::Object(fields) => {
@@ -286,10 +287,10 @@ fn sort(value: &mut Value, key: &str) {
                 fields.insert("Source".into(), "ANONYMOUS".into());
             }
             if fields.get("Type").is_some_and(|kind| kind == "image") {
-                // Where the engine has laid it out.
+                // The volume's path in the engine's storage.
                 fields.remove("Source");
             }
-            // One that replaces another takes its anonymous volumes over, by their names.
+            // A recreated container inherits anonymous volumes by name.
             let is_anonymous = fields.get("Source").and_then(Value::as_str).is_none_or(invented);
             if fields.get("Type").is_some_and(|kind| kind == "volume") && is_anonymous {
                 fields.retain(|key, _| !["Source", "VolumeOptions"].contains(&key.as_str()));

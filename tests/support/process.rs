@@ -1,5 +1,5 @@
-//! Processes that a test starts: to their end with a deadline, or in the background to be killed.
-//! Output goes to files, never pipes: an orphan that outlives its parent must not hold the test up.
+//! Runs processes for a test, in the foreground with a deadline or in the background. Output goes
+//! to files instead of pipes, so that an orphaned child cannot block the test.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -12,10 +12,10 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, kill_process_group,
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
-/// No command of a test may take longer: a slow machine that is busy needs ten times what another does.
+/// The timeout of every command. It is generous, since a busy machine can be ten times slower.
 const DEADLINE: Duration = Duration::from_secs(300);
 
-/// What a finished command left.
+/// The result of a finished command.
 #[derive(Clone)]
 pub struct Output {
     /// Exit code; 128 + signal when a signal ended it.
@@ -137,7 +137,7 @@ impl Running {
         self.output(status)
     }
 
-    /// The same, where nobody wants to know what it said.
+    /// Waits for the end, and ignores the output.
     #[track_caller]
     pub fn wait(&mut self) -> ExitStatus {
         let end = Instant::now() + DEADLINE;

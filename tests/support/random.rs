@@ -1,4 +1,4 @@
-//! Numbers that look drawn by chance, and are the same for the same seed.
+//! Seeded pseudo-random numbers.
 
 /// SplitMix64 (Steele and others).
 pub struct Random(pub u64);

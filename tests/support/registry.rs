@@ -1,5 +1,5 @@
-//! A registry process of the sandbox on a free loopback port, and pushes to it as some far-away
-//! build machine would do them: over HTTP, so that this host's engine knows nothing of the image.
+//! A registry process on a free loopback port. Images are pushed over HTTP, as by a remote build
+//! machine, so the local engine does not have them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -42,8 +42,8 @@ impl Registry {
         Registry::with(dir, "127.0.0.1", String::new())
     }
 
-    /// Starts one at another address of this host, which speaks TLS (`cert.pem`, `key.pem`) and
-    /// wants a password (`htpasswd`): files in `dir`.
+    /// Starts a registry at another address of this host, with TLS (`cert.pem`, `key.pem`) and a
+    /// password (`htpasswd`) from files in `dir`.
     pub fn start_secured(dir: &Path, host: &str) -> Registry {
         let at = dir.display();
         let more = format!(
@@ -68,7 +68,7 @@ impl Registry {
         registry
     }
 
-    /// Has what another registry has, by its folder.
+    /// Takes over the content of the registry in another folder.
     pub fn take_over(&self, store: &Path) {
         let mut copy = Command::new("cp");
         copy.arg("-a").arg(store.join(".")).arg(self.dir.join("store"));
@@ -162,7 +162,7 @@ impl Drop for Registry {
     }
 }
 
-/// The port in the line in which the registry says where it listens.
+/// Parses the port from the registry's "listening on" line.
 fn port_in(log: &str, host: &str) -> Option<u16> {
     let (_, rest) = log.split_once(&format!("listening on {host}:"))?;
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();

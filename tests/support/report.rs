@@ -1,5 +1,5 @@
-//! `plan` and `sync` as a pair, and the document both print. A test never calls the one without the
-//! other where something changes: what the plan says must be what the sync does.
+//! Runs `plan` and `sync` as a pair, and parses their JSON. Wherever something changes, tests use
+//! the pair to check that the sync does what the plan said.
 
 use std::fmt::Write;
 
@@ -15,16 +15,16 @@ pub struct Document {
     pub commit: Commit,
     /// One per service of the config.
     pub services: Vec<Service>,
-    /// What went wrong for all of them.
+    /// The errors that belong to no single service.
     pub errors: Vec<Trouble>,
-    /// The exit code, once more.
+    /// The exit code, as the document states it.
     pub exit_code: i32,
 }
 
 /// The commits of a run.
 #[derive(Debug, Deserialize)]
 pub struct Commit {
-    /// What the run leads to.
+    /// The target commit.
     pub target: Option<String>,
 }
 
@@ -33,7 +33,7 @@ pub struct Commit {
 pub struct Service {
     /// Its name.
     pub name: String,
-    /// How it went; nothing in a plan.
+    /// The result; absent in a plan.
     pub result: Option<String>,
     /// What went wrong.
     pub error: Option<Trouble>,
@@ -41,7 +41,7 @@ pub struct Service {
     pub actions: Vec<Action>,
 }
 
-/// What went wrong, and the way out.
+/// An error with its resolution.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Trouble {
     /// The stable key.
@@ -103,7 +103,7 @@ impl Document {
 pub struct Run {
     /// What the sync printed.
     pub sync: Document,
-    /// All that the sync said.
+    /// The raw output of the sync.
     pub output: Output,
 }
 
@@ -144,7 +144,7 @@ impl Run {
 }
 
 impl Trouble {
-    /// Fails unless the key is this one, and message and way out name these things.
+    /// Fails unless the error has this reason, and its message or resolution contains these parts.
     #[track_caller]
     pub fn says(&self, reason: &str, message: &[&str], resolution: &str) {
         assert_eq!(self.reason, reason, "{self:#?}");
@@ -157,8 +157,8 @@ impl Trouble {
 }
 
 impl Sandbox {
-    /// What a sync complains of, read from its document; its text must say the same, with the same
-    /// exit code.
+    /// Returns the error in the JSON of a sync. Fails unless a second sync prints the same error as
+    /// text, with the same exit code.
     #[track_caller]
     pub fn complains(&self, code: i32, env: &[(&str, &str)]) -> Trouble {
         let output = self.renew_with(["sync", "--json"], env).expect(code);
@@ -171,7 +171,7 @@ impl Sandbox {
         for part in [&found.message, &found.resolution] {
             assert!(said.contains(&flat(part)), "{part:?} is not in the text\n{text}");
         }
-        // It was asked twice for one answer.
+        // The second sync must not count towards the backoff.
         self.expire_backoff();
         found
     }
@@ -195,11 +195,11 @@ impl Sandbox {
         Run { sync, output: synced }
     }
 
-    /// Fails unless a sync finds nothing to do: exit 0, not a word, not one docker or compose
-    /// process, and every container still the same.
+    /// Fails unless a sync finds nothing to do: exit code 0, no output, no docker or compose
+    /// process, and the same containers.
     #[track_caller]
     pub fn settled(&self) {
-        // That something is over would be news.
+        // Otherwise the sync would report that an earlier problem is resolved.
         self.forget_reported();
         let before = self.ids();
         self.forget_started();
@@ -212,7 +212,7 @@ impl Sandbox {
     }
 }
 
-/// A plan says what the next sync does; only a pull may turn out to change nothing.
+/// Compares a plan with its sync. They must agree, except that a pull may change nothing.
 fn compare(plan: &Document, sync: &Document) -> Result<(), String> {
     let names = |document: &Document| -> Vec<String> {
         document.services.iter().map(|service| service.name.clone()).collect()
@@ -234,7 +234,7 @@ fn compare(plan: &Document, sync: &Document) -> Result<(), String> {
             return Err(format!("{}: plan and sync differ in length", planned.name));
         }
         for (one, other) in left.iter().zip(&right) {
-            // That a registry cannot be reached is found out by a pull.
+            // Only the pull finds out that a registry is unreachable.
             let unchanged_pull = one.pull
                 && one.compose_service == other.compose_service
                 && other.action == "none"

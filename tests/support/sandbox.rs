@@ -1,6 +1,6 @@
-//! One sandbox: what it consists of, how it begins and how it ends. Everything it makes carries its
-//! id, and a guard outside this process removes all of it when the sandbox is dropped, when the
-//! test panics and even when the test is killed.
+//! The sandbox of one test: its parts, set-up and clean-up. Everything it creates carries its id. A
+//! guard process removes all of that when the sandbox is dropped, even if the test panics or is
+//! killed.
 
 use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
@@ -22,15 +22,15 @@ use super::programs::Program;
 use super::registry::Registry;
 use super::wrappers::{Started, Wrappers};
 
-/// Waits until this shell's input ends, then removes whatever carries the sandbox's id, unless it
-/// was told to keep it. What the log says was started is ended only if its command line still names
-/// the sandbox.
+/// The guard's script. It waits for the end of its input, then removes everything with the
+/// sandbox's id, unless the input was `keep`. A logged process is killed only if its command line
+/// still names the sandbox.
 const REAPER: &str = r#"
 id=$1 root=$2 label=$3
 trap '' TERM
 word=$(cat)
 [ "$word" != keep ] || exit 0
-# A story may have put the state or the tree on a disk of its own.
+# A test may have mounted a file system at the state directory or the tree.
 for dir in "$root/state" "$root/$id"; do
     ! mountpoint -q "$dir" || umount -l "$dir"
 done
@@ -44,7 +44,7 @@ own=$root/engine
 if [ -f "$own/holder" ]; then
     holder=$(cat "$own/holder")
     if tr '\0' ' ' <"/proc/$holder/cmdline" 2>/dev/null | grep -q "$id"; then kill -9 "$holder"; fi
-    # The dead go on for a moment.
+    # Killed processes take a moment to release their mounts and cgroups.
     left() { mountpoint -q "$own/data" || find /sys/fs/cgroup -type d -name "$id*" | grep -q .; }
     tries=0
     while left && [ "$tries" -lt 100 ]; do
@@ -62,7 +62,7 @@ for pid in $(cut -d' ' -f1 "$root/started.log" 2>/dev/null); do
         word=
     fi
 done
-# The story took away itself what the engine had.
+# The test has already removed its objects from the engine.
 if [ "$word" = cleared ]; then
     rm -rf "$root"
     exit
@@ -90,19 +90,19 @@ pub enum Form {
     Index,
 }
 
-/// A git remote, a host's checkout of it, a registry, and whatever renew makes of them.
+/// A git remote, a host's checkout, a registry, and everything that renew creates from them.
 pub struct Sandbox {
     /// Unique in this machine; also the compose project of a stack in the repository's root.
     pub id: String,
     /// The host's checkout.
     pub host: PathBuf,
-    /// The renew that plays.
+    /// The renew binary under test.
     binary: PathBuf,
     pub(super) wrappers: Wrappers,
     registry: RefCell<Registry>,
     base: Blob,
     pushes: Cell<u32>,
-    /// What a person says to compose before the command.
+    /// The arguments that precede every manual compose command.
     pub(super) by_hand: RefCell<Vec<String>>,
     /// The socket of an engine of its own, if it has one.
     pub(super) engine: Option<PathBuf>,
@@ -179,7 +179,7 @@ impl Sandbox {
         self.write("renew.json", &self.fill(&config.to_string()));
     }
 
-    /// A config of one service, `app`, that keeps what fails as it is.
+    /// Configures one service, `app`, without rollback.
     pub fn rolls_forward(&self) {
         self.config(json!([{
             "name": "app", "compose_files": ["compose.yaml"], "on_failure": "keep",
@@ -191,35 +191,34 @@ impl Sandbox {
         fs::write(self.root().join(name), content).expect("a file");
     }
 
-    /// Puts this sandbox's names in a text: `IMAGES` is where its registry keeps images, `SANDBOX`
-    /// its id.
+    /// Replaces the placeholders in a text: `IMAGES` with the registry's prefix, `SANDBOX` with the
+    /// id.
     pub fn fill(&self, text: &str) -> String {
         let images = format!("{}/{}", self.registry.borrow().address(), self.id);
         text.replace("IMAGES", &images).replace("SANDBOX", &self.id)
     }
 
-    /// A build machine pushes new content as `name:tag`. Gives `IMAGES/name@sha256:…`, filled in.
+    /// Pushes a new image as `name:tag`. Returns `IMAGES/name@sha256:…`, filled in.
     pub fn publish(&self, name_and_tag: &str) -> String {
         self.push(name_and_tag, |_| {})
     }
 
-    /// The same, with a manifest that gives one layer (0 is the one that all images share) another
-    /// size than it has.
+    /// Pushes an image whose manifest declares a false size for one layer (0 is the shared base).
     pub fn publish_swollen(&self, name_and_tag: &str, layer: usize, bytes: u64) -> String {
         self.push(name_and_tag, |image| image.swell(layer, bytes))
     }
 
-    /// The same, with that much more in it.
+    /// Pushes an image with this many extra bytes.
     pub fn publish_large(&self, name_and_tag: &str, mebibytes: usize) -> String {
         self.push(name_and_tag, |image| image.grow(mebibytes << 20))
     }
 
-    /// The same, with a `VOLUME`.
+    /// Pushes an image that declares a `VOLUME`.
     pub fn publish_with_volume(&self, name_and_tag: &str, path: &str) -> String {
         self.push(name_and_tag, |image| image.declare_volume(path))
     }
 
-    /// A build machine pushes images with a program in them, which share its layer.
+    /// Pushes images that share a layer with a program.
     pub fn publish_program(&self, program: Program, names_and_tags: &[&str]) {
         let layer = program.layer();
         for name_and_tag in names_and_tags {
@@ -238,8 +237,8 @@ impl Sandbox {
         self.fill(&format!("IMAGES/{name}@{digest}"))
     }
 
-    /// A build machine pushes `name:tag` for two platforms: this one gets content `here`, another
-    /// gets `elsewhere`.
+    /// Pushes `name:tag` for two platforms, with content `here` for this one and `elsewhere` for
+    /// another.
     pub fn publish_for_two(&self, name_and_tag: &str, here: &str, elsewhere: &str) {
         let (name, tag) = name_and_tag.split_once(':').expect("name:tag");
         let build = |version, machine| image::build(&self.id, &self.base, version, machine);
@@ -250,7 +249,7 @@ impl Sandbox {
         self.registry.borrow().push_index(&repository, tag, &[&ours, &theirs], &index);
     }
 
-    /// A build machine pushes `name:tag` for another platform only, alone or in an index.
+    /// Pushes `name:tag` for another platform only, alone or in an index.
     pub fn publish_elsewhere(&self, name_and_tag: &str, form: Form) {
         let (name, tag) = name_and_tag.split_once(':').expect("name:tag");
         let image = image::build(&self.id, &self.base, name_and_tag, Machine::Elsewhere);
@@ -264,22 +263,22 @@ impl Sandbox {
         }
     }
 
-    /// Where its registry listens.
+    /// The address of the registry.
     pub fn registry_address(&self) -> String {
         self.registry.borrow().address()
     }
 
-    /// The registry goes away.
+    /// Stops the registry.
     pub fn registry_down(&self) {
         self.registry.borrow_mut().down();
     }
 
-    /// The registry comes back.
+    /// Restarts the registry.
     pub fn registry_up(&self) {
         self.registry.borrow_mut().up();
     }
 
-    /// Somebody pushes these files (paths and contents filled in, see [`Sandbox::fill`]).
+    /// Commits and pushes these files (paths and contents filled in, see [`Sandbox::fill`]).
     pub fn commit(&self, files: &[(&str, &str)], message: &str) -> String {
         let author = self.root().join("author");
         for (path, content) in files {
@@ -293,18 +292,18 @@ impl Sandbox {
         self.git(&author, &["rev-parse", "HEAD"])
     }
 
-    /// The remote cannot be reached any more.
+    /// Makes the remote unreachable.
     pub fn remote_down(&self) {
         let root = self.root();
         fs::rename(root.join("remote.git"), root.join("gone.git")).expect("to move the remote");
     }
 
-    /// The host's checkout follows the remote by hand.
+    /// Updates the host's checkout with plain git.
     pub fn host_pull(&self) {
         self.git(&self.host, &["pull", "-q", "origin", "main"]);
     }
 
-    /// Runs git; gives its trimmed output.
+    /// Runs git, and returns its trimmed output.
     #[track_caller]
     pub fn git(&self, dir: &Path, args: &[&str]) -> String {
         let mut git = Command::new("git");
@@ -353,7 +352,7 @@ impl Sandbox {
         Running::start(self.renew_command(&args, &[]))
     }
 
-    /// The command line and surroundings of renew.
+    /// The command for renew, with the sandbox's environment.
     pub fn renew_command(&self, args: &[&str], env: &[(&str, &str)]) -> Command {
         let mut renew = Command::new(&self.binary);
         let path = std::env::var("PATH").unwrap_or_default();
@@ -376,17 +375,17 @@ impl Sandbox {
         self.wrappers.started()
     }
 
-    /// Has the arguments of every git that renew starts from now on written into this file.
+    /// Records the arguments of every git that renew starts from now on, in the returned file.
     pub fn records_git_calls(&self) -> PathBuf {
         self.wrappers.record_git_calls()
     }
 
-    /// Has the compose that renew starts name this version from now on.
+    /// Makes the compose plugin report this version from now on.
     pub fn compose_claims_version(&self, version: &str) {
         self.wrappers.claim_version(version);
     }
 
-    /// Begins a new count of started processes.
+    /// Clears the list of started processes.
     pub fn forget_started(&self) {
         self.wrappers.forget();
     }
@@ -412,8 +411,8 @@ impl Drop for Sandbox {
     }
 }
 
-/// Makes a folder whose name has no digits. renew hides a value such as `/tmp/x7Kq2a` of an env file, and shows
-/// one of plain words: chance must not decide which of the two a story sees.
+/// Creates a folder whose name has no digits. renew redacts an env value such as `/tmp/x7Kq2a` but
+/// not one of plain words, and a test's output must not depend on chance.
 fn root_folder() -> TempDir {
     loop {
         let root = tempfile::Builder::new().prefix("renew-test-").tempdir().expect("a folder");
@@ -445,8 +444,8 @@ fn engine_answers() -> bool {
     })
 }
 
-/// The right to have a sandbox: a few at a time, whatever the number of test threads, because each
-/// takes a network out of the engine's small address pool and a share of its patience.
+/// A permit for a sandbox. Only a few exist at a time, regardless of the number of test threads,
+/// because each takes a network from the engine's small address pool and adds to its load.
 struct Turn {
     began: Instant,
 }
@@ -456,7 +455,7 @@ static TURNS: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
 impl Turn {
     fn take() -> Turn {
         let cores = std::thread::available_parallelism().map_or(2, usize::from);
-        // A story mostly waits: for containers to stop, to settle, to become healthy.
+        // A test mostly waits for containers to stop, settle or become healthy.
         let most = (4 * cores).clamp(4, 8);
         let (taken, freed) = &TURNS;
         let guard = taken.lock().expect("the count");

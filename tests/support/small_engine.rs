@@ -1,5 +1,5 @@
-//! An engine of the sandbox's own: it can be stopped, killed and started again, and its disk is small
-//! enough to be filled. It has processes and mounts of its own, and no network: containers on it say
+//! A private docker engine that a test can stop, kill and restart, with a disk small enough to
+//! fill. It has its own pid and mount namespaces and no network, so its containers need
 //! `network_mode: none`. The sandbox's guard ends it.
 
 use std::ffi::OsString;
@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 
 use super::{Sandbox, wait_for};
 
-/// Becomes unshare(1), the holder of the engine's namespaces; its arguments name the sandbox, so that
-/// the guard knows it. Only the disk itself is mounted where renew sees it too, as on any host.
+/// Executes unshare(1), which holds the engine's namespaces. Its arguments name the sandbox, so
+/// that the guard recognises it. Only the disk is mounted where renew sees it too, as on any host.
 const HOLDER: &str = r#"
 own=$1 id=$2 bytes=$4
 mkdir -p "$own/data"
@@ -30,11 +30,11 @@ echo $$ >"$own/holder"
 exec unshare --mount --pid --fork --kill-child --mount-proc /bin/sh -c "$3" engine "$own" "$id"
 "#;
 
-/// The first process there, as systemd is on a host: when the engine ends, whatever it leaves lives on, and
-/// it is started again once it shall be.
+/// The init process of the namespace. Like systemd, it lets the engine's children outlive the
+/// engine, and restarts it on request.
 const INIT: &str = r#"
 own=$1 id=$2
-# What a story puts there is installed for this engine alone.
+# Programs that a test puts there are visible to this engine only.
 mkdir -p "$own/bin"
 export PATH="$PATH:$own/bin"
 while :; do
@@ -44,7 +44,7 @@ while :; do
         --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/$id" &
     wait $! || :
     rm -f "$own/pid"
-    # Numbers come back soon here, and an engine takes any process that has this one for its containerd.
+    # Pids are reused quickly here, and the engine takes any process with this pid for its containerd.
     held=$(cat "$own/exec/containerd/containerd.pid" 2>/dev/null || :)
     [ "$(cat "/proc/$held/comm" 2>/dev/null || :)" = containerd ] || rm -f "$own/exec/containerd/containerd.pid"
     until [ -e "$own/again" ]; do sleep 0.05; done
@@ -52,22 +52,22 @@ while :; do
 done
 "#;
 
-/// Whether an engine is to answer.
+/// Whether the engine is frozen.
 #[derive(Clone, Copy)]
 pub enum Freeze {
     Begin,
     End,
 }
 
-/// An engine of a sandbox's own, apart from what it holds.
+/// A handle to control a sandbox's private engine.
 #[derive(Clone)]
 pub struct OwnEngine {
     own: PathBuf,
 }
 
 impl OwnEngine {
-    /// The engine alone gets a signal and ends. After TERM all containers have ended before it, as when
-    /// docker is upgraded; after KILL they live on until there is another one.
+    /// Signals only the engine, and waits for its exit. TERM stops all containers first, as in an
+    /// upgrade of docker; after KILL they keep running until the next engine starts.
     pub fn end(&self, signal: Signal) {
         let Some(engine) = self.process() else { return };
         // It may be ending already.
@@ -75,7 +75,7 @@ impl OwnEngine {
         wait_for("the engine to end", 300, || (self.process() != Some(engine)).then_some(()));
     }
 
-    /// Starts it again if it has ended, and as often as it takes, as systemd does.
+    /// Restarts the engine if it has ended, retrying as systemd does.
     pub fn start(&self) {
         wait_for("the engine to be back", 300, || {
             if self.process().is_none() {
@@ -83,24 +83,24 @@ impl OwnEngine {
             }
             self.answers().then_some(())
         });
-        // It may have been asked for once more while it came.
+        // Another restart may have been requested while it was starting.
         let _ = fs::remove_file(self.own.join("again"));
     }
 
-    /// Somebody edits its `daemon.json` and has it read anew.
+    /// Rewrites `daemon.json`, and makes the engine reload it.
     pub fn reconfigure(&self, config: &Value) {
         fs::write(self.own.join("daemon.json"), config.to_string()).expect("a file");
         kill_process(self.process().expect("an engine"), Signal::HUP).expect("to signal it");
     }
 
-    /// Somebody installs a program where only this engine finds it.
+    /// Installs a program that only this engine finds.
     pub fn install(&self, program: &str, script: &str) {
         let path = self.own.join("bin").join(program);
         fs::write(&path, script).expect("a file");
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("its mode");
     }
 
-    /// An engine listens before it is ready, and may still fail then: it has to say something.
+    /// An engine listens before it is ready and may still fail, so require an answer.
     fn answers(&self) -> bool {
         let ask = || -> std::io::Result<bool> {
             let mut engine = UnixStream::connect(self.own.join("docker.sock"))?;
@@ -118,7 +118,7 @@ impl OwnEngine {
         Pid::from_raw(holder.trim().parse().expect("a process id")).expect("a process")
     }
 
-    /// It is a grandchild of whoever holds its namespaces.
+    /// The engine is a grandchild of the process that holds its namespaces.
     fn process(&self) -> Option<Pid> {
         let children = |of: &str| {
             fs::read_to_string(format!("/proc/{of}/task/{of}/children")).unwrap_or_default()
@@ -134,8 +134,8 @@ impl OwnEngine {
 }
 
 impl Sandbox {
-    /// From now on everything plays on an engine of this sandbox's own, whose disk has this size. One
-    /// that was killed comes back with its disk.
+    /// Switches this sandbox to a private engine with a disk of this size. An engine that was
+    /// killed restarts with its old disk.
     #[track_caller]
     pub fn on_a_small_engine(&mut self, mebibytes: u64) {
         self.on_an_engine_with(mebibytes, &json!({}));
@@ -167,13 +167,13 @@ impl Sandbox {
         });
     }
 
-    /// That engine by itself.
+    /// Returns a handle to the private engine.
     pub fn own_engine(&self) -> OwnEngine {
         assert!(self.engine.is_some(), "it has an engine of its own");
         OwnEngine { own: self.root().join("engine") }
     }
 
-    /// Its engine dies, and all its containers with it.
+    /// Kills the engine and all its containers.
     pub fn kill_engine(&self) {
         let holder = self.own_engine().holder();
         kill_process_group(holder, Signal::KILL).expect("to kill the engine");
@@ -183,7 +183,7 @@ impl Sandbox {
         });
     }
 
-    /// Its engine stops working, or goes on: it holds its sockets and answers nobody.
+    /// Freezes or thaws the engine. A frozen engine keeps its sockets open but does not answer.
     pub fn freeze_engine(&self, freeze: Freeze) {
         let signal = match freeze {
             Freeze::Begin => Signal::STOP,
@@ -193,7 +193,7 @@ impl Sandbox {
             .expect("to signal it");
     }
 
-    /// Where docker is, for whatever is to talk to the same engine.
+    /// The address of this sandbox's engine, for other clients.
     pub(super) fn docker_host(&self) -> Option<OsString> {
         let own = |socket: &PathBuf| OsString::from(format!("unix://{}", socket.display()));
         self.engine.as_ref().map(own).or_else(|| std::env::var_os("DOCKER_HOST"))
@@ -204,13 +204,13 @@ impl Sandbox {
         self.root().join("engine/data")
     }
 
-    /// What its engine's disk has free, in bytes.
+    /// The free space on the engine's disk, in bytes.
     pub fn engine_disk_free(&self) -> u64 {
         let stat = rustix::fs::statvfs(self.engine_disk()).expect("the engine's disk");
         stat.f_bavail * stat.f_frsize
     }
 
-    /// Somebody fills its engine's disk, but for so many bytes; what was filled before is freed.
+    /// Fills the engine's disk except for this many bytes, replacing any earlier filler.
     pub fn fill_engine_disk(&self, but_bytes: u64) {
         self.free_engine_disk();
         let mut left = self.engine_disk_free().saturating_sub(but_bytes);
@@ -226,7 +226,7 @@ impl Sandbox {
         }
     }
 
-    /// And gives it back.
+    /// Removes the filler from the engine's disk.
     pub fn free_engine_disk(&self) {
         let _ = fs::remove_file(self.filler());
     }

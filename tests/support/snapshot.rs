@@ -1,5 +1,5 @@
-//! Everything a plan must not change, as text that can be compared: git directory, tree, state and
-//! engine. It never looks at what belongs to another sandbox.
+//! A comparable snapshot of everything that a plan must not change: git directory, tree, state and
+//! this sandbox's objects in the engine.
 
 use std::collections::BTreeMap;
 use std::fs;

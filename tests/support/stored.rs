@@ -1,4 +1,4 @@
-//! What renew has written down of `app`, to look into and to change.
+//! Reads and edits renew's stored state of the service `app`.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::Sandbox;
 
 impl Sandbox {
-    /// The record of `app`, without its seal, which is for accidents.
+    /// Returns the record of `app`, without its checksum.
     #[track_caller]
     pub fn record(&self) -> Value {
         let text = fs::read(self.state().join("services/app.json")).expect("a record");
@@ -16,19 +16,19 @@ impl Sandbox {
         record
     }
 
-    /// Puts another record in its place.
+    /// Replaces the record of `app`.
     #[track_caller]
     pub fn store_record(&self, record: &Value) {
         let text = serde_json::to_vec(record).expect("JSON");
         fs::write(self.state().join("services/app.json"), text).expect("a record");
     }
 
-    /// As if no sync had told anybody of trouble: the next one says all that is wrong.
+    /// Forgets which problems were reported, so that the next sync prints all of them.
     pub fn forget_reported(&self) {
         let _ = fs::remove_file(self.state().join("said.json"));
     }
 
-    /// As if so much time had passed that what failed is tried again.
+    /// Ends the backoff, so that the next sync retries what failed.
     #[track_caller]
     pub fn expire_backoff(&self) {
         if !self.state().join("services/app.json").exists() {

@@ -1,5 +1,5 @@
-//! Executables put before docker and the compose plugin that write down every start and then become
-//! the real thing. They see what renew starts; what the test itself runs goes past them.
+//! Wrappers for docker and the compose plugin that log each call and then execute the real program.
+//! They record only what renew starts; the test's own commands bypass them.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -71,7 +71,7 @@ impl Wrappers {
         fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a mode");
     }
 
-    /// Has the compose plugin name this version from now on, as after an upgrade.
+    /// Makes the compose plugin report this version from now on, as after an upgrade.
     pub fn claim_version(&self, version: &str) {
         let path = self.docker_config.join("cli-plugins/docker-compose");
         let text = fs::read_to_string(&path).expect("the wrapper");
@@ -79,7 +79,7 @@ impl Wrappers {
         fs::write(path, text.replacen("exec '", &answer, 1)).expect("a wrapper");
     }
 
-    /// Puts one before git as well, which writes into a file of its own: this one.
+    /// Adds a wrapper for git, and returns the file that it logs to.
     pub fn record_git_calls(&self) -> PathBuf {
         let log = self.bin_dir.with_file_name("git.log");
         let path = std::env::var_os("PATH").unwrap_or_default();
@@ -104,7 +104,7 @@ impl Wrappers {
             .collect()
     }
 
-    /// Begins a new count.
+    /// Clears the log.
     pub fn forget(&self) {
         let _ = fs::remove_file(&self.log);
     }

@@ -1,4 +1,4 @@
-//! Stories about moving the tree: every shape of change, in whole and in part.
+//! Updating the working tree to a target, completely or with some paths held back.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use crate::git::fixture::{World, assert_same, snapshot, write};
 
 #[test]
-fn a_plain_step_forward() {
+fn a_fast_forward_updates_the_tree() {
     let world = World::with(&[("a", "1"), ("d/b", "1"), ("gone/x", "1")]);
     world.write("d/.env", "secret");
     world.remove(&["gone"]);
@@ -131,7 +131,7 @@ fn a_held_path_of_a_rewritten_branch_is_saved_with_its_commit() {
 }
 
 #[test]
-fn what_cannot_move_without_a_held_path_waits_for_it() {
+fn a_path_that_depends_on_a_held_path_is_held_too() {
     let world = World::with(&[("a/held", "1"), ("a/free", "1"), ("b", "1"), ("c", "1")]);
     world.remove(&["a", "b"]);
     world.publish(&[("a", "file"), ("b/held", "2"), ("b/free", "2"), ("c", "2")]);
@@ -147,7 +147,7 @@ fn an_interrupted_move_is_finished() {
     let world = World::with(&[("a", "1"), ("b", "1"), ("gone", "1"), ("c", "1")]);
     world.remove(&["gone"]);
     world.publish(&[("a", "2"), ("b", "2"), ("new", "2")]);
-    // By hand: files without the index, then files with the index, as a killed git leaves them.
+    // The states that a killed git leaves: files without the index, then files with the index.
     world.write("a", "2");
     world.write("new", "2");
     fs::remove_file(world.host.join("gone")).unwrap();
@@ -175,7 +175,7 @@ fn hooks_are_not_run() {
 }
 
 #[test]
-fn more_names_than_a_command_line_holds() {
+fn more_paths_than_fit_a_command_line_are_checked_out() {
     let world = World::with(&[("a", "1")]);
     let name = |n: usize| format!("folder/{}-{n}", "long".repeat(30));
     for n in 0..2000 {
@@ -205,7 +205,7 @@ fn a_linked_working_tree_follows() {
 }
 
 #[test]
-fn a_filter_that_fails_keeps_only_its_own_files() {
+fn a_failing_filter_holds_back_only_its_own_files() {
     let world = World::with(&[("a", "1"), ("old.key", "1"), ("d/z", "1")]);
     world.publish(&[(".gitattributes", "*.key filter=crypt\n")]);
     world.settle();
@@ -220,7 +220,7 @@ fn a_filter_that_fails_keeps_only_its_own_files() {
         assert_eq!(world.read("old.key"), "1", "git alone would take it away first");
         assert_eq!(world.differing(), ["a b.key", "old.key"]);
     }
-    // Attributes in a folder are only met on the way.
+    // Attributes in a subfolder are only found during the checkout.
     world.publish(&[("e/.gitattributes", "*.x filter=crypt\n")]);
     assert_eq!(world.follow().unwrap(), None);
     world.publish(&[("e/f.x", "2"), ("a", "3")]);

@@ -1,4 +1,4 @@
-//! Stories about the first clone: whole or not at all, and never over what is there.
+//! The first clone: it is atomic, and never overwrites existing files.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -33,7 +33,7 @@ fn names(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_tree_that_is_not_there_is_cloned() {
+fn a_missing_tree_is_cloned() {
     let world = World::with(&[("a", "1"), ("d/b", "2")]);
     world.git(&world.dev, &["tag", "v1"]);
     world.git(&world.dev, &["push", "-q", "origin", "HEAD:refs/heads/other", "v1"]);
@@ -51,7 +51,7 @@ fn a_tree_that_is_not_there_is_cloned() {
 }
 
 #[test]
-fn a_folder_with_files_of_its_own_keeps_them() {
+fn a_clone_keeps_existing_files() {
     let world = World::with(&[("a", "1"), ("same", "x")]);
     let dir = world.root.path().join("config");
     write(&dir.join("renew.json"), "{}");
@@ -66,7 +66,7 @@ fn a_folder_with_files_of_its_own_keeps_them() {
 }
 
 #[test]
-fn a_file_in_the_way_is_named_and_kept() {
+fn a_conflicting_file_is_reported_and_kept() {
     let world = World::with(&[("a", "1"), ("b", "1")]);
     let dir = world.root.path().join("config");
     write(&dir.join("a"), "mine");
@@ -80,7 +80,7 @@ fn a_file_in_the_way_is_named_and_kept() {
     assert_eq!(missing.len(), 2, "the next run brings them");
 }
 
-/// Lets the clone work, then ends as a child that was killed does.
+/// Runs the clone, then reports it as killed.
 struct Killed;
 
 impl Exec for Killed {
@@ -91,7 +91,7 @@ impl Exec for Killed {
 }
 
 #[test]
-fn a_clone_that_does_not_end_well_leaves_nothing() {
+fn a_failed_clone_leaves_nothing() {
     let world = World::with(&[("a", "1")]);
     let before = snapshot(world.root.path());
     let dir = world.root.path().join("tree");
@@ -123,7 +123,7 @@ fn a_clone_that_does_not_end_well_leaves_nothing() {
 }
 
 #[test]
-fn leftovers_of_a_killed_renew_go_with_the_next_clone() {
+fn the_next_clone_removes_leftovers_of_a_killed_one() {
     let world = World::with(&[("a", "1")]);
     let place = world.root.path().join(".tree.renew-clone");
     // No process has an id above the kernel's largest limit, 2^22 (proc(5), `pid_max`).
@@ -133,7 +133,7 @@ fn leftovers_of_a_killed_renew_go_with_the_next_clone() {
 }
 
 #[test]
-fn a_folder_of_somebody_gets_a_clone_of_theirs() {
+fn a_clone_belongs_to_the_owner_of_its_folder() {
     if !crate::needs::root() {
         return;
     }

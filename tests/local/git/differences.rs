@@ -1,4 +1,4 @@
-//! Stories about what counts as a difference between the tree and its target.
+//! Detection of differences between the working tree and its target.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
@@ -12,7 +12,7 @@ use renew::sys::exec::{Exec, Job, SystemExec};
 
 use crate::git::fixture::World;
 
-/// Names that break what does not quote.
+/// File names that break unquoted commands.
 const NAMES: &[&str] = &[
     "with space",
     "\"quoted\"",
@@ -26,7 +26,7 @@ const NAMES: &[&str] = &[
 ];
 
 #[test]
-fn a_settled_tree_differs_nowhere_and_costs_one_process() {
+fn a_settled_tree_has_no_differences_and_costs_one_process() {
     let world = World::with(&[("a", "1"), ("d/b", "2")]);
     let target = world.fetched();
     world.write("untracked", "x");
@@ -36,7 +36,7 @@ fn a_settled_tree_differs_nowhere_and_costs_one_process() {
 }
 
 #[test]
-fn a_touched_tree_differs_nowhere() {
+fn a_touched_tree_has_no_differences() {
     let world = World::with(&[("a", "1"), ("d/b", "2")]);
     world.fetched();
     for path in ["a", "d/b"] {
@@ -47,7 +47,7 @@ fn a_touched_tree_differs_nowhere() {
 }
 
 #[test]
-fn a_copied_tree_differs_nowhere() {
+fn a_copied_tree_has_no_differences() {
     let world = World::with(&[("a", "1"), ("sh", "#!/bin/sh")]);
     for name in NAMES {
         crate::git::fixture::write(&world.dev.join(name), name);
@@ -126,10 +126,10 @@ fn names_that_are_not_utf8_are_followed() {
 }
 
 #[test]
-fn line_ends_make_no_endless_differences() {
+fn line_endings_cause_no_permanent_differences() {
     for attributes in ["* text=auto eol=crlf\n", "* text eol=crlf\n", "* text=auto\n"] {
         let world = World::with(&[("unix", "a\nb\n"), ("dos", "a\r\nb\r\n")]);
-        // Commits of somebody whose git left line ends as they were.
+        // Commit without converting line endings.
         crate::git::fixture::write(&world.dev.join(".git/info/attributes"), "* -text\n");
         world.publish(&[(".gitattributes", attributes)]);
         world.git(&world.host, &["config", "core.autocrlf", "true"]);
@@ -149,7 +149,7 @@ fn line_ends_make_no_endless_differences() {
 }
 
 #[test]
-fn the_checkout_of_a_submodule_is_not_ours() {
+fn the_checkout_of_a_submodule_is_no_difference() {
     let world = World::with(&[("a", "1")]);
     let url = world.remote.display().to_string();
     let add = ["submodule", "add", "-q", &url, "sub"];
@@ -164,7 +164,7 @@ fn the_checkout_of_a_submodule_is_not_ours() {
 }
 
 #[test]
-fn a_merge_in_progress_is_named() {
+fn a_merge_in_progress_is_reported() {
     let world = World::with(&[("a", "1")]);
     world.git(&world.host, &["checkout", "-q", "-b", "side"]);
     world.write("a", "2");
@@ -186,7 +186,7 @@ fn a_merge_in_progress_is_named() {
     assert!(problem.resolution.contains("merge --abort"), "{problem}");
 }
 
-/// Gives the index of the host an entry from a file.
+/// Adds an entry from a file to the host's index.
 fn feed(world: &World, file: &str) {
     let mut job = Job::new("git", Duration::from_secs(60))
         .env("PATH", renew::sys::env::search_path())

@@ -1,4 +1,4 @@
-//! Stories about fetching, and about remotes that are not what they should be.
+//! Fetching the branch, and the errors for remotes that are missing, silent or misconfigured.
 
 use std::fs;
 use std::io;
@@ -14,7 +14,7 @@ use renew::sys::exec::{Done, Exec, ExecError, Exit, Job, SystemExec};
 use crate::git::fixture::{World, assert_same, snapshot, write};
 
 #[test]
-fn a_fetch_without_news_writes_nothing() {
+fn a_fetch_without_new_commits_writes_nothing() {
     let world = World::with(&[("a", "1")]);
     world.fetched();
     let before = snapshot(&world.host);
@@ -25,7 +25,7 @@ fn a_fetch_without_news_writes_nothing() {
 }
 
 #[test]
-fn a_branch_that_did_not_move_is_only_asked_for() {
+fn an_unchanged_branch_is_queried_but_not_fetched() {
     let world = World::with(&[("a", "1")]);
     let git = world.open();
     let known = world.fetched();
@@ -76,7 +76,7 @@ fn a_rewritten_branch_is_fetched() {
 }
 
 #[test]
-fn what_cannot_be_fetched_is_said_with_its_reason() {
+fn a_failed_fetch_reports_its_reason() {
     let world = World::with(&[("a", "1")]);
     let git = world.open();
     let reasons = |branch: &str| {
@@ -99,7 +99,7 @@ fn what_cannot_be_fetched_is_said_with_its_reason() {
 }
 
 #[test]
-fn credentials_of_the_remote_are_not_told() {
+fn credentials_of_the_remote_are_redacted() {
     let world = World::with(&[("a", "1")]);
     let url = "http://me:hunter2@127.0.0.1:1/x.git";
     world.git(&world.host, &["remote", "set-url", "origin", url]);
@@ -115,7 +115,7 @@ fn credentials_of_the_remote_are_not_told() {
 }
 
 #[test]
-fn a_remote_that_never_answers_is_left_at_the_deadline() {
+fn a_silent_remote_times_out() {
     let world = World::with(&[("a", "1")]);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://127.0.0.1:{}/x.git", silent.local_addr().unwrap().port());
@@ -140,7 +140,7 @@ pub fn processes_that_name(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn ssh_is_told_not_to_ask_and_keeps_the_owners_settings() {
+fn ssh_never_prompts_and_keeps_the_owners_settings() {
     let world = World::with(&[("a", "1")]);
     let script = world.root.path().join("my ssh");
     let seen = world.root.path().join("seen");
@@ -159,21 +159,21 @@ fn ssh_is_told_not_to_ask_and_keeps_the_owners_settings() {
     assert_eq!(seen.last(), Some(&"git-upload-pack '/x y.git'"));
 }
 
-/// A git that is not there, or is of another time.
-enum Odd {
+/// A simulated git that is missing or too old.
+enum UnusableGit {
     Missing,
     Old,
 }
 
-impl Exec for Odd {
+impl Exec for UnusableGit {
     fn run(&self, job: &Job) -> Result<Done, ExecError> {
         match self {
-            Odd::Missing => {
+            UnusableGit::Missing => {
                 let mut job = job.clone();
                 job.program = "no-such-git-anywhere".into();
                 SystemExec::default().run(&job)
             }
-            Odd::Old => Ok(Done {
+            UnusableGit::Old => Ok(Done {
                 exit: Exit::Code(129),
                 stdout: Vec::new(),
                 stderr: b"error: unknown option `no-write-fetch-head'\nusage: git fetch\n".to_vec(),
@@ -183,10 +183,12 @@ impl Exec for Odd {
 }
 
 #[test]
-fn a_git_that_is_missing_or_too_old_is_named() {
+fn a_missing_or_outdated_git_is_reported() {
     let world = World::with(&[("a", "1")]);
-    let cases =
-        [(Odd::Missing, "git_missing", "apt install git"), (Odd::Old, "git_too_old", "2.29")];
+    let cases = [
+        (UnusableGit::Missing, "git_missing", "apt install git"),
+        (UnusableGit::Old, "git_too_old", "2.29"),
+    ];
     for (exec, reason, way_out) in cases {
         let git = git::open(&world.host, Duration::from_secs(60), &exec).unwrap();
         let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();

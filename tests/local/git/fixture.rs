@@ -1,4 +1,4 @@
-//! A world for one story: a bare remote, a clone where somebody develops, a clone on the host.
+//! The fixture of the git tests: a bare remote, a developer's clone and the host's clone.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,9 +14,9 @@ use renew::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
 /// Everything in a folder: kind, mode, times and content of every path, links not followed.
 pub type Snapshot = BTreeMap<PathBuf, (u32, i64, i64, Vec<u8>)>;
 
-/// The repositories of one story; gone when dropped.
+/// The repositories of one test; removed when dropped.
 pub struct World {
-    /// Holds it all.
+    /// The folder that contains them.
     pub root: tempfile::TempDir,
     /// The bare repository that both clones know as `origin`.
     pub remote: PathBuf,
@@ -24,7 +24,7 @@ pub struct World {
     pub dev: PathBuf,
     /// Where renew works.
     pub host: PathBuf,
-    /// Runs and lists what renew starts.
+    /// Runs and records the processes that renew starts.
     pub exec: Watched,
 }
 
@@ -55,7 +55,7 @@ impl Watched {
 }
 
 impl World {
-    /// A world whose first commit has these files.
+    /// Creates the repositories, with these files in the first commit.
     pub fn with(files: &[(&str, &str)]) -> World {
         let root = tempfile::Builder::new().prefix("renew git ").tempdir().unwrap();
         fs::set_permissions(root.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -77,7 +77,7 @@ impl World {
         world
     }
 
-    /// Runs git as a person would, and gives what it says.
+    /// Runs git directly, and returns its output.
     pub fn git(&self, dir: &Path, args: &[&str]) -> String {
         let home = self.root.path().join("home");
         let mut job = Job::new("git", Duration::from_secs(60))
@@ -131,7 +131,7 @@ impl World {
         git::open(dir, Duration::from_secs(60), &self.exec).expect("a repository")
     }
 
-    /// Fetches and gives the commit of the remote branch.
+    /// Fetches, and returns the commit of the remote branch.
     pub fn fetched(&self) -> Commit {
         let git = self.open();
         git::fetch::remote_branch(&git, "origin", "main").expect("a fetch");
@@ -170,13 +170,13 @@ impl World {
         Ok(put_aside.map(|put| put.reference))
     }
 
-    /// Follows everything, which must leave nothing to do, nothing saved and a clean status.
+    /// Checks out the remote branch; asserts that nothing was saved and the tree is settled.
     pub fn settle(&self) {
         assert_eq!(self.follow().unwrap(), None, "something was saved");
         self.assert_settled();
     }
 
-    /// Host and remote are the same, for renew and for git.
+    /// Asserts that host and remote agree, according to both renew and git.
     pub fn assert_settled(&self) {
         assert_eq!(self.differing(), Vec::<String>::new());
         assert_eq!(self.git(&self.host, &["status", "--porcelain"]), "");
@@ -186,7 +186,7 @@ impl World {
         self.git(&self.host, &["fsck", "--no-dangling"]);
     }
 
-    /// A file of the host.
+    /// Reads a file of the host.
     pub fn read(&self, path: &str) -> String {
         let path = self.host.join(path);
         fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
@@ -209,7 +209,7 @@ pub fn write(path: &Path, text: &str) {
     fs::write(path, text).unwrap();
 }
 
-/// Takes down all that is in a folder.
+/// Records everything below a folder.
 pub fn snapshot(dir: &Path) -> Snapshot {
     let mut found = Snapshot::new();
     let mut open = vec![dir.to_path_buf()];

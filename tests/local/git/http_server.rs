@@ -1,5 +1,5 @@
-//! A web server on the loopback interface that serves one repository over http with a password, by
-//! git's own CGI program. It looks around for the password wherever it must not be.
+//! An http server on loopback that serves repositories through `git http-backend`, with a password.
+//! During each request it searches all processes for that password.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,12 +14,12 @@ use base64::Engine;
 use renew::sys::exec::{Exec, Job, SystemExec};
 
 /// What a server does with a request.
-pub enum Manner {
-    /// Serves repositories below a folder to whoever sends this user and password.
+pub enum Behaviour {
+    /// Serves the repositories below a folder to clients with this user and password.
     Serve(PathBuf, &'static str),
-    /// Sends everybody to another address.
+    /// Redirects every request to another address.
     Redirect(String),
-    /// Asks everybody for a password, and takes none.
+    /// Asks for a password, and rejects all.
     Refuse,
 }
 
@@ -31,7 +31,7 @@ pub struct Web {
     thread: Option<JoinHandle<()>>,
 }
 
-/// What a server was sent.
+/// What a server has received.
 #[derive(Default)]
 pub struct Seen {
     /// Users and passwords.
@@ -42,7 +42,7 @@ pub struct Seen {
 
 impl Web {
     /// Starts one on a free port.
-    pub fn start(manner: Manner) -> Web {
+    pub fn start(behaviour: Behaviour) -> Web {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let (stop, seen) =
@@ -53,18 +53,18 @@ impl Web {
                 if stopped.load(Ordering::SeqCst) {
                     return;
                 }
-                let _ = answer(stream.unwrap(), &manner, &sees);
+                let _ = answer(stream.unwrap(), &behaviour, &sees);
             }
         });
         Web { port, stop, seen, thread: Some(thread) }
     }
 
-    /// The address of something on it.
+    /// Returns the URL of a path on this server.
     pub fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}/{path}", self.port)
     }
 
-    /// What it was sent since the last call.
+    /// Returns what it received since the last call.
     pub fn seen(&self) -> Seen {
         std::mem::take(&mut *self.seen.lock().unwrap())
     }
@@ -122,7 +122,7 @@ impl Request {
     }
 }
 
-fn answer(mut stream: TcpStream, manner: &Manner, seen: &Mutex<Seen>) -> std::io::Result<()> {
+fn answer(mut stream: TcpStream, behaviour: &Behaviour, seen: &Mutex<Seen>) -> std::io::Result<()> {
     let request = Request::read(&stream)?;
     let sent = request.credentials();
     // With a user in the address, git first tries an empty password; a token may be the user.
@@ -135,12 +135,12 @@ fn answer(mut stream: TcpStream, manner: &Manner, seen: &Mutex<Seen>) -> std::io
         seen.credentials.push(sent.clone());
         seen.leaks.extend(leaks);
     }
-    let text = match manner {
-        Manner::Redirect(to) => format!("302 Found\r\nLocation: {to}{}\r\n\r\n", request.target),
-        Manner::Serve(root, wanted) if sent.as_deref() == Some(*wanted) => {
+    let text = match behaviour {
+        Behaviour::Redirect(to) => format!("302 Found\r\nLocation: {to}{}\r\n\r\n", request.target),
+        Behaviour::Serve(root, wanted) if sent.as_deref() == Some(*wanted) => {
             return serve(&mut stream, root, &request);
         }
-        Manner::Serve(..) | Manner::Refuse => {
+        Behaviour::Serve(..) | Behaviour::Refuse => {
             "401 Unauthorized\r\nWWW-Authenticate: Basic realm=\"git\"\r\n\r\n".to_owned()
         }
     };

@@ -1,4 +1,4 @@
-//! Stories about a checkout that was killed between two files: the index knows nothing of what it did.
+//! Recovery from a checkout that was killed between two files, before it wrote the index.
 
 use std::fs;
 
@@ -8,11 +8,11 @@ use crate::git::fixture::World;
 
 const LONG: &str = "a line, another one, and a last one";
 
-/// What the checkout does, in its order. What it had begun when it was killed is half done.
+/// The steps of the checkout, in order. The step at which it is killed is left half done.
 const EFFECTS: [(&str, Option<&str>); 4] =
     [("goes", None), ("comes", Some(LONG)), ("changes", Some(LONG)), ("d/comes", Some(LONG))];
 
-/// What comes next in the place of what was half checked out.
+/// The targets that can follow the interrupted one.
 type Next<'n> = &'n [(&'n str, Option<&'n str>)];
 
 fn a_cut_off_checkout(done: usize, half: bool, next: Next<'_>) {
@@ -51,7 +51,7 @@ fn a_cut_off_checkout(done: usize, half: bool, next: Next<'_>) {
 }
 
 #[test]
-fn whatever_comes_next_nothing_is_left_of_it() {
+fn any_next_target_replaces_an_interrupted_checkout() {
     let nexts: [Next<'_>; 3] = [
         &[],
         &[("comes", None), ("d/comes", None), ("changes", None)],
@@ -66,8 +66,8 @@ fn whatever_comes_next_nothing_is_left_of_it() {
 }
 
 #[test]
-fn a_branch_that_has_moved_on_already_leaves_no_entry_without_a_file() {
-    // Its service moved its files later than the branch: only they are missing now.
+fn recovery_after_the_branch_moved_leaves_no_index_entry_without_a_file() {
+    // The branch moved before the service's files did, so only those files are missing.
     let world = World::with(&[("old", "1")]);
     world.remove(&["old"]);
     let target = world.publish(&[("new", "1")]);
@@ -81,7 +81,7 @@ fn a_branch_that_has_moved_on_already_leaves_no_entry_without_a_file() {
 }
 
 #[test]
-fn the_work_of_a_person_meanwhile_stays() {
+fn recovery_keeps_local_work_made_after_the_interruption() {
     let world = World::with(&[("a", "1"), ("b", "1")]);
     let target = world.publish(&[("a", "2"), ("new", "theirs")]);
     world.fetched();

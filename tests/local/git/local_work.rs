@@ -1,4 +1,4 @@
-//! Stories about local work: nothing that was made here and nowhere else is ever lost.
+//! Edits and commits that exist only on the host are saved before a checkout replaces them.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -9,7 +9,7 @@ use renew::sys::clock::{Clock, SystemClock};
 use crate::git::fixture::World;
 
 impl World {
-    /// A file as it is in what was saved.
+    /// Returns the content of a file in a saved commit.
     fn saved(&self, name: &str, path: &str) -> String {
         self.git(&self.host, &["show", &format!("{name}:{path}")])
     }
@@ -74,7 +74,7 @@ fn a_link_that_was_edited_is_saved() {
 }
 
 #[test]
-fn a_file_that_git_was_told_not_to_look_at_is_saved() {
+fn an_edit_hidden_from_git_status_is_saved() {
     for flag in ["--assume-unchanged", "--skip-worktree"] {
         let world = World::with(&[("a", "1")]);
         world.git(&world.host, &["update-index", flag, "a"]);
@@ -87,7 +87,7 @@ fn a_file_that_git_was_told_not_to_look_at_is_saved() {
 }
 
 #[test]
-fn an_edit_that_is_what_the_target_brings_is_no_loss() {
+fn an_edit_that_equals_the_target_is_not_saved() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     world.write("a", "2");
@@ -96,7 +96,7 @@ fn an_edit_that_is_what_the_target_brings_is_no_loss() {
 }
 
 #[test]
-fn a_file_put_back_to_an_old_version_is_no_loss() {
+fn a_file_reverted_to_an_old_version_is_not_saved() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     world.settle();
@@ -106,7 +106,7 @@ fn a_file_put_back_to_an_old_version_is_no_loss() {
 }
 
 #[test]
-fn a_version_of_long_ago_is_found_and_that_of_yesterday_without_a_look_at_all_history() {
+fn old_versions_are_found_and_recent_ones_without_reading_all_history() {
     let world = World::with(&[("a", "1")]);
     for version in 2..=40 {
         world.publish(&[("a", &version.to_string())]);
@@ -122,7 +122,7 @@ fn a_version_of_long_ago_is_found_and_that_of_yesterday_without_a_look_at_all_hi
 }
 
 #[test]
-fn content_that_only_lies_about_in_the_object_store_is_saved() {
+fn content_that_is_only_an_unreachable_object_is_saved() {
     let world = World::with(&[("a", "1")]);
     world.write("a", "mine");
     world.git(&world.host, &["add", "a"]);
@@ -192,14 +192,14 @@ fn an_edit_in_a_held_path_stays_and_is_saved_when_it_moves() {
 }
 
 #[test]
-fn what_is_written_after_the_look_is_saved_and_what_was_checked_out_costs_no_second_look() {
+fn an_edit_after_the_check_is_saved_and_untouched_files_are_not_checked_twice() {
     for edit in [None, Some("9")] {
         let world = World::with(&[("web/a", "1")]);
         let before = git::position::read(&world.open(), "origin", "main").unwrap().head;
         world.publish(&[("web/a", "2")]);
         assert_eq!(world.follow_but(&["web"]).unwrap(), None);
         let (git, target) = (world.open(), world.fetched());
-        // What was written just before the look could be written again without a trace.
+        // A file written just before the check could change again with the same timestamp.
         SystemClock::default().sleep(std::time::Duration::from_millis(2100));
         let now = git::position::read(&git, "origin", "main").unwrap();
         let from = &TreePosition { before: Some(before), ..now };
@@ -222,7 +222,7 @@ fn what_is_written_after_the_look_is_saved_and_what_was_checked_out_costs_no_sec
 }
 
 #[test]
-fn a_file_with_an_edit_that_the_target_removes() {
+fn an_edited_file_that_the_target_removes_is_saved() {
     let world = World::with(&[("a", "1"), ("x/y", "1")]);
     world.write("a", "mine");
     world.write("x/y", "mine too");

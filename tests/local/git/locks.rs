@@ -1,4 +1,4 @@
-//! Stories about locks that a killed git left behind, and locks that somebody holds.
+//! Git's lock files: stale ones of a killed git are removed, and those in use are respected.
 
 use std::fs::{self, File, FileTimes};
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ fn paths(world: &World) -> [PathBuf; 3] {
 
 #[test]
 fn a_stale_lock_is_removed_and_the_work_done() {
-    // Only root can tell that no git of another user works here.
+    // Only root can check that no git of another user is running here.
     if !crate::needs::root() {
         return;
     }
@@ -42,7 +42,7 @@ fn a_stale_lock_is_removed_and_the_work_done() {
     for path in paths(&world) {
         drop(lock(&path, 700));
     }
-    // Not git's: a lock of ours stays, whatever its age.
+    // renew's own lock stays, whatever its age.
     let ours = world.host.join(".git/renew.lock");
     drop(lock(&ours, 70_000));
     fetch(&world).unwrap();
@@ -55,7 +55,7 @@ fn a_stale_lock_is_removed_and_the_work_done() {
 }
 
 #[test]
-fn a_young_lock_stops_the_work() {
+fn a_recent_lock_stops_the_work() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     let [path, ..] = paths(&world);
@@ -119,7 +119,7 @@ fn a_lock_stays_while_a_git_works_in_the_tree() {
 }
 
 #[test]
-fn other_trouble_is_not_tried_twice() {
+fn an_error_other_than_a_lock_is_not_retried() {
     let world = World::with(&[("a", "1")]);
     let mut count = 0;
     let said = git::locks::retry_if_stale(&world.open(), &SystemClock::default(), |_| {
@@ -130,7 +130,7 @@ fn other_trouble_is_not_tried_twice() {
 }
 
 #[test]
-fn what_a_killed_git_of_ours_left_goes_at_once() {
+fn leftovers_of_renews_own_killed_git_are_removed_at_once() {
     if !crate::needs::root() {
         return;
     }

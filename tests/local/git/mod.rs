@@ -1,5 +1,5 @@
-//! Git stories: the library and `renew sync`, against the real git command and real repositories
-//! below a temporary folder. Nothing here reaches beyond the loopback interface.
+//! The git layer and `renew sync`, against the real git command and repositories in a temporary
+//! folder. These tests use no network beyond loopback.
 
 mod checkout;
 mod clone;

@@ -1,4 +1,4 @@
-//! Stories about trees that belong to somebody else.
+//! Working trees that belong to another user: git runs as that user.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -9,7 +9,7 @@ use renew::git;
 
 use crate::git::fixture::{World, assert_same, snapshot};
 
-/// No account has it: neither a name nor a home is needed.
+/// A uid without an account: git must need neither a name nor a home.
 pub const SOMEBODY: u32 = 54_321;
 
 pub fn give_to(uid: u32, dir: &Path) {
@@ -18,7 +18,7 @@ pub fn give_to(uid: u32, dir: &Path) {
     }
 }
 
-/// A world whose remote and host belong to somebody; nothing when we may not give things away.
+/// A fixture whose remote and host belong to [`SOMEBODY`]; `None` unless the test runs as root.
 fn world_of_somebody() -> Option<World> {
     if !crate::needs::root() {
         return None;
@@ -41,13 +41,13 @@ fn git_runs_as_the_owner_of_the_tree() {
     assert_eq!(world.read("new/c"), "1");
     for path in snapshot(&world.host).keys() {
         let uid = path.symlink_metadata().unwrap().uid();
-        // The edit of this test was made by root, into a file that stays theirs.
+        // Root wrote the edit, but the file still belongs to the other user.
         assert_eq!(uid, SOMEBODY, "{}", path.display());
     }
 }
 
 #[test]
-fn a_look_works_for_another_owner_too() {
+fn a_preview_works_in_the_tree_of_another_user() {
     let Some(world) = world_of_somebody() else { return };
     let before = snapshot(&world.host);
     let git = world.open();

@@ -49,7 +49,7 @@ fn words<'a>(command: &'a str, more: &'a str) -> Vec<&'a str> {
     command.split(' ').chain(more.split(' ')).collect()
 }
 
-/// Git renews the times of tree objects whenever it reads a sparse index.
+/// Git updates the modification times of tree objects whenever it reads a sparse index.
 fn without_object_times(dir: &Path) -> Snapshot {
     let mut all = snapshot(dir);
     for (path, (_, seconds, nanos, _)) in &mut all {
@@ -81,7 +81,7 @@ fn likeness(world: &World, dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_reduced_clone_stays_as_reduced_as_it_is() {
+fn a_sync_keeps_a_clone_sparse_partial_or_shallow() {
     type Change = fn(&World) -> String;
     let changes: [Change; 3] = [
         |world| {
@@ -109,7 +109,7 @@ fn a_reduced_clone_stays_as_reduced_as_it_is() {
             let what = format!("clone {options}, sparse {patterns}, change {step}");
             change(world);
             if step == 1 {
-                // A plan takes another way if the commit is on the host already.
+                // A plan takes another code path if the commit is already on the host.
                 world.git(&world.host, &["fetch", "-q"]);
             }
             let before = without_object_times(&world.host);
@@ -125,7 +125,7 @@ fn a_reduced_clone_stays_as_reduced_as_it_is() {
 }
 
 #[test]
-fn a_partial_clone_without_its_remote_stays_on_what_it_has() {
+fn a_partial_clone_without_its_remote_keeps_its_files() {
     let site = cloned("--filter=blob:none", "");
     site.synced();
     let (world, before) = (&site.world, site.head());

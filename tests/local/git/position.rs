@@ -1,11 +1,11 @@
-//! Stories about where a working tree stands.
+//! Reading the branch, commit and upstream of a working tree, and whether it is settled.
 
 use renew::git;
 
 use crate::git::fixture::World;
 
 #[test]
-fn on_a_branch_with_its_upstream() {
+fn a_branch_is_read_with_its_upstream() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     let target = world.fetched();
@@ -20,7 +20,7 @@ fn on_a_branch_with_its_upstream() {
 }
 
 #[test]
-fn on_no_branch() {
+fn a_detached_head_is_read() {
     let world = World::with(&[("a", "1")]);
     world.git(&world.host, &["checkout", "-q", "--detach"]);
     let position = git::position::read(&world.open(), "origin", "main").unwrap();
@@ -29,7 +29,7 @@ fn on_no_branch() {
 }
 
 #[test]
-fn without_an_upstream() {
+fn a_missing_upstream_is_none() {
     let world = World::with(&[("a", "1"), ("HEAD", "a file of that name")]);
     let position = git::position::read(&world.open(), "origin", "other").unwrap();
     assert_eq!(position.upstream, None);
@@ -37,7 +37,7 @@ fn without_an_upstream() {
 }
 
 #[test]
-fn with_nothing_committed() {
+fn a_repository_without_commits_is_refused() {
     let world = World::with(&[("a", "1")]);
     let fresh = world.root.path().join("fresh");
     world.git(world.root.path(), &["init", "-q", "-b", "main", "fresh"]);
@@ -47,7 +47,7 @@ fn with_nothing_committed() {
 }
 
 #[test]
-fn in_a_repository_that_is_broken() {
+fn a_broken_repository_is_refused() {
     let world = World::with(&[("a", "1")]);
     world.write(".git/HEAD", "nonsense");
     let problem = git::position::read(&world.open(), "origin", "main").unwrap_err();
@@ -56,13 +56,13 @@ fn in_a_repository_that_is_broken() {
 }
 
 #[test]
-fn a_settled_tree_is_found_settled_by_one_process_and_no_other_tree_is() {
+fn one_process_tells_settled_from_unsettled_trees() {
     let world = World::with(&[("a", "1"), ("b", "1")]);
     let settled = || git::status::settled_commit(&world.open(), "origin", "main");
     let head = world.git(&world.host, &["rev-parse", "HEAD"]);
     world.exec.count();
     assert_eq!((settled(), world.exec.count()), (Some(head.clone()), 1));
-    // Times and strangers are no difference, and the index is not written for them.
+    // Timestamps and untracked files are no difference, and do not cause a write of the index.
     let index = std::fs::read(world.host.join(".git/index")).unwrap();
     world.write("untracked", "mine");
     world.write("a", "1");

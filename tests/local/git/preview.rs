@@ -1,4 +1,4 @@
-//! Stories about looking at the remote without leaving a trace, and reading what was seen.
+//! Reading new commits of the remote without writing to the repository, as `renew plan` does.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use renew::git::{self, EntryKind, Git};
 
 use crate::git::fixture::{World, assert_same, snapshot};
 
-/// Looks at a remote that has news; the folder must be untouched and the news readable.
+/// Previews a remote with a new commit; asserts that it is readable and the folder unchanged.
 fn assert_traceless(git: &Git<'_>, watched: &Path, id: &str) {
     let before = snapshot(watched);
     let looked = git::fetch::preview(git, "origin", "main").expect("a look");
@@ -29,14 +29,14 @@ fn assert_traceless(git: &Git<'_>, watched: &Path, id: &str) {
 }
 
 #[test]
-fn a_look_at_news_leaves_no_trace() {
+fn a_preview_of_new_commits_writes_nothing() {
     let world = World::with(&[("old", "known")]);
     let id = world.publish(&[("new/file", "news")]);
     assert_traceless(&world.open(), &world.host, &id);
 }
 
 #[test]
-fn a_look_without_news_leaves_no_trace_either() {
+fn a_preview_without_new_commits_writes_nothing() {
     let world = World::with(&[("old", "known")]);
     let before = snapshot(&world.host);
     let git = world.open();
@@ -46,7 +46,7 @@ fn a_look_without_news_leaves_no_trace_either() {
 }
 
 #[test]
-fn a_look_from_a_linked_working_tree() {
+fn a_preview_works_in_a_linked_working_tree() {
     let world = World::with(&[("old", "known")]);
     let linked = world.root.path().join("linked");
     let branch = ["worktree", "add", "-q", "-b", "linked", "../linked"];
@@ -59,7 +59,7 @@ fn a_look_from_a_linked_working_tree() {
 }
 
 #[test]
-fn a_look_from_a_folder_inside_the_tree() {
+fn a_preview_works_in_a_subfolder() {
     let world = World::with(&[("old", "known"), ("deep/er/x", "1")]);
     let id = world.publish(&[("new/file", "news")]);
     let git = world.open_at(&world.host.join("deep/er"));
@@ -70,7 +70,7 @@ fn a_look_from_a_folder_inside_the_tree() {
 }
 
 #[test]
-fn a_look_from_a_shallow_clone_and_a_path_with_a_colon() {
+fn a_preview_works_in_a_shallow_clone_whose_path_has_a_colon() {
     let world = World::with(&[("old", "known")]);
     world.publish(&[("old", "known"), ("more", "x")]);
     let url = format!("file://{}", world.remote.display());
@@ -87,7 +87,7 @@ fn a_look_from_a_shallow_clone_and_a_path_with_a_colon() {
 }
 
 #[test]
-fn a_look_at_a_rewritten_branch() {
+fn a_preview_reads_a_rewritten_branch() {
     let world = World::with(&[("old", "known")]);
     world.git(&world.dev, &["checkout", "-q", "--orphan", "fresh"]);
     let id = world.publish(&[("new/file", "news")]);

@@ -1,4 +1,4 @@
-//! Stories about repositories that power loss or a bad card damaged.
+//! Repair of repositories that a power loss or bad storage damaged.
 
 use std::fs;
 use std::io::Write;
@@ -8,7 +8,7 @@ use renew::git;
 
 use crate::git::fixture::World;
 
-/// Brings the host to the remote, mending what is damaged.
+/// Updates the host to the remote, and repairs any damage on the way.
 fn follow(world: &World) {
     let git = world.open();
     let mended = git::repair::retry_if_damaged(&git, "origin", "main", |git| {
@@ -19,7 +19,7 @@ fn follow(world: &World) {
     if let Err(problem) = mended {
         panic!("{} {problem}", problem.cause.key());
     }
-    // Damage that nothing needs to read is not looked for, so this is not about `git fsck`.
+    // Only objects that are read get repaired, so `git fsck` may still fail.
     assert_eq!(world.follow().unwrap(), None, "something was saved");
     assert_eq!(world.differing(), Vec::<String>::new());
     assert_eq!(world.git(&world.host, &["status", "--porcelain"]), "?? mine");
@@ -58,7 +58,7 @@ fn settle(world: &World) {
 }
 
 #[test]
-fn a_damaged_object_is_had_again() {
+fn a_damaged_object_is_fetched_again() {
     for rev in ["HEAD", "HEAD^{tree}", "HEAD:d"] {
         for text in [&b""[..], b"garbage"] {
             let world = world();
@@ -73,7 +73,7 @@ fn a_damaged_object_is_had_again() {
 }
 
 #[test]
-fn a_missing_object_is_had_again() {
+fn a_missing_object_is_fetched_again() {
     let world = world();
     let path = loose(&world, "HEAD");
     fs::remove_file(path).unwrap();
@@ -82,7 +82,7 @@ fn a_missing_object_is_had_again() {
 }
 
 #[test]
-fn a_damaged_pack_is_had_again() {
+fn a_damaged_pack_is_fetched_again() {
     let world = world();
     world.git(&world.host, &["repack", "-q", "-a", "-d"]);
     let dir = world.host.join(".git/objects/pack");
@@ -95,7 +95,7 @@ fn a_damaged_pack_is_had_again() {
 }
 
 #[test]
-fn a_damaged_index_is_made_anew() {
+fn a_damaged_index_is_rebuilt() {
     for text in [&b""[..], b"garbage that is long enough to be an index of some kind"] {
         let world = world();
         spoil(&world.host.join(".git/index"), text);
@@ -114,7 +114,7 @@ fn an_empty_remote_reference_is_fetched_again() {
 }
 
 #[test]
-fn damage_that_stays_is_explained() {
+fn irreparable_damage_is_explained() {
     let world = world();
     spoil(&loose(&world, "HEAD"), b"garbage");
     fs::rename(&world.remote, world.root.path().join("moved")).unwrap();

@@ -1,5 +1,5 @@
-//! Stories about where in a commit a signature stands, and what it was made of. The commits are written by
-//! hand, byte for byte, for whoever can push can do so too.
+//! The position of a signature in a commit, and the bytes that it covers. The commits are written
+//! byte by byte, as anyone with push access could write them.
 
 use std::fs;
 
@@ -8,12 +8,12 @@ use crate::git::signatures::{
     Agent, export, fingerprint, gpg, gpg_home, gpg_key, list, ssh_key, tool, verdict,
 };
 
-/// Who signs, and what is to be said of it.
+/// A signer, and the expected result of verifying their signature.
 struct Signer<'s> {
     name: &'s str,
-    /// Options of gpg; nothing for a key of ssh.
+    /// Options for gpg; `None` for an ssh key.
     gpg: Option<&'s [&'s str]>,
-    /// When the commit says that it was made, in seconds since 1970.
+    /// The date of the commit, in seconds since 1970.
     at: u64,
     expected: Result<(), &'s str>,
 }
@@ -32,7 +32,7 @@ fn payload(world: &World, at: u64) -> String {
     )
 }
 
-/// The signature of somebody over some bytes.
+/// Signs `payload` as this signer.
 fn signature(world: &World, signer: &Signer<'_>, payload: &[u8]) -> String {
     let at = |name: &str| world.root.path().join(name);
     fs::write(at("payload"), payload).unwrap();
@@ -53,18 +53,18 @@ fn signature(world: &World, signer: &Signer<'_>, payload: &[u8]) -> String {
     fs::read_to_string(at("payload.sig")).unwrap()
 }
 
-/// A signature as a header of a commit.
+/// Formats a signature as a commit header.
 fn header(name: &str, signature: &str) -> Vec<u8> {
     format!("{name} {}\n", signature.trim_end().replace('\n', "\n ")).into_bytes()
 }
 
-/// Puts headers behind those that a commit has.
+/// Appends headers to those of a commit.
 fn with_headers(payload: &[u8], headers: &[Vec<u8>]) -> Vec<u8> {
     let end = payload.windows(2).position(|two| two == b"\n\n").unwrap() + 1;
     [&payload[..end], &headers.concat(), &payload[end..]].concat()
 }
 
-/// Writes a commit into the repository of the host, and gives its id.
+/// Writes a commit into the host's repository, and returns its id.
 fn commit(world: &World, raw: &[u8]) -> String {
     let path = world.root.path().join("raw");
     fs::write(&path, raw).unwrap();
@@ -72,8 +72,8 @@ fn commit(world: &World, raw: &[u8]) -> String {
     world.git(&world.host, &args)
 }
 
-/// Plays every way to put a signature into a commit, for each of these signers.
-fn play(world: &World, signers: &std::path::Path, all: &[Signer<'_>]) {
+/// Checks every placement of a signature in a commit, for each of these signers.
+fn check_placements(world: &World, signers: &std::path::Path, all: &[Signer<'_>]) {
     let good = &all[0];
     let foreign = signature(world, good, b"tree of another commit");
     for signer in all {
@@ -118,12 +118,12 @@ fn one_ssh_signature_is_checked_and_no_other() {
         ),
     );
     let signer = |name, at, expected| Signer { name, gpg: None, at, expected };
-    play(
+    check_placements(
         &world,
         &signers,
         &[
             signer("good", IN_2024, Ok(())),
-            // Dated back to when the key was valid, and on to when it will be.
+            // Commits dated back or forward to a time at which the key is valid.
             signer("old", IN_2024, Err("key_expired")),
             signer("early", IN_2099, Err("key_expired")),
             signer("unlisted", IN_2024, Err("unknown_signer")),
@@ -145,7 +145,7 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     gpg(&world, &[&in_2020[..], &["--quick-gen-key", "Old", "ed25519", "sign", "1d"]].concat());
     gpg(&world, &[&in_2099[..], &["--quick-gen-key", "Early", "ed25519", "sign", "0"]].concat());
     let [old, early] = ["Old", "Early"].map(|name| fingerprint(&world, name));
-    // The making took its time, and a key of the future signs nothing.
+    // Creating the key took time, and gpg does not sign with a key from the future.
     let later_in_2020 = ["--faked-system-time", "20200101T010000"];
     let later_in_2099 = ["--faked-system-time", "20990101T010000"];
     let signer = |name, gpg, at, expected| Signer { name, gpg: Some(gpg), at, expected };
@@ -153,13 +153,13 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     let all = [
         signer(&good, &[], IN_2024, Ok(())),
         signer(&old, &later_in_2020, IN_2024, Err("key_expired")),
-        // Gpg takes no key of the future into a keyring.
+        // gpg does not import a key from the future.
         signer(&early, &later_in_2099, IN_2099, Err("unknown_signer")),
         signer(&unlisted, &[], IN_2024, Err("unknown_signer")),
     ];
     let keys = export(&world, &[], &[&good, &old, &early, &gone]);
-    play(&world, &keys, &all);
-    // A key that was called back signs nothing more here: the list learns of it in another keyring.
+    check_placements(&world, &keys, &all);
+    // A revoked key cannot sign, so the revocation goes into a separate keyring.
     let payload = payload(&world, IN_2024).into_bytes();
     let signed =
         with_headers(&payload, &[header("gpgsig", &signature(&world, &by_gone, &payload))]);
@@ -168,7 +168,7 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     let made = gpg_home(&world).join(format!("openpgp-revocs.d/{gone}.rev"));
     let text = fs::read_to_string(made).unwrap().replace(":-----BEGIN", "-----BEGIN");
     write(&world.root.path().join("revoked"), &text);
-    // The keyring that signs is put back as it was, for a thief's does not learn of it.
+    // Restore the signing keyring: one with a stolen key would not have the revocation.
     let keyring = gpg_home(&world).join("pubring.kbx");
     let unrevoked = fs::read(&keyring).unwrap();
     gpg(&world, &["--import", "revoked"]);
@@ -176,7 +176,7 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     fs::write(&keyring, unrevoked).unwrap();
     let problem = verdict(&world, &keys, &id).unwrap_err();
     assert_eq!(Err(problem.cause.key()), by_gone.expected);
-    play(&world, &keys, &[signer(&good, &[], IN_2024, Ok(())), by_gone]);
+    check_placements(&world, &keys, &[signer(&good, &[], IN_2024, Ok(())), by_gone]);
     // A signed message is no signature of a commit, whatever its armor says.
     write(&world.root.path().join("message"), "hello");
     let out = ["--armor", "--output", "message.asc", "--local-user", &good, "--sign", "message"];
@@ -189,7 +189,7 @@ fn one_openpgp_signature_is_checked_and_no_other() {
 }
 
 #[test]
-fn what_git_takes_for_signed_is_signed() {
+fn unusual_commits_that_git_verifies_are_accepted() {
     if !crate::needs::programs(&["ssh-keygen"]) {
         return;
     }

@@ -1,4 +1,4 @@
-//! Stories about signatures: who signed the target, and whether that counts.
+//! Verification of ssh and OpenPGP commit signatures against the configured signers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use renew::sys::exec::{Exec, Job, SystemExec};
 
 use crate::git::fixture::{World, write};
 
-/// Runs a tool with a home of its own, and gives what it says.
+/// Runs a tool with a separate home, and returns its output.
 pub fn tool(world: &World, program: &str, args: &[&str]) -> String {
     let root = world.root.path();
     let mut job = Job::new(program, Duration::from_secs(60))
@@ -39,7 +39,7 @@ pub fn ssh_key(world: &World, name: &str) -> String {
     fs::read_to_string(world.root.path().join(format!("{name}.pub"))).unwrap()
 }
 
-/// Publishes a commit with these settings of git, and gives its id.
+/// Publishes a commit with these git settings, and returns its id.
 fn publish_signed(world: &World, settings: &[&str]) -> String {
     let mut args: Vec<&str> = settings.iter().flat_map(|setting| ["-c", setting]).collect();
     args.extend(["commit", "-q", "--allow-empty", "-S", "-m", "signed"]);
@@ -95,7 +95,7 @@ fn a_key_counts_while_it_is_valid() {
     }
     let world = World::with(&[("a", "1")]);
     let ada = ssh_key(&world, "ada");
-    // Commits of these stories say that they were made in February 2024.
+    // The fixture dates all commits to February 2024.
     let commit = publish_by_ssh(&world, "ada");
     let cases = [
         ("valid-before=\"20990101\"", Ok(())),
@@ -160,7 +160,7 @@ fn a_list_that_cannot_be_trusted_is_refused() {
     assert!(verdict(&world, &empty, &commit).unwrap_err().message.contains("holds no key"));
 }
 
-/// Makes an OpenPGP key that can sign, and gives its fingerprint.
+/// Creates an OpenPGP signing key, and returns its fingerprint.
 pub fn gpg_key(world: &World, name: &str) -> String {
     gpg(world, &["--quick-gen-key", name, "ed25519", "sign", "0"]);
     fingerprint(world, name)
@@ -191,7 +191,7 @@ pub fn publish_by_gpg(world: &World, key: &str) -> String {
 }
 
 fn publish_by_gpg_when(world: &World, key: &str, when: &str) -> String {
-    let wrapper = world.root.path().join("gpg-of-the-story");
+    let wrapper = world.root.path().join("gpg-wrapper");
     let home = gpg_home(world);
     let text =
         format!("#!/bin/sh\nGNUPGHOME='{}' exec gpg --batch {when} \"$@\"\n", home.display());
@@ -202,7 +202,7 @@ fn publish_by_gpg_when(world: &World, key: &str, when: &str) -> String {
     publish_signed(world, &["gpg.format=openpgp", &program, &format!("user.signingKey={key}")])
 }
 
-/// Ends the agent that gpg started, also when the story fails.
+/// Stops the agent that gpg started, even if the test fails.
 pub struct Agent<'w>(pub &'w World);
 
 impl Drop for Agent<'_> {
@@ -240,7 +240,7 @@ fn only_commits_of_the_openpgp_keyring_pass() {
 }
 
 #[test]
-fn openpgp_keys_expire_and_are_called_back() {
+fn expired_and_revoked_openpgp_keys_are_refused() {
     if !crate::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }
@@ -259,7 +259,7 @@ fn openpgp_keys_expire_and_are_called_back() {
     let making = ["--quick-gen-key", "Bob", "ed25519", "sign", "1d"];
     gpg(&world, &[&past[..], &making].concat());
     let bob = fingerprint(&world, "Bob");
-    // The making took its time, and a key of the future signs nothing.
+    // Creating the key took time, and gpg does not sign with a key from the future.
     let later = "--faked-system-time 20200101T010000";
     let by_bob = publish_by_gpg_when(&world, &bob, later);
     assert_eq!(reason(&world, &export(&world, &[], &[&bob]), &by_bob), "key_expired");

@@ -1,5 +1,5 @@
-//! Stories about ssh: a real server on the loopback interface that takes one key, and is known by
-//! one host key. Nothing of the user's own ssh configuration is read or written.
+//! Fetching from a real sshd on loopback, with one authorized key and a pinned host key. The user's
+//! own ssh configuration is neither read nor written.
 
 use std::fs::{self, Permissions};
 use std::net::{TcpListener, TcpStream};
@@ -26,7 +26,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts one that takes the key `client`, and shows the host key of this name.
+    /// Starts a server that accepts the key `client` and presents the named host key.
     pub fn start(world: &World, host_key: &str) -> Server {
         let root = world.root.path().to_path_buf();
         let config = root.join(format!("sshd {host_key}"));
@@ -39,7 +39,7 @@ impl Server {
         );
         write(&config, &text);
         if renew::sys::env::effective_uid() == 0 {
-            // Where sshd locks itself in; an empty folder that its service makes at each start.
+            // The privilege separation directory of sshd, which its service normally creates.
             fs::create_dir_all("/run/sshd").unwrap();
         }
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -84,7 +84,7 @@ fn attend(stream: TcpStream, config: &Path) {
         .stdout(Stdio::from(output))
         .stderr(Stdio::null())
         .status();
-    // A client that does not like the host key goes away in the middle.
+    // A client that rejects the host key disconnects early.
     assert!(status.is_ok(), "sshd starts: {status:?}");
 }
 
@@ -106,7 +106,7 @@ pub fn key(world: &World, name: &str) -> PathBuf {
     path
 }
 
-/// Writes the file that says which host key the server on this port has.
+/// Writes a known_hosts file with the host key for this port.
 pub fn known_hosts(world: &World, port: u16, host_key: &str) -> PathBuf {
     let public = world.root.path().join(format!("{host_key}.pub"));
     let path = world.root.path().join("known hosts 100%");
@@ -115,7 +115,7 @@ pub fn known_hosts(world: &World, port: u16, host_key: &str) -> PathBuf {
     path
 }
 
-/// A world with keys, and a server that the host knows as its remote.
+/// A fixture with keys, and a server as the host's remote.
 pub fn world_with_server() -> (World, Server, CredentialFiles) {
     let world = World::with(&[("a", "1")]);
     for name in ["host", "other", "client", "stranger"] {
@@ -144,7 +144,7 @@ fn fetch(world: &World, access: &CredentialFiles) -> Result<(), Problem> {
 }
 
 #[test]
-fn a_key_and_a_known_host_lead_to_the_remote() {
+fn a_fetch_works_with_a_key_and_a_pinned_host_key() {
     if !crate::needs::programs(&["ssh", "sshd"]) {
         return;
     }
@@ -215,7 +215,7 @@ fn a_key_that_others_can_read_is_refused() {
 }
 
 #[test]
-fn a_key_has_to_belong_to_whom_git_runs_as() {
+fn a_key_must_belong_to_the_user_that_git_runs_as() {
     if !crate::needs::programs(&["ssh", "sshd"]) {
         return;
     }

@@ -1,4 +1,4 @@
-//! Stories about submodules: brought from real addresses, as `git clone --recurse-submodules` has them.
+//! Submodules are fetched over http and checked out as by `git clone --recurse-submodules`.
 
 use std::fs;
 use std::path::Path;
@@ -6,11 +6,11 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::git::fixture::{Snapshot, World, assert_same, snapshot, write};
-use crate::git::http_server::{Manner, Web};
+use crate::git::http_server::{Behaviour, Web};
 use crate::git::sync::Site;
 use crate::git::tokens::{set_url, token_file};
 
-/// Publishes a repository beside the remote, and gives the folder in which it is developed.
+/// Publishes a repository beside the remote, and returns its working clone.
 fn repository(world: &World, name: &str, files: &[(&str, &str)]) -> std::path::PathBuf {
     let (top, dir) = (world.root.path(), world.root.path().join(name));
     world.git(top, &["init", "-q", "--bare", "-b", "main", &format!("{name}.git")]);
@@ -27,12 +27,12 @@ fn publish(world: &World, dir: &Path, files: &[(&str, &str)]) {
     world.git(dir, &["push", "-q", "--force", "origin", "HEAD:main"]);
 }
 
-/// A site on whose web server are a theme with a submodule of its own, and the repository that uses both
-/// it and that one, by a relative and an absolute address. Nothing is served without the token.
+/// A site whose web server has a theme with a nested submodule, and a repository that uses both, by
+/// a relative and an absolute URL. The server requires the token.
 fn themed() -> (Site, Web) {
     let site = Site::with(&[("shop/c.yml", "1")]);
     let world = &site.world;
-    let web = Web::start(Manner::Serve(site.path(""), "x-access-token:hunter2"));
+    let web = Web::start(Behaviour::Serve(site.path(""), "x-access-token:hunter2"));
     set_url(world, &web.url("remote.git"));
     repository(world, "part", &[("x", "part 1")]);
     let theme = repository(world, "theme", &[("css/a b", "theme 1"), ("old", "1")]);
@@ -49,7 +49,7 @@ fn themed() -> (Site, Web) {
     (site, web)
 }
 
-/// Takes the theme of the developer's tree to what was published last, and publishes that.
+/// Updates the theme in the developer's tree to its latest commit, and publishes that.
 fn take_new_theme(site: &Site) {
     let theme = site.world.dev.join("shop/theme");
     site.world.git(&theme, &["fetch", "-q", "origin"]);
@@ -65,7 +65,7 @@ fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
     all.filter(|(name, _)| !name.split('/').any(|part| part == ".git")).collect()
 }
 
-/// What the host has is what the developer has, and git by hand finds nothing to say of it.
+/// Asserts that the host has the developer's files and a clean `git status`.
 #[track_caller]
 fn assert_as_by_hand(site: &Site) {
     let [ours, theirs] = [&site.world.host, &site.world.dev];
@@ -96,7 +96,7 @@ fn submodules_come_from_relative_and_absolute_addresses() {
     let settled = everything(&site);
     site.synced();
     assert_same(&settled, &everything(&site));
-    // A new commit in it comes with the commit that names it, and not before.
+    // A submodule moves only with the commit that records its new id.
     let theme = site.path("theme");
     fs::remove_file(theme.join("old")).unwrap();
     publish(&site.world, &theme, &[("css/a b", "theme 2"), ("css/new", "2")]);
@@ -124,7 +124,7 @@ fn a_submodule_that_is_missing_in_the_tree_comes_back() {
     git(&["submodule", "--quiet", "deinit", "--force", "part"]);
     site.synced();
     assert_as_by_hand(&site);
-    // A first checkout that was killed has no index yet, and stands nowhere.
+    // A killed first checkout leaves neither an index nor a current commit.
     fs::remove_file(site.path("host/.git/modules/part/index")).unwrap();
     write(&site.path("host/.git/modules/part/HEAD"), "ref: refs/heads/none-yet\n");
     fs::remove_file(site.path("host/part/x")).unwrap();
@@ -139,7 +139,7 @@ fn a_submodule_that_is_missing_in_the_tree_comes_back() {
 }
 
 #[test]
-fn what_people_have_in_a_submodule_is_kept() {
+fn local_work_in_a_submodule_is_kept() {
     let (site, _web) = themed();
     site.synced();
     site.world.write("shop/theme/css/a b", "edited");
@@ -160,7 +160,7 @@ fn what_people_have_in_a_submodule_is_kept() {
     let saved =
         site.world.git(&theme, &["for-each-ref", "--format=%(refname)", "refs/renew/saved"]);
     assert_eq!(site.world.git(&theme, &["show", &format!("{saved}:css/a b")]), "edited");
-    // An untracked file in the way stops it by name, and stays.
+    // A conflicting untracked file is reported and kept.
     publish(&site.world, &site.path("theme"), &[("upload", "tracked")]);
     take_new_theme(&site);
     let told = site.refused();
@@ -170,7 +170,7 @@ fn what_people_have_in_a_submodule_is_kept() {
     fs::remove_file(theme.join("upload")).unwrap();
     site.synced();
     assert_as_by_hand(&site);
-    // Saved work expires, here and in the tree itself, although nothing more is saved.
+    // Saved work expires in submodules and the main tree, even if nothing new is saved.
     site.world.write("shop/c.yml", "edited");
     site.synced();
     let list = site.path("state/put-aside.json");
@@ -185,7 +185,7 @@ fn what_people_have_in_a_submodule_is_kept() {
 }
 
 #[test]
-fn a_submodule_becomes_files_and_goes() {
+fn a_submodule_can_become_files_and_be_removed() {
     let (site, _web) = themed();
     site.synced();
     let dev = &site.world.dev;
@@ -200,7 +200,7 @@ fn a_submodule_becomes_files_and_goes() {
     site.world.publish_tree();
     site.synced();
     assert_as_by_hand(&site);
-    // What lies in it and nowhere else keeps the folder; so does what the submodule ignores.
+    // Files that exist nowhere else, including ignored ones, keep the folder in place.
     site.world.write("shop/more/data", "mine");
     write(&site.path("host/.git/modules/shop/more/info/exclude"), "*.db\n");
     site.world.write("shop/more/a.db", "mine");
@@ -212,7 +212,7 @@ fn a_submodule_becomes_files_and_goes() {
 }
 
 #[test]
-fn a_submodule_under_another_name_takes_the_place_of_the_first() {
+fn a_submodule_of_another_name_replaces_the_first() {
     let (site, _web) = themed();
     site.synced();
     site.world.write("part/data", "mine");
@@ -222,7 +222,7 @@ fn a_submodule_under_another_name_takes_the_place_of_the_first() {
     site.world.git(dev, &["rm", "-q", "part"]);
     let add = ["submodule", "--quiet", "add", "--name", "fork", "../fork.git", "part"];
     site.world.git(dev, &add);
-    // Whoever deploys by hand would have to say more.
+    // Plain git would need more options for this.
     site.world.git(dev, &["config", "--file", ".gitmodules", "submodule.fork.update", "none"]);
     site.world.publish_tree();
     let said = site.synced();
@@ -235,10 +235,10 @@ fn a_submodule_under_another_name_takes_the_place_of_the_first() {
 }
 
 #[test]
-fn a_repository_that_somebody_put_in_its_place_is_not_believed() {
+fn a_repository_planted_at_a_submodule_is_not_trusted() {
     let (site, _web) = themed();
     site.synced();
-    // As a container could that mounts the folder: root's git would run this.
+    // A container that mounts the folder could write this, and root's git would run it.
     let (part, ran) = (site.world.host.join("part"), site.path("ran"));
     fs::remove_file(part.join(".git")).unwrap();
     site.world.git(&part, &["init", "-q"]);
@@ -256,7 +256,7 @@ fn a_repository_that_somebody_put_in_its_place_is_not_believed() {
     site.synced();
     assert_eq!(site.world.read("part/x"), "part 1", "it is not ours to move");
     assert!(!ran.exists(), "root ran what it names");
-    // Nonsense in it stops git, and nobody else.
+    // An invalid file in it breaks plain git, but not renew.
     write(&part.join(".git/config"), "[bro ken");
     let id = site.world.publish(&[("shop/c.yml", "2")]);
     site.synced();
@@ -267,10 +267,10 @@ fn a_repository_that_somebody_put_in_its_place_is_not_believed() {
 }
 
 #[test]
-fn a_submodule_that_cannot_be_had_keeps_nothing_down_that_does_not_need_it() {
+fn an_unavailable_submodule_does_not_block_other_paths() {
     let (site, _web) = themed();
     site.synced();
-    // On this machine, where whoever can push could name anything.
+    // A local path, by which anyone with push access could read any repository on the host.
     let url = site.path("part.git").display().to_string();
     let set = ["config", "--file", ".gitmodules", "submodule.part.url", &url];
     site.world.git(&site.world.dev, &set);

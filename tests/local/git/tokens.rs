@@ -1,4 +1,4 @@
-//! Stories about tokens: sent to the host of the remote over http, and seen nowhere else.
+//! Access tokens go to the remote's host over http, and appear in no argument or message.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -9,7 +9,7 @@ use renew::git::{self, CloneSource, CredentialFiles, Git};
 use renew::problem::Problem;
 
 use crate::git::fixture::{World, snapshot, write};
-use crate::git::http_server::{Manner, Web};
+use crate::git::http_server::{Behaviour, Web};
 
 const TOKEN: &str = "ghs_hunter2hunter2";
 const SENT: &str = "x-access-token:ghs_hunter2hunter2";
@@ -25,7 +25,7 @@ fn with_token(path: &Path) -> CredentialFiles {
     CredentialFiles { token_file: Some(path.to_path_buf()), ..CredentialFiles::default() }
 }
 
-/// A world whose host knows its remote by this address.
+/// A fixture whose host has this URL for its remote.
 fn world_at(url: impl Fn(&World) -> String) -> World {
     let world = World::with(&[("a", "1")]);
     set_url(&world, &url(&world));
@@ -42,9 +42,9 @@ fn open<'w>(world: &'w World, access: &CredentialFiles) -> Result<Git<'w>, Probl
 }
 
 #[test]
-fn a_token_is_sent_and_told_nobody_else() {
+fn a_token_is_sent_and_not_leaked() {
     let world = World::with(&[("a", "1")]);
-    let web = Web::start(Manner::Serve(world.root.path().to_path_buf(), SENT));
+    let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), SENT));
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, &format!("{TOKEN}\r\n"));
     let id = world.publish(&[("a", "2")]);
@@ -65,13 +65,13 @@ fn a_token_is_sent_and_told_nobody_else() {
 }
 
 #[test]
-fn a_login_in_the_address_is_used_and_no_argument() {
+fn a_login_in_the_url_is_used_but_in_no_process_argument() {
     for (login, sent) in [
         ("me:hunter2%40hunter2", "me:hunter2@hunter2"),
         ("ghs_hunter2hunter2", "ghs_hunter2hunter2:"),
     ] {
         let world = World::with(&[("a", "1")]);
-        let web = Web::start(Manner::Serve(world.root.path().to_path_buf(), sent));
+        let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), sent));
         set_url(&world, &web.url("remote.git").replace("127.0.0.1", &format!("{login}@127.0.0.1")));
         let id = world.publish(&[("a", "2")]);
         let git = world.open();
@@ -89,7 +89,7 @@ fn a_login_in_the_address_is_used_and_no_argument() {
 #[test]
 fn the_user_in_the_address_stays() {
     let world = World::with(&[("a", "1")]);
-    let web = Web::start(Manner::Serve(world.root.path().to_path_buf(), "deploy:tok"));
+    let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), "deploy:tok"));
     set_url(&world, &web.url("remote.git").replace("127.0.0.1", "deploy@127.0.0.1"));
     let file = token_file(&world, "tok");
     git::fetch::remote_branch(&open(&world, &with_token(&file)).unwrap(), "origin", "main")
@@ -99,8 +99,8 @@ fn the_user_in_the_address_stays() {
 #[test]
 fn a_token_is_not_sent_to_another_host() {
     let world = World::with(&[("a", "1")]);
-    let thief = Web::start(Manner::Refuse);
-    let web = Web::start(Manner::Redirect(thief.url("").trim_end_matches('/').to_owned()));
+    let thief = Web::start(Behaviour::Refuse);
+    let web = Web::start(Behaviour::Redirect(thief.url("").trim_end_matches('/').to_owned()));
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
     let git = open(&world, &with_token(&file)).unwrap();
@@ -113,7 +113,7 @@ fn a_token_is_not_sent_to_another_host() {
 #[test]
 fn a_token_that_is_refused_is_named_by_its_file_only() {
     let world = World::with(&[("a", "1")]);
-    let web = Web::start(Manner::Refuse);
+    let web = Web::start(Behaviour::Refuse);
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
     let problem =
@@ -126,7 +126,7 @@ fn a_token_that_is_refused_is_named_by_its_file_only() {
 }
 
 #[test]
-fn a_token_has_to_be_private_and_for_https() {
+fn a_token_requires_a_private_file_and_https() {
     let world = world_at(|_| "https://git.invalid/x.git".to_owned());
     let file = token_file(&world, TOKEN);
     let refusal = |access: &CredentialFiles| match open(&world, access) {
@@ -154,7 +154,7 @@ fn a_token_has_to_be_private_and_for_https() {
 #[test]
 fn a_repository_is_cloned_with_a_token() {
     let world = World::with(&[("a", "1")]);
-    let web = Web::start(Manner::Serve(world.root.path().to_path_buf(), SENT));
+    let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), SENT));
     let file = token_file(&world, TOKEN);
     let (url, dir) = (web.url("remote.git"), world.root.path().join("made/tree"));
     let source = CloneSource { url: &url, remote: "up", branch: "main" };

@@ -1,4 +1,4 @@
-//! Stories about untracked things where the target brings a path: they are never touched.
+//! Untracked files at a path that the target needs: they block the checkout and are never touched.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,7 +8,7 @@ use renew::git::{self, Moves};
 use crate::git::fixture::{World, assert_same, snapshot, write};
 use crate::git::locks::lock;
 
-/// Following must be refused with this path named, and nothing may have changed.
+/// Asserts that the checkout is refused, names this path, and changes nothing.
 fn assert_refused(world: &World, named: &str) {
     world.fetched();
     let before = snapshot(&world.host);
@@ -45,7 +45,7 @@ fn an_untracked_file_with_the_same_content_is_taken_over() {
 }
 
 #[test]
-fn a_link_is_not_a_file_of_the_same_text() {
+fn an_untracked_link_whose_target_equals_the_content_is_refused() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("new", "a")]);
     symlink("a", world.host.join("new")).unwrap();
@@ -53,7 +53,7 @@ fn a_link_is_not_a_file_of_the_same_text() {
 }
 
 #[test]
-fn an_untracked_folder_where_a_file_comes() {
+fn an_untracked_folder_at_a_new_file_is_refused_unless_empty() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("new", "1")]);
     world.write("new/deep/data", "mine");
@@ -64,7 +64,7 @@ fn an_untracked_folder_where_a_file_comes() {
 }
 
 #[test]
-fn an_untracked_folder_where_a_tracked_file_was() {
+fn an_untracked_folder_at_a_tracked_file_is_refused_unless_empty() {
     let world = World::with(&[("conf", "1")]);
     world.publish(&[("conf", "2")]);
     fs::remove_file(world.host.join("conf")).unwrap();
@@ -77,7 +77,7 @@ fn an_untracked_folder_where_a_tracked_file_was() {
 }
 
 #[test]
-fn an_untracked_file_in_a_folder_that_becomes_a_file() {
+fn an_untracked_file_in_a_folder_that_becomes_a_file_is_refused() {
     let world = World::with(&[("x/a", "1"), (".gitignore", ".env\n")]);
     world.write("x/.env", "mine");
     world.remove(&["x"]);
@@ -86,7 +86,7 @@ fn an_untracked_file_in_a_folder_that_becomes_a_file() {
 }
 
 #[test]
-fn an_untracked_file_where_a_folder_comes() {
+fn an_untracked_file_at_a_new_folder_is_refused() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("new/deep/file", "1")]);
     world.write("new", "mine");
@@ -94,7 +94,7 @@ fn an_untracked_file_where_a_folder_comes() {
 }
 
 #[test]
-fn a_folder_that_was_moved_away_behind_a_link() {
+fn a_tracked_folder_replaced_by_a_link_is_refused() {
     let world = World::with(&[("data/a", "1"), ("b", "1")]);
     let elsewhere = world.root.path().join("elsewhere");
     fs::rename(world.host.join("data"), &elsewhere).unwrap();
@@ -106,7 +106,7 @@ fn a_folder_that_was_moved_away_behind_a_link() {
 }
 
 #[test]
-fn a_file_that_git_was_told_to_forget() {
+fn an_edited_file_removed_from_the_index_is_refused() {
     let world = World::with(&[("a", "1"), ("b", "1")]);
     world.git(&world.host, &["rm", "-q", "--cached", "a"]);
     world.write("a", "mine");
@@ -115,7 +115,7 @@ fn a_file_that_git_was_told_to_forget() {
 }
 
 #[test]
-fn what_a_checkout_of_ours_left_half_written_is_no_obstacle() {
+fn a_partial_file_of_an_interrupted_checkout_is_overwritten() {
     let world = World::with(&[("a", "1")]);
     let record = world.root.path().join("git~");
     let marker = world.root.path().join("checkout~");

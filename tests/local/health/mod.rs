@@ -17,18 +17,18 @@ use renew::sys::dns::{BoundedResolver, NameError};
 use renew::sys::env;
 use renew::sys::exec::Cancel;
 use renew::sys::http::{Client, Via};
-use server::{Endpoint, Manner, OK, nobody};
+use server::{Behaviour, Endpoint, OK, nobody};
 
 const PEER: &str = "127.0.0.2";
 const SHORT: Duration = Duration::from_millis(400);
-/// A timeout that is waited out, but within which a busy machine starts a few threads.
+/// A timeout that tests wait out, but long enough for a busy machine to start a few threads.
 const MEDIUM: Duration = Duration::from_secs(2);
 const LONG: Duration = Duration::from_secs(20);
 
-/// The real time, without the pauses between probes.
-struct Restless(SystemClock);
+/// The system clock, without the sleeps between probes.
+struct NoSleep(SystemClock);
 
-impl Clock for Restless {
+impl Clock for NoSleep {
     fn now(&self) -> chrono::DateTime<chrono::Utc> {
         self.0.now()
     }
@@ -46,7 +46,7 @@ fn with_prober<T>(roots: &str, names: &BoundedResolver, work: impl FnOnce(Prober
     work(Prober {
         http: &http,
         names,
-        clock: &Restless(SystemClock::default()),
+        clock: &NoSleep(SystemClock::default()),
         cancel: &Cancel::default(),
         identity: &HostIdentity::read(),
     })
@@ -83,47 +83,47 @@ fn judge(required: usize, urls: &[String], local: Option<(&str, UrlHistory)>) ->
 }
 
 #[test]
-fn answers_that_are_healthy() {
+fn success_responses_are_healthy() {
     for text in [
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok",
         "HTTP/1.1 204 No Content\r\n\r\n",
         "HTTP/1.0 200 OK\r\n\r\nuntil the end",
-        // The body is nobody's business: cut short, or broken.
+        // The body is ignored, even if it is truncated or malformed.
         "HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\nx",
         "HTTP/1.1 299 Fine\r\nTransfer-Encoding: chunked\r\n\r\nno chunk",
     ] {
-        let endpoint = Endpoint::start(PEER, Manner::Says(text));
+        let endpoint = Endpoint::start(PEER, Behaviour::Says(text));
         let verdict = probe(&endpoint.url("http"), LONG);
         assert!(matches!(verdict, ProbeResult::Healthy(200..=299)), "{text:?}: {verdict:?}");
     }
-    let drips = Manner::Drips("HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n");
+    let drips = Behaviour::Drips("HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n");
     let verdict = probe(&Endpoint::start(PEER, drips).url("http"), LONG);
     assert_eq!(verdict, ProbeResult::Healthy(200), "a body without end");
 }
 
 #[test]
-fn answers_that_are_not() {
+fn errors_redirects_and_broken_responses_are_unhealthy() {
     let elsewhere = Endpoint::start(PEER, OK);
     let redirect = format!(
         "HTTP/1.1 302 Found\r\nLocation: {}\r\nContent-Length: 0\r\n\r\n",
         elsewhere.url("http")
     );
     let redirect: &'static str = redirect.leak();
-    for (manner, expected) in [
-        (Manner::Says("HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n"), "status 500"),
-        (Manner::Says("HTTP/1.1 404 X\r\nContent-Length: 0\r\n\r\n"), "status 404"),
-        (Manner::Says(redirect), "status 302, and redirects are not followed"),
-        (Manner::Says("HTTP/1.1 304 Not Modified\r\n\r\n"), "status 304, and redirects"),
-        (Manner::Says("SSH-2.0-OpenSSH_9.2\r\n\r\n"), "the answer is not HTTP: "),
-        (Manner::Says("HTTP/1.1 200 OK\r\nContent-Le"), "the connection failed: "),
-        (Manner::Closes, "the connection failed: "),
+    for (behaviour, expected) in [
+        (Behaviour::Says("HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n"), "status 500"),
+        (Behaviour::Says("HTTP/1.1 404 X\r\nContent-Length: 0\r\n\r\n"), "status 404"),
+        (Behaviour::Says(redirect), "status 302, and redirects are not followed"),
+        (Behaviour::Says("HTTP/1.1 304 Not Modified\r\n\r\n"), "status 304, and redirects"),
+        (Behaviour::Says("SSH-2.0-OpenSSH_9.2\r\n\r\n"), "the answer is not HTTP: "),
+        (Behaviour::Says("HTTP/1.1 200 OK\r\nContent-Le"), "the connection failed: "),
+        (Behaviour::Closes, "the connection failed: "),
     ] {
-        let endpoint = Endpoint::start(PEER, manner);
+        let endpoint = Endpoint::start(PEER, behaviour);
         let ProbeResult::Unhealthy(why) = probe(&endpoint.url("http"), LONG) else {
-            panic!("healthy: {manner:?}")
+            panic!("healthy: {behaviour:?}")
         };
-        assert!(why.to_string().starts_with(expected), "{manner:?}: {why}");
-        assert_eq!(endpoint.asked(), 1, "{manner:?}");
+        assert!(why.to_string().starts_with(expected), "{behaviour:?}: {why}");
+        assert_eq!(endpoint.asked(), 1, "{behaviour:?}");
     }
     assert_eq!(elsewhere.asked(), 0, "a redirect was followed");
     let refused = probe(&format!("http://{}/", nobody(PEER)), LONG);
@@ -131,7 +131,7 @@ fn answers_that_are_not() {
 }
 
 #[test]
-fn nothing_takes_longer_than_the_timeout() {
+fn slow_endpoints_time_out() {
     // A listener whose queue is full: connecting to it gets no answer.
     let full = TcpListener::bind((PEER, 0)).unwrap();
     rustix::net::listen(&full, 0).unwrap();
@@ -140,10 +140,10 @@ fn nothing_takes_longer_than_the_timeout() {
         (0..4).map_while(|_| TcpStream::connect_timeout(&address, SHORT / 4).ok()).collect();
     assert!(held.len() < 4, "the queue could not be filled");
     let slow = [
-        ("silence", Endpoint::start(PEER, Manner::Silent).url("http")),
-        ("no status", Endpoint::start(PEER, Manner::Drips("HTTP/1.1 200 O")).url("http")),
-        ("a header", Endpoint::start(PEER, Manner::Drips("HTTP/1.1 200 OK\r\nA: ")).url("http")),
-        ("no TLS greeting", Endpoint::start(PEER, Manner::Silent).url("https")),
+        ("silence", Endpoint::start(PEER, Behaviour::Silent).url("http")),
+        ("no status", Endpoint::start(PEER, Behaviour::Drips("HTTP/1.1 200 O")).url("http")),
+        ("a header", Endpoint::start(PEER, Behaviour::Drips("HTTP/1.1 200 OK\r\nA: ")).url("http")),
+        ("no TLS greeting", Endpoint::start(PEER, Behaviour::Silent).url("https")),
         ("no connection", format!("http://{address}/")),
     ];
     for (what, url) in slow {
@@ -156,18 +156,18 @@ fn nothing_takes_longer_than_the_timeout() {
 }
 
 #[test]
-fn peers_do_not_wait_for_each_other() {
+fn peers_are_probed_concurrently() {
     static ALL_ASKED: Barrier = Barrier::new(5);
-    let urls = [(); 5].map(|()| Endpoint::start(PEER, Manner::Together(&ALL_ASKED)).url("http"));
+    let urls = [(); 5].map(|()| Endpoint::start(PEER, Behaviour::Together(&ALL_ASKED)).url("http"));
     assert_eq!(peers(&urls, LONG).healthy(), 5);
 }
 
 #[test]
-fn a_quorum_is_met_or_not() {
+fn the_gate_requires_a_quorum_of_healthy_peers() {
     let (good, other) = (Endpoint::start(PEER, OK), Endpoint::start("127.0.0.3", OK));
     let bad = Endpoint::start(
         PEER,
-        Manner::Says("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n"),
+        Behaviour::Says("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n"),
     );
     let gone = format!("http://u:hunter2@{}/health?token=hunter2", nobody(PEER));
     let all = [good.url("http"), bad.url("http"), gone.clone(), other.url("http")];
@@ -183,10 +183,10 @@ fn a_quorum_is_met_or_not() {
 }
 
 #[test]
-fn the_own_address_decides_about_the_bypass() {
+fn the_gate_is_bypassed_only_if_the_local_url_stopped_answering() {
     let peer = [format!("http://{}/", nobody(PEER))];
     let good = Endpoint::start("127.0.0.1", OK).url("http");
-    let shaky = Endpoint::start("127.0.0.1", Manner::LosesOne);
+    let shaky = Endpoint::start("127.0.0.1", Behaviour::LosesOne);
     let dead = format!("http://{}/", nobody("127.0.0.1"));
     let refused = |judgement| matches!(judgement, Judgement::Refused { .. });
     assert!(refused(judge(1, &peer, Some((&good, UrlHistory::Answered)))));
@@ -268,15 +268,15 @@ fn https_needs_an_authority_that_this_host_trusts() {
             "{what}: {verdict:?}"
         );
     }
-    let silent = Endpoint::start_tls(PEER, Manner::Drips("HTTP/1.1 200 OK\r\nA: "));
+    let silent = Endpoint::start_tls(PEER, Behaviour::Drips("HTTP/1.1 200 OK\r\nA: "));
     let verdict = probe_with(roots, &silent.url("https"), SHORT);
     assert_eq!(
         verdict,
         ProbeResult::Unhealthy(ProbeFailure::Timeout(SHORT)),
         "a header without end"
     );
-    // Greeting and answer are each in time, and together they are not.
-    let late = Endpoint::start_tls(PEER, Manner::LateTwice(SHORT * 3 / 4)).url("https");
+    // The handshake and the response each meet the timeout, but their sum does not.
+    let late = Endpoint::start_tls(PEER, Behaviour::LateTwice(SHORT * 3 / 4)).url("https");
     let verdict = probe_with(roots, &late, SHORT);
     assert_eq!(
         verdict,
@@ -284,14 +284,14 @@ fn https_needs_an_authority_that_this_host_trusts() {
         "one deadline for all of it"
     );
     assert_eq!(probe_with(roots, &late, LONG), ProbeResult::Healthy(200));
-    // What is in the file is no certificate: the built-in authorities count, and do not know it.
+    // The file has no certificate, so only the built-in authorities apply, and they reject it.
     let broken = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let verdict = probe_with(broken, &good.url("https"), LONG);
     assert!(matches!(verdict, ProbeResult::Unhealthy(ProbeFailure::Tls(_))), "{verdict:?}");
 }
 
 #[test]
-fn a_local_url_that_answers_is_news() {
+fn the_first_answer_of_a_local_url_is_reported() {
     let good = Endpoint::start("127.0.0.1", OK);
     let names = BoundedResolver::system();
     let said = with_prober("/nonexistent", &names, |prober| {

@@ -1,5 +1,4 @@
-//! Health endpoints on loopback, plain and with TLS, that behave as a script says. They never
-//! understand what they are asked.
+//! Scripted health endpoints on loopback, plain and with TLS. They do not parse requests.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener};
@@ -12,16 +11,16 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// How an endpoint behaves.
 #[derive(Debug, Clone, Copy)]
-pub enum Manner {
+pub enum Behaviour {
     /// Answers these bytes and closes.
     Says(&'static str),
-    /// Says nothing and stays.
+    /// Sends nothing, and keeps the connection open.
     Silent,
-    /// Answers well, but takes this long before it reads and again before it answers.
+    /// Answers 200, but sleeps this long before reading and again before answering.
     LateTwice(Duration),
     /// Sends these bytes, then one more at a time for as long as somebody reads.
     Drips(&'static str),
-    /// Closes before it was asked.
+    /// Closes without reading the request.
     Closes,
     /// Fails the first time, answers 200 ever after.
     LosesOne,
@@ -29,7 +28,7 @@ pub enum Manner {
     Together(&'static Barrier),
 }
 
-pub const OK: Manner = Manner::Says("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok");
+pub const OK: Behaviour = Behaviour::Says("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok");
 
 /// A running endpoint, until the test process ends.
 pub struct Endpoint {
@@ -39,12 +38,12 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Serves on a free port of `ip`.
-    pub fn start(ip: &str, manner: Manner) -> Endpoint {
-        Endpoint::serve(ip, move |mut stream, count| play(manner, count, &mut stream))
+    pub fn start(ip: &str, behaviour: Behaviour) -> Endpoint {
+        Endpoint::serve(ip, move |mut stream, count| respond(behaviour, count, &mut stream))
     }
 
     /// The same behind TLS, with the certificate for 127.0.0.2 that the test authority signed.
-    pub fn start_tls(ip: &str, manner: Manner) -> Endpoint {
+    pub fn start_tls(ip: &str, behaviour: Behaviour) -> Endpoint {
         let certificate =
             CertificateDer::from(include_bytes!("../../support/tls/server.der").to_vec());
         let key =
@@ -59,7 +58,7 @@ impl Endpoint {
         Endpoint::serve(ip, move |stream, count| {
             let connection = ServerConnection::new(config.clone()).unwrap();
             let mut stream = StreamOwned::new(connection, stream);
-            play(manner, count, &mut stream);
+            respond(behaviour, count, &mut stream);
             stream.conn.send_close_notify();
             let _ = stream.flush();
         })
@@ -67,17 +66,17 @@ impl Endpoint {
 
     fn serve(
         ip: &str,
-        play: impl Fn(std::net::TcpStream, usize) + Send + Sync + 'static,
+        respond: impl Fn(std::net::TcpStream, usize) + Send + Sync + 'static,
     ) -> Endpoint {
         let ip: IpAddr = ip.parse().unwrap();
         let listener = TcpListener::bind((ip, 0)).unwrap();
         let address = listener.local_addr().unwrap();
         let asked = Arc::new(AtomicUsize::new(0));
-        let (count, play) = (asked.clone(), Arc::new(play));
+        let (count, respond) = (asked.clone(), Arc::new(respond));
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (number, play) = (count.fetch_add(1, Ordering::SeqCst), play.clone());
-                std::thread::spawn(move || play(stream, number));
+                let (number, respond) = (count.fetch_add(1, Ordering::SeqCst), respond.clone());
+                std::thread::spawn(move || respond(stream, number));
             }
         });
         Endpoint { address, asked }
@@ -99,32 +98,32 @@ pub fn nobody(ip: &str) -> SocketAddr {
     SocketAddr::new(ip.parse().unwrap(), 1)
 }
 
-fn play(manner: Manner, count: usize, stream: &mut (impl Read + Write)) {
-    match manner {
-        Manner::Closes => {}
-        Manner::LosesOne if count == 0 => {}
-        Manner::LosesOne => play(OK, count, stream),
-        Manner::Together(all) => {
+fn respond(behaviour: Behaviour, count: usize, stream: &mut (impl Read + Write)) {
+    match behaviour {
+        Behaviour::Closes => {}
+        Behaviour::LosesOne if count == 0 => {}
+        Behaviour::LosesOne => respond(OK, count, stream),
+        Behaviour::Together(all) => {
             all.wait();
-            play(OK, count, stream);
+            respond(OK, count, stream);
         }
-        Manner::Says(text) => {
+        Behaviour::Says(text) => {
             read_head(stream);
             let _ = stream.write_all(text.as_bytes());
             let _ = stream.flush();
         }
-        Manner::Silent => {
+        Behaviour::Silent => {
             read_head(stream);
             std::thread::sleep(Duration::from_secs(60));
         }
-        Manner::LateTwice(pause) => {
+        Behaviour::LateTwice(pause) => {
             std::thread::sleep(pause);
             read_head(stream);
             std::thread::sleep(pause);
             let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
             let _ = stream.flush();
         }
-        Manner::Drips(start) => {
+        Behaviour::Drips(start) => {
             read_head(stream);
             let mut piece = start.as_bytes();
             while stream.write_all(piece).is_ok() && stream.flush().is_ok() {

@@ -18,7 +18,7 @@ const BOUND: Duration = match cfg!(debug_assertions) {
 };
 
 #[test]
-fn ten_thousand_services_are_scheduled_in_no_time() {
+fn ten_thousand_services_are_scheduled_within_the_budget() {
     let zone = chrono_tz::America::New_York;
     let start: DateTime<Utc> = "2024-05-15T21:59:30Z".parse().expect("a time");
     let texts =
@@ -45,7 +45,7 @@ fn ten_thousand_services_are_scheduled_in_no_time() {
 }
 
 #[test]
-fn a_moment_answers_as_the_schedule_does() {
+fn next_at_agrees_with_next_after() {
     let zone = chrono_tz::America::New_York;
     for text in ["*/3 * * * *", "@every 7m", "30 2 * * *", "0 1 * * 0", "*/30 1 * * *"] {
         let schedule = Schedule::parse(text).expect("legal");
@@ -53,7 +53,7 @@ fn a_moment_answers_as_the_schedule_does() {
         for hour in 0..24 * 366 {
             let at = anchor + TimeDelta::hours(hour) + TimeDelta::seconds(hour % 3_600);
             let found = schedule.next_at(&Moment::new(at, &zone), anchor);
-            // A clone has nothing remembered from the question before.
+            // A clone starts with an empty cache.
             assert_eq!(found, schedule.clone().next_after(at, &zone, anchor), "`{text}` {at}");
         }
     }

@@ -13,7 +13,7 @@ use renew::decide::schedule::Schedule;
 use super::model::{Expression, Star};
 use super::random::Random;
 
-/// Zone, and a day near the middle of the four that are played.
+/// A zone, and a day near the middle of the four simulated days.
 const CHANGES: &[(Tz, &str)] = &[
     (Tz::Europe__London, "2024-03-31"),
     (Tz::Europe__London, "2024-10-27"),
@@ -29,7 +29,7 @@ const CHANGES: &[(Tz, &str)] = &[
     // Two hours.
     (Tz::Antarctica__Troll, "2024-03-31"),
     (Tz::Antarctica__Troll, "2024-10-27"),
-    // A whole day that never was.
+    // A whole day is skipped.
     (Tz::Pacific__Apia, "2011-12-30"),
     // No change at all.
     (Tz::Asia__Kolkata, "2024-03-31"),
@@ -250,7 +250,7 @@ const BY_HAND: &[(Tz, &str, &str, &[&str])] = &[
 ];
 
 #[test]
-fn clock_changes_by_hand() {
+fn clock_changes_match_the_table_of_examples() {
     for (zone, text, after, expected) in BY_HAND {
         let schedule = Schedule::parse(text).expect(text);
         let read =

@@ -55,7 +55,7 @@ fn every_fires_on_whole_multiples_of_its_period() {
         let since_anchor = nanos_between(anchor, next);
         assert_eq!(since_anchor % period, 0, "seed {seed}: `{text}` from {anchor}: {next}");
         before_the_anchor += usize::from(next <= anchor);
-        // The zone has no say in it.
+        // The zone must not matter.
         let zoned = schedule.next_after(after, &chrono_tz::America::New_York, anchor);
         assert_eq!(zoned, Some(next), "seed {seed}");
     }

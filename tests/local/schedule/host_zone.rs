@@ -7,7 +7,7 @@ use renew::sys::zone;
 
 const MARK: &str = "the zone here:";
 
-/// Prints what this process makes of its `TZ`; the other test runs it.
+/// Prints how this process interprets `TZ`; the other test runs it as a child.
 #[test]
 fn prints_the_zone_of_this_process() {
     let offset = |text: &str| {

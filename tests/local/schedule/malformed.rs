@@ -1,5 +1,5 @@
-//! Text that is mostly nonsense: never a panic, an error points into the text, and what is
-//! accepted has a next time and is no nonsense to croner either, which accepts more.
+//! Random, mostly malformed expressions: none panics, an error points into the text, and an
+//! accepted one has a next time and is also accepted by the more lenient croner.
 
 use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds, Year};

@@ -1,5 +1,5 @@
-//! A random cron expression that is made from its meaning instead of being parsed, and the plain
-//! way to find its next times: look at every day. Shares nothing with the product.
+//! A reference model: random cron expressions that are generated instead of parsed, and a search
+//! for their next times that visits every day. It shares no code with renew.
 
 use std::collections::BTreeSet;
 
@@ -111,7 +111,7 @@ impl Expression {
     }
 }
 
-/// A day, moved on by counting, as one does on fingers.
+/// A date that advances one day at a time.
 struct Calendar {
     /// Days since the first of January 1970, a Thursday.
     number: i64,

@@ -1,5 +1,5 @@
-//! Random sequences of good and bad targets against a model of docker: what is bad is made once and
-//! undone once, and everything else converges. The seed of a failure is in its message.
+//! Random sequences of good and bad targets against a model of docker: a bad target is deployed and
+//! rolled back once, and everything else converges. A failure names its seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::random::Random;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Every third definition is bad, but for the first, which all begin with.
+/// Every third definition is bad, except the initial one.
 fn is_bad(definition: &str) -> bool {
     definition.trim_start_matches(char::is_alphabetic).parse::<u64>().is_ok_and(|n| n % 3 == 2)
 }
@@ -24,7 +24,7 @@ fn of(name: &str) -> ServiceKey {
     ServiceKey::new("p", name)
 }
 
-/// A host, as far as the deciders see it.
+/// The state of a host that the planner sees.
 #[derive(Default)]
 struct Host {
     git: BTreeMap<String, String>,
@@ -125,13 +125,13 @@ impl Host {
         )
     }
 
-    /// Makes one container, good or not.
+    /// Creates one container, from a good or bad definition.
     fn make(&mut self, name: &str, definition: &str) {
         self.made += 1;
         self.runs.insert(name.to_owned(), (definition.to_owned(), !is_bad(definition), self.made));
     }
 
-    /// One run; it is cut off after so many changes.
+    /// Simulates one run, which is interrupted after the given number of changes.
     fn run(&mut self, kill_after: u64) {
         let (actions, waits) = self.plan();
         let declared = self.desired(|name| self.git.get(name).cloned());
@@ -196,7 +196,7 @@ impl Host {
     }
 }
 
-/// One host's life. Returns it after it was left alone for a while.
+/// Simulates a host through random events, and returns it after some undisturbed runs.
 fn live(seed: u64, kills: bool) -> Host {
     let mut random = Random::new(seed);
     let mut host = Host::default();
@@ -231,7 +231,7 @@ fn live(seed: u64, kills: bool) -> Host {
 }
 
 #[test]
-fn what_is_bad_is_made_once_and_undone_once() {
+fn a_bad_target_is_deployed_and_rolled_back_once() {
     for seed in 0..400 {
         let host = live(seed, false);
         for (definition, n) in host.applied.iter().filter(|(definition, _)| is_bad(definition)) {
@@ -244,7 +244,7 @@ fn what_is_bad_is_made_once_and_undone_once() {
 }
 
 #[test]
-fn in_the_end_everything_runs_as_declared_or_as_it_did_before() {
+fn every_service_converges_to_its_target_or_its_last_release() {
     for seed in 0..400 {
         for kills in [false, true] {
             let mut host = live(seed, kills);

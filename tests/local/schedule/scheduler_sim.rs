@@ -1,6 +1,7 @@
-//! Random lives of a daemon: services that come, go and change, runs of any length, clocks that are
-//! set, sleep, requests and a stop. After every step what must always be true is looked at; the seed
-//! of a failure is in its message. Windows and pauses are not in here: a run itself looks at those.
+//! A random simulation of the scheduler: services are added, changed and removed, runs take any
+//! time, the clock is set, the host suspends, and requests and a stop arrive. The invariants are
+//! checked after every step; a failure names its seed. Windows and pauses are out of scope, since a
+//! run checks those itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -164,7 +165,7 @@ impl Life {
         }
     }
 
-    /// One step: what is expected of it, what comes, and what must be so afterwards.
+    /// Runs one step, and checks its result and the invariants.
     fn step(&mut self) {
         self.step += 1;
         let set_back = self.pass_time();
@@ -207,14 +208,18 @@ impl Life {
         }
         assert_eq!(skipped, BTreeSet::new(), "ticks that nobody told of");
         assert_eq!(self.stopped, self.stopping && self.running.is_empty());
-        let room = self.working() < self.workers;
-        let resume = self.parked.values().min().copied().filter(|_| room);
+        let has_free_worker = self.working() < self.workers;
+        let resume = self.parked.values().min().copied().filter(|_| has_free_worker);
         assert_eq!(self.scheduler.resume_at(), resume);
         assert!(
             resume.is_none_or(|at| at > self.now.monotonic),
             "a worker idles, and a run is due"
         );
-        assert!(!room || self.waiting.is_empty(), "a worker idles, and {:?} wait", self.waiting);
+        assert!(
+            !has_free_worker || self.waiting.is_empty(),
+            "a worker idles, and {:?} wait",
+            self.waiting
+        );
         assert_eq!(self.scheduler.waiting(), self.waiting.len());
         let wake = self.next.values().min().copied().filter(|_| !self.stopping);
         assert_eq!(self.scheduler.wake_at(), wake);
@@ -295,7 +300,7 @@ impl Life {
 }
 
 #[test]
-fn whatever_happens_every_tick_is_run_skipped_or_merged_and_never_twice_at_once() {
+fn every_tick_is_run_skipped_or_merged_and_runs_never_overlap() {
     for seed in 0..2_000 {
         let told = std::panic::catch_unwind(|| {
             let mut life = Life::new(seed);

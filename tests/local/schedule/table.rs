@@ -8,7 +8,7 @@ use renew::decide::schedule::Schedule;
 const START: &str = "2024-01-01T00:00:00Z";
 
 #[test]
-fn where_cron_libraries_disagree() {
+fn ambiguous_expressions_fire_as_in_cronie() {
     let table: &[(&str, &[&str])] = &[
         // Five fields, the first of them minutes.
         ("30 4 1 1 *", &["2024-01-01T04:30", "2025-01-01T04:30"]),
@@ -41,7 +41,7 @@ fn where_cron_libraries_disagree() {
 }
 
 #[test]
-fn leap_day_after_the_century() {
+fn the_leap_day_is_found_across_the_year_2100() {
     let schedule = Schedule::parse("0 0 29 2 *").expect("legal");
     let mut at: DateTime<Utc> = "2092-03-01T00:00:00Z".parse().expect("a time");
     for year in [2096, 2104, 2108] {
@@ -51,7 +51,7 @@ fn leap_day_after_the_century() {
 }
 
 #[test]
-fn what_only_some_libraries_refuse() {
+fn extensions_and_likely_mistakes_are_refused() {
     let table = [
         ("5/15 * * * *", "5-59/15"),
         ("MON 3 * * *", "day of week"),

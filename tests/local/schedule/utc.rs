@@ -1,5 +1,5 @@
 //! Random expressions at random instants in UTC, five fires each, against the day-by-day model and
-//! against croner, whose known differences are listed, counted and nothing else is let pass.
+//! against croner. Only the listed differences from croner are tolerated, and they are counted.
 
 use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds, Year};

@@ -1,4 +1,4 @@
-//! Stories of a sync about the branch: where it goes, and what is in the way on this host.
+//! `renew sync` with a deleted or rewritten branch, local work, and conflicting files.
 
 use std::fs;
 
@@ -32,7 +32,7 @@ fn a_deleted_branch_leaves_the_last_target_in_force() {
 }
 
 #[test]
-fn a_rewritten_branch_is_followed_unless_only_steps_forward_may_be() {
+fn a_rewritten_branch_is_followed_unless_fast_forward_is_required() {
     let site = site();
     let first = site.world.publish(&[("a", "2")]);
     site.synced();
@@ -50,7 +50,7 @@ fn a_rewritten_branch_is_followed_unless_only_steps_forward_may_be() {
     site.configure(json!({}));
     let said = site.synced();
     assert_eq!((site.head(), site.world.read("a")), (other, "other".to_owned()));
-    // What is gone from the remote is still to be had here.
+    // The commit that the remote dropped is still available on the host.
     assert!(said.err.contains(&site.saved()[0]), "{said:?}");
     assert_eq!(site.world.git(&site.world.host, &["rev-parse", &site.saved()[0]]), first);
     site.world.assert_settled();
@@ -97,7 +97,7 @@ fn local_commits_and_edits_are_saved_before_the_branch_moves_on() {
 }
 
 #[test]
-fn an_untracked_or_ignored_file_in_the_way_is_named_and_kept() {
+fn a_conflicting_untracked_or_ignored_file_is_reported_and_kept() {
     for name in ["new", "debug.log"] {
         let site = site();
         site.world.write(name, "mine");

@@ -1,5 +1,5 @@
-//! Stories of a sync about being let in: with credentials of the configuration, with the owner's own,
-//! and never with a question.
+//! `renew sync` authenticates with the configured credentials or the owner's own, and never
+//! prompts.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -9,11 +9,11 @@ use serde_json::json;
 
 use super::{Site, ended};
 use crate::git::fixture::{World, write};
-use crate::git::http_server::{Manner, Web};
+use crate::git::http_server::{Behaviour, Web};
 use crate::git::ssh::{Server, known_hosts, world_with_server};
 use crate::git::tokens::{set_url, token_file};
 
-/// Whatever git or ssh would ask a person with: each leaves a trace.
+/// Installs prompt programs for git and ssh that record being called.
 fn asking_programs(site: &Site) -> [(&'static str, String); 3] {
     site.program("ask", &format!("#!/bin/sh\n: >'{}'\necho x\n", site.path("asked").display()));
     let ask = site.path("bin/ask").display().to_string();
@@ -26,7 +26,7 @@ fn asking_programs(site: &Site) -> [(&'static str, String); 3] {
 #[test]
 fn a_password_is_never_asked_for() {
     let site = Site::with(&[("shop/c.yml", "1")]);
-    let web = Web::start(Manner::Refuse);
+    let web = Web::start(Behaviour::Refuse);
     let url = web.url("remote.git");
     set_url(&site.world, &url);
     let asking = asking_programs(&site);
@@ -46,7 +46,7 @@ fn a_password_is_never_asked_for() {
 #[test]
 fn the_owners_credential_helper_is_used() {
     let site = Site::with(&[("a", "1")]);
-    let web = Web::start(Manner::Serve(site.path(""), "ada:hunter2"));
+    let web = Web::start(Behaviour::Serve(site.path(""), "ada:hunter2"));
     set_url(&site.world, &web.url("remote.git"));
     asking_programs(&site);
     let helper = "!f() { test \"$1\" = get && echo username=ada && echo password=hunter2; }; f";
@@ -58,7 +58,7 @@ fn the_owners_credential_helper_is_used() {
     site.synced();
     assert_eq!(site.head(), id);
     assert!(web.seen().credentials.contains(&"ada:hunter2".to_owned()));
-    // One that has nothing to say is no reason to ask.
+    // A helper without an answer must not lead to a prompt.
     write(&config, &format!("{text}[credential]\n\thelper = \"!true\"\n"));
     assert_eq!(site.refused().reason, "git_auth");
     assert!(!site.path("asked").exists(), "somebody was asked");
@@ -67,7 +67,7 @@ fn the_owners_credential_helper_is_used() {
 #[test]
 fn a_token_of_the_configuration_is_used_and_named_by_its_file() {
     let site = Site::with(&[("a", "1")]);
-    let web = Web::start(Manner::Serve(site.path(""), "x-access-token:hunter2"));
+    let web = Web::start(Behaviour::Serve(site.path(""), "x-access-token:hunter2"));
     set_url(&site.world, &web.url("remote.git"));
     let file = token_file(&site.world, "hunter2\n");
     site.configure(json!({ "token_file": file }));
@@ -154,7 +154,7 @@ fn the_owners_ssh_configuration_is_used_and_nothing_is_asked() {
     };
     sync(0);
     assert_eq!(site.head(), id);
-    // A host that is not known yet is a question to ssh, and a key with a passphrase another.
+    // ssh would prompt for an unknown host, and for a key with a passphrase.
     fs::remove_file(&known).unwrap();
     assert_eq!(sync(1).refused().reason, "git_host_key");
     known_hosts(&site.world, server.port, "hostkey");
@@ -172,10 +172,10 @@ fn the_owners_ssh_configuration_is_used_and_nothing_is_asked() {
 }
 
 #[test]
-fn a_clone_that_is_refused_says_what_to_look_at() {
+fn a_refused_clone_reports_what_to_check() {
     let world = World::with(&[("a", "1")]);
     let site = Site::of(world);
-    let web = Web::start(Manner::Refuse);
+    let web = Web::start(Behaviour::Refuse);
     let url = web.url("x.git").replace("http://", "http://me@");
     site.configure(json!({ "dir": "fresh", "url": url }));
     let told = site.refused();

@@ -1,4 +1,4 @@
-//! Stories of a sync about where things lie: the tree, the configuration in it, and the state.
+//! `renew sync` with different locations of the tree, the configuration and the state directory.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -28,7 +28,7 @@ const ELSEWHERE: &str =
     r#"{"services": [{"name": "shop", "compose_files": ["c.yml"], "hosts": ["elsewhere"]}]}"#;
 
 /// Runs renew in a folder of the host's tree, with the configuration that is found there.
-fn renew_in(site: &Site, dir: &str, args: &[&str]) -> super::Said {
+fn renew_in(site: &Site, dir: &str, args: &[&str]) -> super::Finished {
     let prepared = site.command("");
     let mut renew = std::process::Command::new(env!("CARGO_BIN_EXE_renew"));
     renew.args(args).current_dir(site.world.host.join(dir)).env_clear();
@@ -37,7 +37,7 @@ fn renew_in(site: &Site, dir: &str, args: &[&str]) -> super::Said {
 }
 
 #[test]
-fn a_folder_inside_a_larger_tree_is_enough() {
+fn a_subfolder_of_a_repository_can_be_synced() {
     let site = Site::with(&[
         ("infra/host1/renew.json", ELSEWHERE),
         ("infra/host1/c.yml", "1"),
@@ -67,7 +67,7 @@ fn a_folder_inside_a_larger_tree_is_enough() {
 }
 
 #[test]
-fn a_pass_that_begins_again_tells_where_it_began() {
+fn a_restarted_pass_reports_its_original_commit() {
     let site = Site::with(&[("renew.json", ELSEWHERE), ("c.yml", "1")]);
     let sync = || renew_in(&site, "", &["sync", "--json"]);
     assert_eq!(sync().code, 0);
@@ -83,7 +83,8 @@ fn a_pass_that_begins_again_tells_where_it_began() {
 
 #[test]
 fn services_of_other_hosts_hold_nothing_back() {
-    // Its folder is the root, and it never runs here: held back by it, nothing would ever move.
+    // The service's folder is the root and it never runs here, so holding it would block every
+    // path.
     let site = Site::with(&[("renew.json", ELSEWHERE), ("c.yml", "1"), ("site/a", "1")]);
     site.world.publish(&[("c.yml", "2"), ("site/a", "2")]);
     assert_eq!(renew_in(&site, "", &["sync"]).code, 0);
@@ -127,18 +128,18 @@ fn a_state_directory_that_others_can_write_or_replace_is_refused() {
     for open in ["var/lib", "var"] {
         chmod(&site.path(open), 0o775);
         refused(open);
-        // Where only owners may rename and remove, nobody can put another in its place.
+        // With the sticky bit, other users cannot replace the directory.
         chmod(&site.path(open), 0o1777);
         site.synced();
         chmod(&site.path(open), 0o755);
     }
-    // One that is not there yet, where anybody could make it, and did.
+    // Another user created it first, in a world-writable folder.
     chmod(&site.path("var/lib"), 0o1777);
     site.config(&config("var/lib/theirs"));
     fs::create_dir(site.path("var/lib/theirs")).unwrap();
     std::os::unix::fs::lchown(site.path("var/lib/theirs"), Some(54_321), None).unwrap();
     refused("var/lib/theirs");
-    // A link of theirs to a folder of ours could lead elsewhere tomorrow.
+    // Another user's link to root's folder could be redirected later.
     site.config(&config("var/lib/link"));
     std::os::unix::fs::symlink("state", site.path("var/lib/link")).unwrap();
     std::os::unix::fs::lchown(site.path("var/lib/link"), Some(54_321), None).unwrap();

@@ -1,16 +1,16 @@
-//! Stories of whole passes: the real binary, real git, real servers. They need no docker: no service
-//! is meant for this host, so a pass does its git work and nothing else.
+//! `renew sync` end to end, with real git and real servers. These tests need no docker: no service
+//! is assigned to this host, so a pass does only its git work.
 
 mod branch;
 mod credentials;
-mod foreign;
 mod layout;
+mod malformed_commits;
 mod owner;
 mod programs;
+mod recovery;
 mod second_user;
 mod servers;
 mod signers;
-mod upkeep;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use crate::git::fixture::{World, write};
 
-/// A world in which renew works on the host's clone.
+/// The repositories and a configuration for the renew binary.
 pub struct Site {
     /// Its repositories.
     pub world: World,
@@ -31,7 +31,7 @@ pub struct Site {
 
 /// How a command ended.
 #[derive(Debug)]
-pub struct Said {
+pub struct Finished {
     /// Exit code.
     pub code: i32,
     /// Standard output.
@@ -42,14 +42,14 @@ pub struct Said {
     pub took: Duration,
 }
 
-/// What went wrong, as JSON tells it.
+/// An error in the JSON output.
 #[derive(Debug)]
-pub struct Told {
+pub struct ReportedError {
     /// The stable key.
     pub reason: String,
     /// What happened.
     pub message: String,
-    /// The way out.
+    /// How to fix it.
     pub resolution: String,
 }
 
@@ -59,10 +59,10 @@ impl Site {
         Site::of(World::with(files))
     }
 
-    /// A site in a world that is there.
+    /// A site with existing repositories.
     pub fn of(world: World) -> Site {
         let site = Site { world };
-        // renew looks for an executable file; nothing here gets as far as starting it.
+        // renew only checks that the plugin is executable; these tests never start it.
         let plugin = site.path("docker/cli-plugins/docker-compose");
         write(&plugin, "");
         fs::set_permissions(plugin, fs::Permissions::from_mode(0o755)).unwrap();
@@ -95,7 +95,7 @@ impl Site {
         fs::set_permissions(self.path("renew.json"), open).unwrap();
     }
 
-    /// A program that comes before the real one of its name.
+    /// Installs a program on `PATH`, ahead of the real one.
     pub fn program(&self, name: &str, text: &str) {
         let path = self.path("bin").join(name);
         write(&path, text);
@@ -120,21 +120,21 @@ impl Site {
     }
 
     /// Runs renew to its end.
-    pub fn renew(&self, args: &str) -> Said {
+    pub fn renew(&self, args: &str) -> Finished {
         ended(self.command(args))
     }
 
-    /// A sync that must end well, and silently if it is said once more.
+    /// Asserts that a sync succeeds, and that a second one prints nothing.
     #[track_caller]
-    pub fn synced(&self) -> Said {
+    pub fn synced(&self) -> Finished {
         let said = self.renew("sync");
         assert_eq!(said.code, 0, "{said:?}");
         said
     }
 
-    /// A sync that must end with 1 for one reason that it tells.
+    /// Asserts that a sync exits with 1 and one error, which it returns.
     #[track_caller]
-    pub fn refused(&self) -> Told {
+    pub fn refused(&self) -> ReportedError {
         self.renew("sync --json").refused()
     }
 
@@ -143,7 +143,7 @@ impl Site {
         self.world.git(&self.world.host, &["rev-parse", "HEAD"])
     }
 
-    /// The remote by a path that an address can have, which lasts as long as the folder.
+    /// A path to the remote that is valid in a URL, for as long as the returned folder exists.
     pub fn remote_without_blank(&self) -> (tempfile::TempDir, PathBuf) {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("remote.git");
@@ -159,27 +159,27 @@ impl Site {
     }
 }
 
-impl Said {
+impl Finished {
     /// The JSON document on standard output.
     #[track_caller]
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.out).unwrap_or_else(|cause| panic!("{cause}: {self:?}"))
     }
 
-    /// The one thing that went wrong: it has a way out, and nothing secret or strange in it.
+    /// Returns the only error; asserts that it has a resolution and no secret or internal detail.
     #[track_caller]
-    pub fn refused(&self) -> Told {
+    pub fn refused(&self) -> ReportedError {
         assert_eq!(self.code, 1, "{self:?}");
         let json = self.json();
         let errors = json["errors"].as_array().unwrap();
         assert_eq!(errors.len(), 1, "{self:?}");
         let text = |key: &str| errors[0][key].as_str().unwrap().to_owned();
-        let told = Told {
+        let told = ReportedError {
             reason: text("reason"),
             message: text("message"),
             resolution: text("resolution"),
         };
-        assert!(!told.resolution.is_empty(), "no way out: {told:?}");
+        assert!(!told.resolution.is_empty(), "no resolution: {told:?}");
         for bad in ["hunter2", "Some(", "/.renew/"] {
             assert!(!format!("{}{}", self.out, self.err).contains(bad), "{bad} in {self:?}");
         }
@@ -188,11 +188,11 @@ impl Said {
 }
 
 /// Runs a command to its end.
-pub fn ended(mut command: Command) -> Said {
+pub fn ended(mut command: Command) -> Finished {
     let clock = SystemClock::default();
     let output = command.output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-    Said {
+    Finished {
         code: output.status.code().unwrap_or(-1),
         out: text(&output.stdout),
         err: text(&output.stderr),

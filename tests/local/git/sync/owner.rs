@@ -1,4 +1,4 @@
-//! Stories of a sync by root in a tree of somebody else.
+//! `renew sync` as root in a tree of another user.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -7,7 +7,7 @@ use super::Site;
 use crate::git::fixture::snapshot;
 use crate::git::ownership::{SOMEBODY, give_to};
 
-/// A site whose tree and remote are somebody's; nothing when we may not give things away.
+/// A site whose tree and remote belong to [`SOMEBODY`]; `None` unless the test runs as root.
 pub fn site_of_somebody() -> Option<Site> {
     if !crate::needs::root() {
         return None;
@@ -31,7 +31,7 @@ pub fn site_of_somebody() -> Option<Site> {
 }
 
 #[test]
-fn git_runs_as_the_owner_and_what_it_makes_is_theirs() {
+fn git_runs_as_the_owner_who_owns_all_new_files() {
     let Some(site) = site_of_somebody() else { return };
     site.synced();
     assert_eq!((site.world.read("a"), site.world.read("new/c")), ("2".into(), "1".into()));
@@ -49,7 +49,7 @@ fn git_runs_as_the_owner_and_what_it_makes_is_theirs() {
 }
 
 #[test]
-fn damage_is_mended_as_the_owner() {
+fn damage_is_repaired_as_the_owner() {
     let Some(site) = site_of_somebody() else { return };
     let id = fs::read_to_string(site.world.host.join(".git/refs/heads/main")).unwrap();
     let object = site.world.host.join(".git/objects").join(&id[..2]).join(id[2..].trim());

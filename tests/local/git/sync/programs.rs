@@ -1,4 +1,4 @@
-//! Stories of settings that name programs: root's git runs none that somebody else could have named.
+//! Git settings that name programs: root runs none that another user could have configured.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, lchown};
@@ -36,7 +36,7 @@ const NAMING: &[&str] = &[
     "[includeIf \"onbranch:main\"]\n path = INCLUDED",
 ];
 
-/// A site whose files ask for filters, with a program that tells that it was run.
+/// A site whose files use filters, with a program that records being run.
 fn site() -> Option<Site> {
     if !crate::needs::root() {
         return None;
@@ -53,7 +53,7 @@ fn site() -> Option<Site> {
     Some(site)
 }
 
-/// Writes the configuration of the host's repository anew, with something that names a program.
+/// Rewrites the git configuration of the host's repository with a section that names a program.
 fn name_a_program(site: &Site, plain: &str, section: &str) {
     let run = site.path("bin/run").display().to_string().replace(' ', "\\\\ ");
     let included = site.path("included");
@@ -67,7 +67,7 @@ fn mode(path: &Path, mode: u32) {
 }
 
 #[test]
-fn root_runs_no_program_that_somebody_else_could_name() {
+fn root_runs_no_program_that_another_user_could_configure() {
     let Some(site) = site() else { return };
     let folder = site.world.host.join(".git");
     let config = folder.join("config");
@@ -94,7 +94,7 @@ fn root_runs_no_program_that_somebody_else_could_name() {
                 let said = site.renew(&format!("{command} --json"));
                 let seen = fs::read_to_string(site.path("seen")).unwrap_or_default();
                 assert_eq!(seen, "", "{section}, {path:?} of {uid}, {command}: {said:?}");
-                // A filter of theirs may fail before that is said, run as one of them.
+                // Their filter may fail before the refusal, but it runs as that user.
                 let told = said.out.contains("git_config_open");
                 let failed = section.contains("filter") && said.out.contains("git_failed");
                 assert!(told || failed, "{section}, {path:?}: {said:?}");
@@ -106,7 +106,7 @@ fn root_runs_no_program_that_somebody_else_could_name() {
 }
 
 #[test]
-fn what_root_alone_can_name_is_run_as_by_hand() {
+fn programs_that_only_root_can_configure_are_run() {
     let Some(site) = site() else { return };
     let plain = fs::read_to_string(site.world.host.join(".git/config")).unwrap();
     let included = site.path("included");
@@ -116,7 +116,7 @@ fn what_root_alone_can_name_is_run_as_by_hand() {
         site.renew("sync");
         assert!(site.path("seen").exists(), "{section}");
     }
-    // Whoever can write an included file, or the folder where it would be, names programs too.
+    // Write access to an included file, or to its folder, is enough to name a program.
     fs::remove_file(site.path("seen")).unwrap();
     let refused = |what: &str| {
         let told = site.refused();
@@ -131,7 +131,7 @@ fn what_root_alone_can_name_is_run_as_by_hand() {
     lchown(&folder, Some(SOMEBODY), Some(SOMEBODY)).unwrap();
     name_a_program(&site, &plain, "[includeIf \"onbranch:x\"]\n path = ../../theirs/later");
     refused("a folder of somebody");
-    // A home that sudo kept is not root's.
+    // A `HOME` that sudo preserved is not root's.
     write(&site.world.host.join(".git/config"), &plain);
     write(&folder.join(".gitconfig"), &fs::read_to_string(&included).unwrap());
     let mut command = site.command("sync");

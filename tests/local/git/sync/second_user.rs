@@ -1,5 +1,5 @@
-//! Stories of a second user who lays links, swaps folders and races root wherever renew reads or writes. They need
-//! root, to be that user.
+//! `renew sync` as root against an unprivileged user who plants links, swaps folders and races it
+//! wherever it reads or writes. These tests need root to act as that user.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
@@ -30,14 +30,14 @@ fn their_folder(path: PathBuf) -> PathBuf {
     path
 }
 
-/// Makes a link of the second user, in the place of whatever is there.
+/// Replaces a path with a link that the second user owns.
 fn their_link(target: &Path, path: &Path) {
     let _ = fs::remove_dir_all(path).or_else(|_| fs::remove_file(path));
     symlink(target, path).unwrap();
     lchown(path, Some(SOMEBODY), Some(SOMEBODY)).unwrap();
 }
 
-/// A folder of root with everything in it that renew would clear out of a repository.
+/// A folder of root with every kind of file that renew would clean out of a repository.
 struct Victim {
     dir: PathBuf,
     before: Snapshot,
@@ -63,7 +63,7 @@ impl Victim {
     }
 }
 
-/// Gives the next sync something to mend and to clear up: a damaged index, and a git that was killed long ago.
+/// Gives the next sync a damaged index to repair, and old leftovers of a killed git to remove.
 fn damage(site: &Site) {
     fs::write(site.world.host.join(".git/index"), "DIRC").unwrap();
     let record = site.path("state/running/git~");
@@ -72,7 +72,7 @@ fn damage(site: &Site) {
 }
 
 #[test]
-fn no_link_in_their_git_directory_leads_root_anywhere() {
+fn root_follows_no_link_in_the_owners_git_directory() {
     for (place, target) in [
         (".git", ""),
         (".git/renew.lock", "new"),
@@ -94,7 +94,7 @@ fn no_link_in_their_git_directory_leads_root_anywhere() {
 }
 
 #[test]
-fn no_link_leads_a_clone_for_them_anywhere() {
+fn a_clone_for_another_user_follows_no_link() {
     let Some(site) = site_of_somebody() else { return };
     let victim = Victim::at(&site);
     let (_folder, remote) = site.remote_without_blank();
@@ -107,7 +107,7 @@ fn no_link_leads_a_clone_for_them_anywhere() {
     fs::remove_file(link).unwrap();
     site.synced();
 
-    // Root's own clone, where anybody may make files.
+    // Root's own clone, in a world-writable folder.
     fs::create_dir(site.path("sticky")).unwrap();
     chmod(&site.path("sticky"), 0o1777);
     their_link(&victim.dir, &site.path("sticky/.new.renew-clone"));
@@ -117,7 +117,7 @@ fn no_link_leads_a_clone_for_them_anywhere() {
 }
 
 #[test]
-fn folders_that_are_swapped_during_a_run_lead_root_nowhere() {
+fn folders_swapped_during_a_run_do_not_redirect_root() {
     for place in [".git", ".git/renew-mend", ".git/objects/pack", ".git/refs"] {
         let Some(site) = site_of_somebody() else { return };
         let victim = Victim::at(&site);
@@ -142,7 +142,7 @@ fn folders_that_are_swapped_during_a_run_lead_root_nowhere() {
 }
 
 #[test]
-fn they_cannot_put_a_repository_of_root_in_the_place_of_theirs() {
+fn the_owner_cannot_substitute_a_repository_of_root() {
     let Some(site) = site_of_root() else { return };
     site.world.publish(&[("shop/c.yml", "2")]);
     their_link(&site.world.host, &their_folder(site.path("theirs")).join("tree"));
@@ -153,18 +153,18 @@ fn they_cannot_put_a_repository_of_root_in_the_place_of_theirs() {
 }
 
 #[test]
-fn a_third_user_gets_no_say_in_their_tree() {
+fn a_world_writable_git_directory_is_refused() {
     let Some(site) = site_of_somebody() else { return };
     chmod(&site.world.host.join(".git"), 0o777);
     assert_eq!(site.refused().reason, "git_config_open");
-    // They may share it with their group; and a lock that root left is in nobody's way.
+    // Group write access is allowed, and a lock file that root left does not block the sync.
     chmod(&site.world.host.join(".git"), 0o775);
     write(&site.world.host.join(".git/renew.lock"), "");
     site.synced();
 }
 
 #[test]
-fn a_git_directory_behind_their_link_is_not_believed() {
+fn a_git_directory_behind_another_users_link_is_not_trusted() {
     let Some(site) = site_of_root() else { return };
     fs::rename(site.world.host.join(".git"), site.path("apart")).unwrap();
     their_link(&site.path("apart"), &their_folder(site.path("theirs")).join("link"));
@@ -175,7 +175,7 @@ fn a_git_directory_behind_their_link_is_not_believed() {
 }
 
 #[test]
-fn a_pipe_in_their_git_directory_holds_no_run() {
+fn a_fifo_in_the_git_directory_does_not_hang_the_run() {
     for name in ["commondir", "config", "packed-refs"] {
         let Some(site) = site_of_somebody() else { return };
         let service =
@@ -191,7 +191,7 @@ fn a_pipe_in_their_git_directory_holds_no_run() {
 }
 
 #[test]
-fn their_programs_have_no_terminal_and_nothing_else_of_root() {
+fn the_owners_programs_inherit_no_terminal_group_or_file_of_root() {
     let Some(site) = site_of_somebody() else { return };
     // Fields 6 and 7 of proc(5) `stat` are the session and the terminal.
     let look = format!(
@@ -202,7 +202,7 @@ fn their_programs_have_no_terminal_and_nothing_else_of_root() {
     );
     site.program("git", &look);
     let sync = site.command("sync");
-    // script(1) gives it a terminal; the first words prove that, and leave it open.
+    // script(1) provides a terminal; the first commands check that, and leave it open.
     let line =
         format!("exec 7</dev/tty && '{}' --config renew.json sync", sync.get_program().display());
     let mut script = Command::new("script");
@@ -217,8 +217,8 @@ fn their_programs_have_no_terminal_and_nothing_else_of_root() {
     }
 }
 
-/// Has the second user get hold of a file or folder of root in each way there is, asks whether renew refuses it,
-/// and puts it back.
+/// Gives the second user control of a file or folder of root in each possible way, checks that
+/// renew refuses it, and restores it.
 fn each_way_of_holding(site: &Site, name: &str, is_refused: impl Fn() -> bool) {
     let path = site.path(name);
     let (parent, aside) = (path.parent().unwrap(), site.path("aside"));
@@ -244,7 +244,7 @@ fn each_way_of_holding(site: &Site, name: &str, is_refused: impl Fn() -> bool) {
 }
 
 #[test]
-fn one_rule_holds_for_everything_that_root_obeys() {
+fn every_file_that_root_trusts_is_refused_if_another_user_controls_it() {
     let Some(site) = site_of_root() else { return };
     site.synced();
     for (name, field, reason) in [
@@ -279,7 +279,7 @@ fn one_rule_holds_for_everything_that_root_obeys() {
 }
 
 #[test]
-fn their_configuration_counts_only_if_they_name_it_with_sudo() {
+fn a_users_configuration_is_used_only_if_they_name_it_with_sudo() {
     let Some(site) = site_of_somebody() else { return };
     let config = json!({ "services": [{ "name": "shop", "compose_files": ["shop/c.yml"] }] });
     write(&site.world.host.join("renew.json"), &config.to_string());
@@ -302,7 +302,7 @@ fn their_configuration_counts_only_if_they_name_it_with_sudo() {
 }
 
 #[test]
-fn their_tree_holds_no_state_and_no_signed_commit() {
+fn state_and_signatures_are_not_trusted_in_another_users_tree() {
     let Some(site) = site_of_somebody() else { return };
     let service = json!({ "name": "shop", "compose_files": ["shop/c.yml"], "hosts": ["x"] });
     site.config(&json!({ "repo": { "dir": "host" }, "services": [service] }));
@@ -321,7 +321,7 @@ fn their_tree_holds_no_state_and_no_signed_commit() {
 }
 
 #[test]
-fn what_a_killed_plan_left_is_swept_and_nothing_else() {
+fn only_the_leftovers_of_a_killed_plan_are_swept() {
     let Some(site) = site_of_root() else { return };
     let (temp, victim) = (site.path("temp"), Victim::at(&site));
     let living = format!("renew~{}-0", std::process::id());

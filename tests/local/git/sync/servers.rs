@@ -1,5 +1,5 @@
-//! Stories of a sync whose remote does not do what a remote should: it ends in time, says why, and
-//! leaves no process behind.
+//! `renew sync` with a misbehaving remote: it ends in time, reports the cause, and leaves no
+//! process behind.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -11,18 +11,18 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Said, Site, ended};
+use super::{Finished, Site, ended};
 use crate::git::fetch::processes_that_name;
 use crate::git::tokens::set_url;
 
 /// What a server does with each connection.
 #[derive(Clone, Copy)]
-enum Does {
-    /// Takes it and says nothing.
+enum Behaviour {
+    /// Accepts it and sends nothing.
     Silence,
     /// Answers, one byte at a time.
     Drip,
-    /// Answers that there is nothing.
+    /// Answers "not found".
     Nothing,
 }
 
@@ -34,7 +34,7 @@ struct Server {
 }
 
 impl Server {
-    fn start(does: Does) -> Server {
+    fn start(does: Behaviour) -> Server {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let stop = Arc::new(AtomicBool::new(false));
@@ -66,8 +66,8 @@ impl Drop for Server {
     }
 }
 
-/// Serves one connection until its client goes away or the story ends.
-fn serve(mut stream: TcpStream, does: Does, stopped: &AtomicBool) {
+/// Serves one connection until the client disconnects or the test ends.
+fn serve(mut stream: TcpStream, does: Behaviour, stopped: &AtomicBool) {
     stream.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
     let drip =
         b"HTTP/1.1 200 OK\r\nContent-Type: application/x-git-upload-pack-advertisement\r\n\r\n";
@@ -78,9 +78,9 @@ fn serve(mut stream: TcpStream, does: Does, stopped: &AtomicBool) {
             return;
         }
         let sent = match does {
-            Does::Silence => Ok(()),
-            Does::Drip => stream.write_all(&[*drops.next().unwrap_or(&b'0')]),
-            Does::Nothing => {
+            Behaviour::Silence => Ok(()),
+            Behaviour::Drip => stream.write_all(&[*drops.next().unwrap_or(&b'0')]),
+            Behaviour::Nothing => {
                 let _ = stream.write_all(
                     b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
                 );
@@ -93,7 +93,7 @@ fn serve(mut stream: TcpStream, does: Does, stopped: &AtomicBool) {
     }
 }
 
-/// A site that gives git two seconds.
+/// A site with a git timeout of two seconds.
 fn hurried() -> Site {
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);
     site.config(&json!({
@@ -106,9 +106,9 @@ fn hurried() -> Site {
     site
 }
 
-/// The service is meant for this host, and there is no docker here: that weighs more than git.
+/// The service is assigned to this host, and the missing engine outranks the git error.
 #[track_caller]
-fn given_up(said: &Said, url: &str) {
+fn given_up(said: &Finished, url: &str) {
     assert_eq!(said.code, 2, "{said:?}");
     let json = said.json();
     let error = &json["errors"][0];
@@ -124,8 +124,8 @@ fn given_up(said: &Said, url: &str) {
 }
 
 #[test]
-fn a_server_that_says_nothing_or_drips_is_left_in_time() {
-    for does in [Does::Silence, Does::Drip] {
+fn a_silent_or_slow_server_times_out() {
+    for does in [Behaviour::Silence, Behaviour::Drip] {
         let (site, server) = (hurried(), Server::start(does));
         let url = format!("http://127.0.0.1:{}/x.git", server.port);
         set_url(&site.world, &url);
@@ -134,11 +134,11 @@ fn a_server_that_says_nothing_or_drips_is_left_in_time() {
 }
 
 #[test]
-fn an_ssh_server_that_says_nothing_is_left_in_time() {
+fn a_silent_ssh_server_times_out() {
     if !crate::needs::programs(&["ssh"]) {
         return;
     }
-    let (site, server) = (hurried(), Server::start(Does::Silence));
+    let (site, server) = (hurried(), Server::start(Behaviour::Silence));
     let url = format!("ssh://git@127.0.0.1:{}/x.git", server.port);
     set_url(&site.world, &url);
     given_up(&site.renew("sync --json"), &url);
@@ -147,7 +147,7 @@ fn an_ssh_server_that_says_nothing_is_left_in_time() {
 }
 
 #[test]
-fn a_name_server_that_says_nothing_is_left_in_time() {
+fn a_silent_name_server_times_out() {
     let site = hurried();
     let url = "http://git.example.org/x.git";
     set_url(&site.world, url);
@@ -168,12 +168,12 @@ fn a_name_server_that_says_nothing_is_left_in_time() {
 }
 
 #[test]
-fn what_is_wrong_with_a_remote_is_said_with_its_address_and_the_way_out() {
+fn a_remote_error_has_the_address_and_a_resolution() {
     if !crate::needs::programs(&["ssh"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);
-    let server = Server::start(Does::Nothing);
+    let server = Server::start(Behaviour::Nothing);
     let nothing = format!("http://me:hunter2@127.0.0.1:{}/x.git", server.port);
     let nothing_said = format!("http://***@127.0.0.1:{}/x.git", server.port);
     let moved = site.path("moved.git").display().to_string();
@@ -195,7 +195,7 @@ fn what_is_wrong_with_a_remote_is_said_with_its_address_and_the_way_out() {
                 let error = said.json()["errors"][0].clone();
                 let text = |key: &str| error[key].as_str().unwrap().to_owned();
                 let [reason, message, resolution] = ["reason", "message", "resolution"].map(text);
-                super::Told { reason, message, resolution }
+                super::ReportedError { reason, message, resolution }
             };
             assert_eq!(told.reason, "git_fetch", "{url}: {told:?}");
             assert!(told.message.contains(&format!("origin ({said})")), "{url}: {told:?}");
@@ -209,7 +209,7 @@ fn what_is_wrong_with_a_remote_is_said_with_its_address_and_the_way_out() {
 }
 
 #[test]
-fn a_git_that_is_missing_or_no_repository_is_said() {
+fn a_missing_git_or_repository_is_reported() {
     let site = Site::with(&[("shop/c.yml", "1")]);
     let mut sync = site.command("sync --json");
     sync.env("PATH", site.path("nothing"));

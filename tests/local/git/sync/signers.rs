@@ -1,4 +1,4 @@
-//! Stories of a sync that deploys only what was signed by somebody who may.
+//! `renew sync` deploys only commits that a configured signer has signed.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::git::signatures::{
 };
 
 #[test]
-fn only_openpgp_keys_of_the_keyring_lead_on() {
+fn only_commits_of_the_openpgp_keyring_are_deployed() {
     if !crate::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }
@@ -23,7 +23,7 @@ fn only_openpgp_keys_of_the_keyring_lead_on() {
     publish_by_gpg(&site.world, &eve);
     let told = site.refused();
     assert_eq!((told.reason.as_str(), site.head()), ("unknown_signer", by_ada.clone()), "{told:?}");
-    // Signed by Ada, but from before: played again by somebody who can push.
+    // A replay: an older commit of Ada, pushed again by somebody else.
     publish_by_gpg(&site.world, &ada);
     let newest = {
         site.synced();
@@ -35,7 +35,7 @@ fn only_openpgp_keys_of_the_keyring_lead_on() {
 }
 
 #[test]
-fn what_a_person_or_a_new_clone_checks_out_is_not_vouched_for() {
+fn a_manual_checkout_or_new_clone_is_still_verified() {
     if !crate::needs::programs(&["ssh-keygen"]) {
         return;
     }
@@ -67,7 +67,7 @@ fn what_a_person_or_a_new_clone_checks_out_is_not_vouched_for() {
     let next = publish_by_ssh(&site.world, "ada");
     site.synced();
     assert_eq!(site.head(), next, "on top of what was refused, she vouches for all of it");
-    // An old commit, signed well, is no way back: not even if it is checked out already.
+    // An older commit is refused despite a valid signature, even if it is already checked out.
     site.world.git(&site.world.dev, &["push", "-q", "-f", "origin", &format!("{by_ada}:main")]);
     site.world.git(&host, &["fetch", "-q", "origin"]);
     site.world.git(&host, &["reset", "-q", "--hard", &by_ada]);
@@ -76,7 +76,7 @@ fn what_a_person_or_a_new_clone_checks_out_is_not_vouched_for() {
 }
 
 #[test]
-fn only_ssh_keys_of_the_list_lead_on() {
+fn only_commits_of_listed_ssh_keys_are_deployed() {
     if !crate::needs::programs(&["ssh-keygen"]) {
         return;
     }
@@ -94,7 +94,7 @@ fn only_ssh_keys_of_the_list_lead_on() {
 }
 
 #[test]
-fn a_signed_tag_as_the_tip_of_the_branch_vouches_for_nothing() {
+fn a_signed_tag_as_the_tip_of_the_branch_is_refused() {
     if !crate::needs::programs(&["ssh-keygen"]) {
         return;
     }
@@ -110,14 +110,14 @@ fn a_signed_tag_as_the_tip_of_the_branch_vouches_for_nothing() {
         &world.remote,
         &["-c", "gpg.format=ssh", "-c", &key, "tag", "-sm", "v1", "v1", "main"],
     );
-    // By hand, for git lets no branch be a tag.
+    // Written directly, since git does not let a branch point at a tag.
     let tag = world.git(&world.remote, &["rev-parse", "v1"]);
     std::fs::write(world.remote.join("refs/heads/main"), format!("{tag}\n")).unwrap();
     let told = site.refused();
     assert_eq!((told.reason.as_str(), site.head()), ("unsigned", by_ada), "{told:?}");
 }
 
-/// Has the host's repository name a program that agrees to everything and leaves the file `seen`.
+/// Configures a verifier in the host's repository that accepts everything and creates `seen`.
 fn name_a_verifier(site: &Site) {
     site.program("agree", &format!("#!/bin/sh\ntouch '{}'\n", site.path("seen").display()));
     let program = site.path("bin/agree");
@@ -127,7 +127,7 @@ fn name_a_verifier(site: &Site) {
 }
 
 #[test]
-fn the_repository_names_neither_verifier_nor_signers_for_ssh() {
+fn the_repositorys_ssh_verifier_and_signers_are_ignored() {
     if !crate::needs::programs(&["ssh-keygen"]) {
         return;
     }
@@ -148,7 +148,7 @@ fn the_repository_names_neither_verifier_nor_signers_for_ssh() {
 }
 
 #[test]
-fn the_repository_names_no_verifier_for_openpgp() {
+fn the_repositorys_openpgp_verifier_is_ignored() {
     if !crate::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }

@@ -1,29 +1,29 @@
-//! Has each parser played in a process of its own, so that one that takes all stack, memory or time takes
-//! nobody else along. What it ends at is made as small as it gets, and is an example from then on.
+//! Fuzzes each parser in a separate process, so that a stack overflow, memory exhaustion or hang
+//! affects no other. A failing input is minimised and added to the corpus.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use super::worker::{INPUT, ORDER, PLAYED};
+use super::worker::{INPUT, ORDER, STATISTICS};
 use super::{Parser, corpus, parsers, seen};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
 use crate::sys::exec::{Done, Exec, Job, SystemExec};
 
-/// So many made inputs each parser gets where nobody says for how long to play.
+/// The number of generated inputs per parser, unless `SECONDS` is set.
 const INPUTS: &str = "300";
 
-/// A process ends by itself; this is for one that cannot.
+/// A last resort: a worker normally detects its own hang.
 const DEADLINE: Duration = Duration::from_secs(24 * 3600);
 
-/// So long an input is made smaller.
+/// The time limit for minimising an input.
 const MINIMISED_FOR: Duration = Duration::from_secs(60);
 
-/// The examples, and some inputs made of them: the same ones each time, unless a `SEED` is named. With `SECONDS`
-/// it plays for so long, longer inputs among them; with `PARSER` only those with that in their names.
+/// Runs the corpus and a fixed set of mutations. `SEED` selects other mutations, `SECONDS` fuzzes
+/// for that long and with longer inputs, and `PARSER` selects parsers by a part of their name.
 #[test]
-fn whatever_a_stranger_writes_is_read_or_refused() {
+fn parsers_accept_or_reject_any_input() {
     let number = |name| env::text(name).map(|text| text.parse::<u64>().expect("a whole number"));
     let (seed, wanted) = (number("SEED").unwrap_or(1), env::text("PARSER").unwrap_or_default());
     let parsers: Vec<&Parser> =
@@ -34,30 +34,31 @@ fn whatever_a_stranger_writes_is_read_or_refused() {
         None => INPUTS.to_owned(),
     };
     println!("SEED={seed}");
-    let play = |parser: &&Parser| {
-        let outcome = play(parser, seed, &amount);
+    let failure_of = |parser: &&Parser| {
+        let outcome = fuzz(parser, seed, &amount);
         match &outcome {
             Ok(counted) => println!("{:15} {counted}", parser.name),
             Err(why) => println!("{:15} FAILED\n{why}", parser.name),
         }
         outcome.err()
     };
-    let failed: Vec<String> = parsers.iter().filter_map(play).collect();
+    let failed: Vec<String> = parsers.iter().filter_map(failure_of).collect();
     assert!(failed.is_empty(), "\n{}\n", failed.join("\n\n"));
 }
 
-/// Plays one parser. Says how much was played, or how it failed and which example tells of it now.
-fn play(parser: &Parser, seed: u64, amount: &str) -> Result<String, String> {
+/// Fuzzes one parser. Returns its statistics, or the failure and the corpus file that reproduces
+/// it.
+fn fuzz(parser: &Parser, seed: u64, amount: &str) -> Result<String, String> {
     let folder = tempfile::tempdir().unwrap();
     let done = run(parser, seed, amount, folder.path());
     if done.ok() {
-        let counted = fs::read_to_string(folder.path().join(PLAYED)).unwrap();
-        let [played, accepted, pace] = counted.split(' ').collect::<Vec<_>>()[..] else { panic!() };
-        return Ok(format!("{played:>9} inputs, {accepted:>8} accepted, at most {pace} µs a byte"));
+        let counted = fs::read_to_string(folder.path().join(STATISTICS)).unwrap();
+        let [inputs, accepted, pace] = counted.split(' ').collect::<Vec<_>>()[..] else { panic!() };
+        return Ok(format!("{inputs:>9} inputs, {accepted:>8} accepted, at most {pace} µs a byte"));
     }
     let (name, words) = (parser.name, first_words(&done));
     let Ok(input) = fs::read(folder.path().join(INPUT)) else {
-        return Err(format!("{name} was not played: {words}"));
+        return Err(format!("{name} was not run: {words}"));
     };
     let mut examples = corpus::examples(name).into_iter();
     if let Some(known) = examples.find(|example| example.input == input) {
@@ -80,23 +81,23 @@ fn play(parser: &Parser, seed: u64, amount: &str) -> Result<String, String> {
     Err(format!("{path} is an example now, with {bytes} bytes (SEED={seed}):\n{words}"))
 }
 
-/// Starts this very program to play one parser.
+/// Runs this test executable as the worker for one parser.
 fn run(parser: &Parser, seed: u64, amount: &str, folder: &Path) -> Done {
     let order = format!("{seed} {amount} {} {}", parser.name, folder.display());
     let job = Job::new(std::env::current_exe().unwrap(), DEADLINE)
-        .args(["--exact", "fuzz::worker::plays_what_it_is_told", "--nocapture"])
+        .args(["--exact", "fuzz::worker::fuzzes_the_requested_parser", "--nocapture"])
         .env(ORDER, order);
     SystemExec::default().run(&job).unwrap()
 }
 
-/// What a process said first, as far as a person reads it.
+/// Returns the first lines of a worker's error output.
 fn first_words(done: &Done) -> String {
     let words = done.complaint();
     let lines = words.lines().filter(|line| !line.is_empty()).take(12);
     lines.map(|line| line.chars().take(300).collect::<String>() + "\n").collect()
 }
 
-/// What tells one failure from another, whatever the input; nothing if there is none.
+/// Identifies a failure independently of its input; `None` if the worker succeeded.
 fn how_it_ended(done: &Done) -> Option<String> {
     let words = done.complaint();
     let place =
@@ -106,7 +107,7 @@ fn how_it_ended(done: &Done) -> Option<String> {
     (!done.ok()).then(|| sign.or_else(place).unwrap_or_default())
 }
 
-/// Takes away what can go, first by halves, at last byte by byte.
+/// Minimises a failing input by deleting chunks, from halves down to single bytes.
 fn smallest(mut input: Vec<u8>, fails: impl Fn(&[u8]) -> bool) -> Vec<u8> {
     let clock = SystemClock::default();
     let mut size = input.len().div_ceil(2);
@@ -127,7 +128,7 @@ fn smallest(mut input: Vec<u8>, fails: impl Fn(&[u8]) -> bool) -> Vec<u8> {
 }
 
 #[test]
-fn an_input_is_made_as_small_as_it_gets() {
+fn a_failing_input_is_minimised() {
     let fails = |input: &[u8]| input.contains(&b'<') && input.ends_with(b">");
     assert_eq!(smallest(b"a long <tag> in a text>".to_vec(), fails), b"<>");
 }

@@ -1,5 +1,5 @@
-//! Stories of commits that no git would make: whoever can push can write them, and renew uses nothing of
-//! them. The trees are written by hand, byte for byte.
+//! `renew sync` refuses malformed commits, which git never creates but anyone with push access can.
+//! The trees are written byte by byte.
 
 use std::fs;
 use std::time::Duration;
@@ -7,13 +7,13 @@ use std::time::Duration;
 use renew::sys::exec::{Exec, Job, SystemExec};
 use serde_json::json;
 
-use super::{Said, Site};
+use super::{Finished, Site};
 use crate::git::fixture::{World, assert_same, snapshot};
 
-/// One entry of a tree: mode, name to the byte, object id.
+/// One entry of a tree: mode, raw name, object id.
 type Entry<'e> = (&'e str, &'e [u8], &'e str);
 
-/// Writes an object into the remote as it is told, and gives its id.
+/// Writes an object into the remote without validation, and returns its id.
 fn object(world: &World, kind: &str, content: &[u8]) -> String {
     let mut job = Job::new("git", Duration::from_secs(60))
         .env("PATH", renew::sys::env::search_path())
@@ -35,20 +35,20 @@ fn tree(world: &World, entries: &[Entry<'_>]) -> String {
     object(world, "tree", &content)
 }
 
-/// Lets the remote branch be a commit of this tree upon `parent`.
+/// Points the remote branch at a new commit with this tree and `parent`.
 fn publish(world: &World, tree: &str, parent: &str) -> String {
     let commit = world.git(&world.remote, &["commit-tree", tree, "-p", parent, "-m", "odd"]);
     world.git(&world.remote, &["update-ref", "refs/heads/main", &commit]);
     commit
 }
 
-/// Why a target is refused. A plan was made all the same, and so ends with 0.
-fn reason(said: &Said) -> String {
+/// Returns why the target is refused. `renew plan` still produces a plan, and exits with 0.
+fn reason(said: &Finished) -> String {
     said.json()["errors"][0]["reason"].as_str().unwrap_or_default().to_owned()
 }
 
 #[test]
-fn a_tree_that_git_would_not_make_is_refused_by_name() {
+fn a_malformed_tree_is_refused_by_name() {
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);
     let world = &site.world;
     site.synced();
@@ -94,7 +94,7 @@ fn a_tree_that_git_would_not_make_is_refused_by_name() {
             }
         }
     }
-    // It is no obstacle that such a commit is in the history.
+    // Such a commit earlier in the history does not block later ones.
     let mended = world.git(&world.remote, &["rev-parse", &format!("{good}^{{tree}}")]);
     let head = world.git(&world.remote, &["rev-parse", "main"]);
     let after = publish(world, &mended, &head);
@@ -130,7 +130,7 @@ fn a_commit_that_fills_disks_is_refused() {
 }
 
 #[test]
-fn a_commit_brings_no_state() {
+fn a_commit_with_files_in_the_state_directory_is_refused() {
     let site = Site::with(&[("shop/c.yml", "1")]);
     let (_folder, remote) = site.remote_without_blank();
     site.world.publish(&[("var/state/paused/shop.json", "{}")]);
@@ -139,7 +139,7 @@ fn a_commit_brings_no_state() {
         "state_dir": "fresh/var/state",
         "services": [{ "name": "shop", "compose_files": ["shop/c.yml"], "hosts": ["elsewhere"] }],
     }));
-    // The first clone is held to the same.
+    // The same rule holds for the first clone.
     let told = site.refused();
     assert_eq!(told.reason, "state_in_commit", "{told:?}");
     assert!(!site.path("fresh/shop").exists());
@@ -185,7 +185,7 @@ fn old_histories_are_fetched_and_cloned() {
     let (_folder, remote) = site.remote_without_blank();
     site.configure(json!({ "dir": "fresh", "url": remote }));
     site.synced();
-    // What could harm git itself is not let in.
+    // Objects that could harm git itself are not fetched.
     let modules = object(world, "blob", b"[submodule \"../../x\"]\n\tpath = x\n\turl = -u./evil\n");
     publish(world, &tree(world, &[("100644", b".gitmodules", &modules)]), &now);
     let told = site.refused();

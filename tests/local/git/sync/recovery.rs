@@ -1,4 +1,4 @@
-//! Stories of a sync in a repository that a killed git or a power loss left behind.
+//! `renew sync` recovers a repository after a killed git or a power loss.
 
 use std::fs;
 
@@ -15,7 +15,7 @@ fn site() -> Site {
     site
 }
 
-/// Nothing that was not the remote's was touched.
+/// Asserts that the host's own files and references are untouched.
 #[track_caller]
 fn assert_kept(site: &Site) {
     assert_eq!(["mine", "d/my.log"].map(|name| site.world.read(name)), ["untracked", "ignored"]);
@@ -25,7 +25,7 @@ const LOCKS: [&str; 3] = ["index.lock", "refs/heads/main.lock", "refs/remotes/or
 
 #[test]
 fn stale_locks_are_removed_and_the_sync_goes_on() {
-    // Only root can tell that no git of another user works here.
+    // Only root can check that no git of another user is running here.
     if !crate::needs::root() {
         return;
     }
@@ -71,7 +71,7 @@ fn a_lock_that_may_be_in_use_is_waited_for() {
 }
 
 #[test]
-fn another_renew_that_works_on_the_repository_is_named() {
+fn another_renew_that_locks_the_repository_is_reported() {
     let site = site();
     let path = site.world.host.join(".git/renew.lock");
     let held = renew::sys::lock::Lock::try_take(&path).unwrap();
@@ -88,7 +88,7 @@ fn another_renew_that_works_on_the_repository_is_named() {
 }
 
 #[test]
-fn damage_is_mended_by_a_sync_and_foretold_by_a_plan() {
+fn damage_is_reported_by_plan_and_repaired_by_sync() {
     for damaged in ["HEAD", "HEAD^{tree}", "HEAD:a", ".git/index", ".git/refs/remotes/origin/main"]
     {
         let site = site();
@@ -125,7 +125,7 @@ fn damage_is_mended_by_a_sync_and_foretold_by_a_plan() {
 }
 
 #[test]
-fn damage_that_the_remote_cannot_make_good_is_explained() {
+fn damage_that_a_fetch_cannot_repair_is_explained() {
     let site = site();
     site.synced();
     spoil(&loose(&site.world, "HEAD"), b"garbage");
