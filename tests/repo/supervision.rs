@@ -32,7 +32,7 @@ fn a_shard_runs_its_share_and_an_empty_selection_fails() {
     let others = "a_test_that_hangs";
     let first = run("1/2", others);
     assert!(String::from_utf8_lossy(&first.stdout).contains("ok. 1 passed"), "{first:?}");
-    for (shard, filter) in [("2/2", others), ("3/2", others), ("x", others), ("", "nothing")] {
+    for (shard, filter) in [("2/2", others), ("3/2", others), ("x", others), ("", "no::test")] {
         assert!(!run(shard, filter).status.success(), "{shard} {filter}");
     }
 }
