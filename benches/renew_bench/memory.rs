@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 use crate::support::Sandbox;
 use crate::table::{Figure, Table};
 
-/// The kernel counts what is resident in steps, for each processor: the median of so many tells.
+/// The kernel counts resident memory in batches per processor, so the median of several runs is
+/// used.
 const SAMPLES: usize = 9;
 const BINARY_BUDGET: u64 = 10_000_000;
 
@@ -48,7 +49,7 @@ pub fn binary() -> PathBuf {
     binaries().pop().expect("a binary").1
 }
 
-/// A sandbox in which that binary plays.
+/// A sandbox that runs that binary.
 pub fn sandbox() -> Option<Sandbox> {
     Some(Sandbox::open()?.with_binary(binary()))
 }
