@@ -58,7 +58,7 @@ fn webhook(table: &mut Table, sandbox: &Sandbox) {
 fn until_started(sandbox: &Sandbox, change: impl FnOnce()) -> Duration {
     let begin: DateTime<Utc> = SystemTime::now().into();
     change();
-    let container = sandbox.the("web");
+    let container = sandbox.container("web");
     let started = container["State"]["StartedAt"].as_str().expect("a time");
     let started: DateTime<Utc> = started.parse().expect("a time");
     (started - begin).to_std().expect("a container that was started anew")

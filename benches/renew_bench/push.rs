@@ -65,6 +65,6 @@ fn until_started(sandbox: &Sandbox, change: impl FnOnce()) -> Duration {
     let began = Utc::now();
     change();
     let started: DateTime<Utc> =
-        text(&sandbox.the("web"), "/State/StartedAt").parse().expect("a time");
+        text(&sandbox.container("web"), "/State/StartedAt").parse().expect("a time");
     (started - began).to_std().expect("a new container")
 }

@@ -45,7 +45,7 @@ fn test_containers_stop_on_sigterm() {
     });
     sandbox.compose(["stop", "web"]);
     // A container that ignores TERM is killed, and exits with 137.
-    assert_eq!(sandbox.the("web")["State"]["ExitCode"], 0);
+    assert_eq!(sandbox.container("web")["State"]["ExitCode"], 0);
 }
 
 #[test]

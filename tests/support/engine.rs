@@ -21,12 +21,12 @@ impl Sandbox {
     /// Runs docker, as an operator would, and returns its trimmed output.
     #[track_caller]
     pub fn docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> String {
-        self.tries_docker(args).expect(0).stdout.trim().to_owned()
+        self.try_docker(args).expect(0).stdout.trim().to_owned()
     }
 
     /// Runs docker without checking its exit code.
     #[track_caller]
-    pub fn tries_docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Output {
+    pub fn try_docker<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Output {
         let mut docker = Command::new(&self.wrappers.docker);
         docker
             .current_dir(self.root())
@@ -39,7 +39,7 @@ impl Sandbox {
     /// of chance, so the caller has to wait for the script's effect.
     #[track_caller]
     pub fn trigger(&self, container: &str, script: &str) {
-        let output = self.tries_docker(["exec", "-d", container, "sh", "-c", script]);
+        let output = self.try_docker(["exec", "-d", container, "sh", "-c", script]);
         if output.code != 0 {
             eprintln!("{output}");
         }
@@ -151,7 +151,7 @@ impl Sandbox {
 
     /// The one container of a compose service.
     #[track_caller]
-    pub fn the(&self, service: &str) -> Value {
+    pub fn container(&self, service: &str) -> Value {
         let found = self.inspect(service);
         assert!(found.len() == 1, "{service} has {} containers: {found:#?}", found.len());
         found.into_iter().next().expect("one")
@@ -195,7 +195,7 @@ impl Sandbox {
     #[track_caller]
     pub fn runs(&self, services: &[&str]) {
         for service in services {
-            let one = self.the(service);
+            let one = self.container(service);
             assert_eq!(text(&one, "/State/Status"), "running", "{service}: {one:#}");
             let project = label(&one, PROJECT).unwrap_or_default();
             assert_eq!(text(&one, "/Name"), format!("/{project}-{service}-1"));
@@ -230,13 +230,13 @@ impl Sandbox {
     /// The image version of a compose service's only container, as given to [`Sandbox::publish`].
     #[track_caller]
     pub fn version(&self, service: &str) -> String {
-        label(&self.the(service), "version").expect("a test image").to_owned()
+        label(&self.container(service), "version").expect("a test image").to_owned()
     }
 
     /// Whether an environment setting (`KEY=value`) is in the one container of a compose service.
     #[track_caller]
     pub fn has_env(&self, service: &str, setting: &str) -> bool {
-        let one = self.the(service);
+        let one = self.container(service);
         let env = one.pointer("/Config/Env").and_then(Value::as_array).expect("an environment");
         env.iter().any(|each| each == setting)
     }
@@ -266,8 +266,8 @@ impl Sandbox {
     }
 
     /// The properties of a compose service that a rollback must restore.
-    pub fn essence(&self, service: &str) -> Value {
-        let one = self.the(service);
+    pub fn restorable_state(&self, service: &str) -> Value {
+        let one = self.container(service);
         let sorted = |pointer: &str| {
             let list = one.pointer(pointer).and_then(Value::as_array).cloned().unwrap_or_default();
             let mut list: Vec<String> = list.iter().map(Value::to_string).collect();

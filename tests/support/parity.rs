@@ -107,11 +107,11 @@ impl Sandbox {
     #[track_caller]
     pub fn assert_created_as_by_hand(&self) -> bool {
         self.host_pull();
-        let done = self.tries(&["up", "-d"]);
+        let done = self.try_compose(&["up", "-d"]);
         if done.code != 0 {
             let words: Vec<&str> = done.stderr.lines().rev().take(3).collect();
             eprintln!("compose refuses, from the last line up: {words:?}");
-            self.goes_down();
+            self.compose_down();
             return false;
         }
         let by_hand = self.comparable_state();
@@ -119,7 +119,7 @@ impl Sandbox {
         if !self.state().exists() {
             self.would_be_adopted();
         }
-        self.goes_down();
+        self.compose_down();
         // Remove the mount folders that compose created, so that renew has to create them again.
         self.git(&self.host, &["clean", "-ffdxq"]);
         if exposes {
@@ -127,7 +127,7 @@ impl Sandbox {
         }
         self.renew(["sync"]).expect(0);
         Sandbox::assert_parity(&by_hand, &self.comparable_state());
-        self.one_leaves_the_other_alone();
+        self.assert_up_and_sync_change_nothing();
         true
     }
 
@@ -163,15 +163,15 @@ impl Sandbox {
         }
         sync.expect(0);
         let by_renew = self.comparable_state();
-        self.one_leaves_the_other_alone();
-        self.goes_down();
+        self.assert_up_and_sync_change_nothing();
+        self.compose_down();
         self.compose(["up", "-d"]);
         Sandbox::assert_parity(&self.comparable_state(), &by_renew);
     }
 
     /// Neither an `up` by hand nor another sync finds anything to do.
     #[track_caller]
-    pub fn one_leaves_the_other_alone(&self) {
+    pub fn assert_up_and_sync_change_nothing(&self) {
         let before = self.ids();
         self.compose(["up", "-d"]);
         self.only_changed(&before, &[]);
@@ -179,14 +179,14 @@ impl Sandbox {
     }
 
     /// Takes the stack down by hand, with its volumes.
-    pub fn goes_down(&self) {
-        if self.tries(&["config", "--quiet"]).code != 0 {
+    pub fn compose_down(&self) {
+        if self.try_compose(&["config", "--quiet"]).code != 0 {
             // Compose could not read the stack either.
             return;
         }
         // Compose fails if a container exits along with the one whose pid namespace it shares.
         super::wait_for("the stack to be gone", 300, || {
-            let done = self.tries(&["down", "-v", "-t", "0"]);
+            let done = self.try_compose(&["down", "-v", "-t", "0"]);
             // Under load engine 20.10 miscounts the endpoints of a network, and then keeps it for good.
             let is_down = done.code == 0 || done.stderr.contains("has active endpoints");
             (is_down && self.containers().is_empty()).then_some(())
@@ -194,12 +194,12 @@ impl Sandbox {
     }
 
     /// Sets the files, profiles and other arguments of every manual compose command.
-    pub fn by_hand(&self, words: &[&str]) {
+    pub fn set_compose_args(&self, words: &[&str]) {
         self.by_hand.replace(words.iter().map(|word| (*word).to_owned()).collect());
     }
 
     /// Runs the compose plugin in the checkout, without checking its exit code.
-    pub fn tries(&self, args: &[&str]) -> Output {
+    pub fn try_compose(&self, args: &[&str]) -> Output {
         let mut compose = Command::new(&self.wrappers.compose);
         compose.current_dir(&self.host).args(&*self.by_hand.borrow()).args(args);
         compose.env("PWD", &self.host).env("HOME", self.root().join("home"));
@@ -208,8 +208,8 @@ impl Sandbox {
     }
 
     /// Removes the containers and renew's state.
-    pub fn starts_over(&self) {
-        self.goes_down();
+    pub fn reset(&self) {
+        self.compose_down();
         fs::remove_dir_all(self.state()).expect("a state directory");
     }
 
@@ -223,7 +223,7 @@ impl Sandbox {
         let own = mounts.iter().filter(is_own);
         let places = own.map(|mount| text(mount, "/Destination").to_owned());
         let look = ["exec", text(container, "/Id"), "/bin/sh", "-c", LOOK, "look"];
-        let seen = self.tries_docker(look.into_iter().map(str::to_owned).chain(places));
+        let seen = self.try_docker(look.into_iter().map(str::to_owned).chain(places));
         if seen.code != 0 {
             eprintln!("{seen}");
             return None;

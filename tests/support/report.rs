@@ -110,7 +110,7 @@ pub struct Run {
 impl Run {
     /// Fails unless these are all the actions, one per line: compose service, action, reason.
     #[track_caller]
-    pub fn did(&self, expected: &str) -> &Run {
+    pub fn assert_actions(&self, expected: &str) -> &Run {
         let mut lines: Vec<String> = expected
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
@@ -160,7 +160,7 @@ impl Sandbox {
     /// Returns the error in the JSON of a sync. Fails unless a second sync prints the same error as
     /// text, with the same exit code.
     #[track_caller]
-    pub fn complains(&self, code: i32, env: &[(&str, &str)]) -> Trouble {
+    pub fn sync_error(&self, code: i32, env: &[(&str, &str)]) -> Trouble {
         let output = self.renew_with(["sync", "--json"], env).expect(code);
         let found = Document::read(&output);
         let found = found.trouble().unwrap_or_else(|| panic!("no complaint\n{output}")).clone();

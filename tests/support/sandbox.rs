@@ -180,7 +180,7 @@ impl Sandbox {
     }
 
     /// Configures one service, `app`, without rollback.
-    pub fn rolls_forward(&self) {
+    pub fn config_without_rollback(&self) {
         self.config(json!([{
             "name": "app", "compose_files": ["compose.yaml"], "on_failure": "keep",
         }]));
@@ -204,7 +204,7 @@ impl Sandbox {
     }
 
     /// Pushes an image whose manifest declares a false size for one layer (0 is the shared base).
-    pub fn publish_swollen(&self, name_and_tag: &str, layer: usize, bytes: u64) -> String {
+    pub fn publish_with_false_size(&self, name_and_tag: &str, layer: usize, bytes: u64) -> String {
         self.push(name_and_tag, |image| image.swell(layer, bytes))
     }
 
@@ -250,7 +250,7 @@ impl Sandbox {
     }
 
     /// Pushes `name:tag` for another platform only, alone or in an index.
-    pub fn publish_elsewhere(&self, name_and_tag: &str, form: Form) {
+    pub fn publish_for_other_platform(&self, name_and_tag: &str, form: Form) {
         let (name, tag) = name_and_tag.split_once(':').expect("name:tag");
         let image = image::build(&self.id, &self.base, name_and_tag, Machine::Elsewhere);
         let (repository, registry) = (format!("{}/{name}", self.id), self.registry.borrow());

@@ -76,7 +76,7 @@ fn a_rollback_signals_the_container_that_the_change_signalled() {
     sandbox.commit(&[("compose.yaml", stack), ("conf/a", "one\n")], "One");
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("conf/a", "two\n")], "Two");
-    sandbox.plan_then_sync(0).did("web signal files");
+    sandbox.plan_then_sync(0).assert_actions("web signal files");
     let last = || {
         let logs = sandbox.docker(["logs", &sandbox.ids()["web"][0]]);
         logs.lines().last().unwrap_or_default().to_owned()
@@ -107,7 +107,9 @@ fn a_rollback_restores_a_removed_compose_service() {
     let before = sandbox.ids();
     let without = level("two").replace("  cache:\n    image: IMAGES/cache:1\n", "");
     sandbox.commit(&[("compose.yaml", &without)], "No cache");
-    sandbox.plan_then_sync(0).did("cache remove orphan\n db none settled\n web none settled");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache remove orphan\n db none settled\n web none settled");
     sandbox.settled();
     sandbox.renew(["rollback", "app"]).expect(0);
     sandbox.runs(&["cache", "db", "web"]);

@@ -13,7 +13,7 @@ fn an_added_service_is_started() {
     let before = sandbox.ids();
     let four = format!("{THREE}  queue:\n    image: IMAGES/cache:1\n");
     sandbox.commit(&[("compose.yaml", &four)], "A queue");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   settled
         db     none   settled
@@ -31,7 +31,7 @@ fn an_orphan_is_reported_and_kept() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &THREE.replace(DB, ""))], "No db");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none  settled
         db     none  orphan
@@ -51,7 +51,7 @@ fn an_orphan_is_removed_with_remove_orphans() {
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
     ]));
     sandbox.commit(&[("compose.yaml", &THREE.replace(DB, ""))], "No db");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none    settled
         db     remove  orphan
@@ -71,7 +71,7 @@ fn a_renamed_service_is_removed_and_started_under_its_new_name() {
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
     ]));
     sandbox.commit(&[("compose.yaml", &THREE.replace("  db:", "  store:"))], "db is store");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none    settled
         db     remove  orphan
@@ -103,7 +103,7 @@ fn a_renamed_service_keeps_its_port_until_its_successor_can_be_created() {
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["cache", "db", "web"]);
     sandbox.publish("web:2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none    settled
         db     none    settled
@@ -142,7 +142,7 @@ fn a_service_of_an_active_profile_is_started() {
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "profiles": ["debug"] },
     ]));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   settled
         db     none   settled
@@ -170,7 +170,7 @@ fn a_deactivated_profile_leaves_its_containers_running() {
     sandbox.runs(&["cache", "db", "debug", "web"]);
     let before = sandbox.ids();
     sandbox.config(service(&[]));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none  settled
         db     none  settled

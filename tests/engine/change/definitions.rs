@@ -10,7 +10,7 @@ fn a_changed_environment_recreates_that_service_only() {
     let before = sandbox.ids();
     let louder = THREE.replace(DB, &format!("{DB}    environment: {{LEVEL: debug}}\n"));
     sandbox.commit(&[("compose.yaml", &louder)], "db says more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  config
@@ -29,7 +29,7 @@ fn a_comment_and_a_readme_change_nothing_but_the_tree() {
     let commented = format!("# reviewed\n{THREE}");
     sandbox.commit(&[("compose.yaml", &commented), ("README", "Reviewed.\n")], "Review");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  settled
         db     none  settled
@@ -68,7 +68,7 @@ fn an_environment_file_in_the_repository_is_part_of_the_definition() {
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     sandbox.commit(&[("db.env", "LEVEL=debug\n")], "db says more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  config
@@ -88,7 +88,7 @@ fn a_container_changed_by_hand_is_recreated() {
     sandbox.write("by-hand.yaml", &sandbox.fill(&louder));
     sandbox.compose(["-p", &sandbox.id, "-f", "../by-hand.yaml", "up", "-d", "--no-deps", "db"]);
     assert!(sandbox.has_env("db", "LEVEL=debug"));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  config

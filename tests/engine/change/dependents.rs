@@ -78,7 +78,7 @@ fn upgrade_x(stack: &str) -> String {
 
 /// Whether a container has an address besides the loopback one.
 fn has_network(sandbox: &Sandbox, service: &str) -> bool {
-    let id = sandbox.the(service)["Id"].as_str().expect("an id").to_owned();
+    let id = sandbox.container(service)["Id"].as_str().expect("an id").to_owned();
     sandbox.docker(["exec", &id, "cat", "/proc/net/dev"]).contains("eth0")
 }
 
@@ -103,7 +103,7 @@ fn ups(sandbox: &Sandbox) -> Vec<Vec<String>> {
 fn wait_until_stable(sandbox: &Sandbox, service: &str) {
     let mut last = (Value::Null, 0);
     wait_for("a container to come to rest", 300, || {
-        let state = sandbox.the(service)["State"].clone();
+        let state = sandbox.container(service)["State"].clone();
         last = if state == last.0 { (state, last.1 + 1) } else { (state, 0) };
         (last.1 > 5).then_some(())
     });
@@ -124,7 +124,7 @@ fn dependents_are_recreated_with_their_parent_in_one_up() {
     sandbox.commit(&[("compose.yaml", &upgrade_x(FAMILY))], "x 2");
     assert_eq!(detail(&sandbox, "net"), "shares the network of x, which is recreated");
     sandbox.forget_started();
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         again  recreate  dependent
         ipc    recreate  dependent
@@ -141,9 +141,9 @@ fn dependents_are_recreated_with_their_parent_in_one_up() {
     assert!(has_network(&sandbox, "net"));
     let x = &sandbox.ids()["x"][0];
     for (service, mode) in [("net", "NetworkMode"), ("ipc", "IpcMode"), ("pid", "PidMode")] {
-        assert_eq!(sandbox.the(service)["HostConfig"][mode], json!(format!("container:{x}")));
+        assert_eq!(sandbox.container(service)["HostConfig"][mode], json!(format!("container:{x}")));
     }
-    assert_eq!(sandbox.the("vol")["HostConfig"]["VolumesFrom"][0], json!(x));
+    assert_eq!(sandbox.container("vol")["HostConfig"]["VolumesFrom"][0], json!(x));
     sandbox.settled();
 }
 
@@ -153,7 +153,7 @@ fn a_change_of_a_dependent_leaves_its_parent_alone() {
     let before = sandbox.ids();
     let louder = PAIR.replace("service:x\n", "service:x\n    environment: {LEVEL: debug}\n");
     sandbox.commit(&[("compose.yaml", &louder)], "net says more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  config
         x    none      settled
@@ -172,7 +172,7 @@ fn dependents_of_dependents_are_recreated_too() {
     let Some(sandbox) = running(&grandchild) else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &upgrade_x(&grandchild))], "x 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         far  recreate  dependent
         net  recreate  dependent
@@ -191,7 +191,7 @@ fn a_parent_referenced_by_container_name_is_replaced_before_its_dependent() {
     let Some(sandbox) = running(&by_name) else { return };
     sandbox.commit(&[("compose.yaml", &upgrade_x(&by_name))], "x 2");
     sandbox.forget_started();
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  dependent
         x    recreate  image
@@ -235,7 +235,7 @@ fn a_dependent_in_another_stack_comes_after_its_parent_wherever_it_is_listed() {
     };
     let before = sandbox.ids();
     sandbox.commit(&[("SANDBOX-b/compose.yaml", &upgrade_x(X))], "x 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  dependent
         x    recreate  image
@@ -261,7 +261,7 @@ fn a_dependent_in_another_service_of_the_configuration_is_repaired_by_its_own_ru
     let Some(sandbox) = running_in_two_stacks(services) else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("SANDBOX-b/compose.yaml", &upgrade_x(X))], "x 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  dependent
         x    recreate  image
@@ -279,7 +279,7 @@ fn a_dependent_that_outlived_its_parent_is_recreated() {
     // `pid` exits with the PID namespace that it shares, and the engine tries once to restart it.
     wait_until_stable(&sandbox, "pid");
     let planned = sandbox.plan_then_sync(0);
-    planned.did(
+    planned.assert_actions(
         "
         again  none      settled
         ipc    recreate  dependent
@@ -302,7 +302,7 @@ fn dependents_are_recreated_after_their_parent_was_recreated_by_hand() {
     wait_until_stable(&sandbox, "pid");
     let before = sandbox.ids();
     assert!(!has_network(&sandbox, "net"));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         again  none      settled
         ipc    recreate  dependent
@@ -356,7 +356,7 @@ fn a_stopped_parent_is_started_before_its_dependents() {
     let before = sandbox.ids();
     sandbox.docker(["stop", &before["x"][0]]);
     wait_until_stable(&sandbox, "pid");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         again  none   settled
         ipc    start  dependent
@@ -392,7 +392,7 @@ fn a_missing_image_of_parent_or_dependent_replaces_neither() {
 #[test]
 fn a_parent_that_exits_at_once_fails_the_change_and_is_not_recreated_again() {
     let Some(sandbox) = running(PAIR) else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let bad = upgrade_x(PAIR).replace("x:2", "x:2\n    command: [\"false\"]");
     sandbox.commit(&[("compose.yaml", &bad)], "It ends at once");
     sandbox.plan_then_sync(2).result("app", "failed");
@@ -417,7 +417,7 @@ fn a_dependent_that_waits_for_the_health_of_its_parent_follows_when_it_is_health
         .replace("service:x\n", "service:x\n    depends_on: {x: {condition: service_healthy}}\n");
     let does = |what: &str| stack.replace("SLOW", what);
     let Some(sandbox) = running(&does("echo > /ok; sleep 1000 & wait")) else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &upgrade_x(&does("sleep 1000 & wait")))], "Never healthy");
     sandbox.forget_started();
@@ -427,7 +427,7 @@ fn a_dependent_that_waits_for_the_health_of_its_parent_follows_when_it_is_health
     sandbox
         .commit(&[("compose.yaml", &upgrade_x(&does("echo > /ok; sleep 1001 & wait")))], "Healthy");
     sandbox.forget_started();
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  dependent
         x    recreate  config

@@ -44,7 +44,7 @@ fn a_changed_mounted_file_recreates_its_service() {
     let Some(sandbox) = mounted() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("site/site.conf", "colour = blue\n")], "Blue");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db      none      settled
         web     recreate  files
@@ -63,7 +63,7 @@ fn a_changed_config_recreates_its_service() {
     let Some(sandbox) = mounted() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("job.conf", "every = hour\n")], "Hourly");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db      none      settled
         web     none      settled
@@ -81,7 +81,7 @@ fn a_changed_file_that_nobody_mounts_recreates_nothing() {
     let Some(sandbox) = mounted() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("notes/site.conf", "still not mounted\n")], "Notes");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db      none  settled
         web     none  settled
@@ -126,11 +126,11 @@ services:
     };
     let only_web = "\n db none settled\n web recreate files\n";
     sandbox.commit(&[("shared/deep/site.conf", "blue")], "Blue");
-    sandbox.plan_then_sync(0).did(only_web);
+    sandbox.plan_then_sync(0).assert_actions(only_web);
     assert_eq!((sees("/site"), sees("/conf/conf")), ("blue".into(), "one".into()));
     link(&sandbox, "current", "releases/two");
     sandbox.commit(&[], "The next release");
-    sandbox.plan_then_sync(0).did(only_web);
+    sandbox.plan_then_sync(0).assert_actions(only_web);
     assert_eq!(sees("/conf/conf"), "two");
     sandbox.settled();
 }
@@ -156,7 +156,7 @@ fn a_changed_file_mode_recreates_its_service() {
     fs::set_permissions(&author, fs::Permissions::from_mode(0o755)).expect("a mode");
     sandbox.commit(&[], "It may be executed");
     sandbox.plan_then_sync(0);
-    assert_eq!(sandbox.the("web")["Path"], "/start.sh");
+    assert_eq!(sandbox.container("web")["Path"], "/start.sh");
     sandbox.settled();
     // A commit that changes nothing but the mode is a change too.
     fs::set_permissions(&author, fs::Permissions::from_mode(0o644)).expect("a mode");
@@ -164,7 +164,7 @@ fn a_changed_file_mode_recreates_its_service() {
     sandbox.plan_then_sync(0);
     fs::set_permissions(&author, fs::Permissions::from_mode(0o755)).expect("a mode");
     sandbox.commit(&[], "It may again");
-    sandbox.plan_then_sync(0).did("web recreate files");
+    sandbox.plan_then_sync(0).assert_actions("web recreate files");
     sandbox.settled();
 }
 
@@ -205,7 +205,7 @@ services:
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();
     sandbox.commit(&[(".env", "PW=second\n")], "Another one");
-    sandbox.plan_then_sync(0).did("web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("web recreate config");
     assert!(sandbox.has_env("web", "PW=second"));
     sandbox.settled();
 }

@@ -29,7 +29,7 @@ fn a_change_with_a_missing_network_fails_until_it_is_reverted() {
     for _ in 0..2 {
         let run = sandbox.plan_then_sync(2);
         run.result("app", "failed");
-        run.did(
+        run.assert_actions(
             "
             cache  none      settled
             db     none      settled
@@ -48,7 +48,7 @@ fn a_change_with_a_missing_network_fails_until_it_is_reverted() {
 #[test]
 fn a_change_that_crashes_its_container_fails_until_it_is_reverted() {
     let Some(sandbox) = three_running() else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let before = sandbox.ids();
     let bad = format!("{THREE}    restart: always\n    command: [\"false\"]\n");
     sandbox.commit(&[("compose.yaml", &bad)], "It ends at once");
@@ -95,7 +95,7 @@ fn mounted_files_of_a_failed_change_do_not_count_as_applied() {
     sandbox.only_changed(&healed, &[]);
     sandbox.publish("web:2");
     sandbox.expire_backoff();
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   recreate  files
         web  recreate  image

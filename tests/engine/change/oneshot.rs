@@ -19,7 +19,7 @@ fn migrated() -> Option<Sandbox> {
     sandbox.publish("tool:1");
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", STACK)], "A migration");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         migrate  start  missing
         web      start  missing
@@ -30,7 +30,7 @@ fn migrated() -> Option<Sandbox> {
 }
 
 fn ended_at(sandbox: &Sandbox) -> String {
-    let migrate = sandbox.the("migrate");
+    let migrate = sandbox.container("migrate");
     assert_eq!(migrate["State"]["ExitCode"], 0);
     migrate["State"]["FinishedAt"].as_str().expect("a time").to_owned()
 }
@@ -40,7 +40,7 @@ fn a_completed_one_shot_is_not_run_again() {
     let Some(sandbox) = migrated() else { return };
     let (before, ended) = (sandbox.ids(), ended_at(&sandbox));
     sandbox.settled();
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         migrate  none  completed
         web      none  settled
@@ -56,7 +56,7 @@ fn a_change_beside_a_completed_one_shot_does_not_run_it() {
     let (before, ended) = (sandbox.ids(), ended_at(&sandbox));
     sandbox.publish("web:2");
     sandbox.commit(&[("compose.yaml", &STACK.replace("web:1", "web:2"))], "web 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         migrate  none      completed
         web      recreate  image

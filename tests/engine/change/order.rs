@@ -60,13 +60,13 @@ fn a_service_stays_until_its_new_dependency_is_healthy() {
         });
         new.then_some(())
     });
-    assert_eq!(health(&sandbox.the("db")), "starting");
-    let web = sandbox.the("web");
+    assert_eq!(health(&sandbox.container("db")), "starting");
+    let web = sandbox.container("web");
     assert_eq!((text(&web, "/Id"), text(&web, "/State/Status")), (&*before["web"][0], "running"));
     sandbox.docker(["exec", &sandbox.ids()["db"][0], "sh", "-c", "touch /go"]);
     sync.finish().expect(0);
     sandbox.only_changed(&before, &["db", "web"]);
-    assert_eq!(health(&sandbox.the("db")), "healthy");
+    assert_eq!(health(&sandbox.container("db")), "healthy");
     sandbox.settled();
 }
 
@@ -81,10 +81,10 @@ fn a_service_stays_while_its_old_dependency_is_starting() {
     sandbox.commit(&[("compose.yaml", &format!("{stack}{needy}"))], "web alone");
     sandbox.docker(["exec", &before["db"][0], "sh", "-c", "rm /ok; touch /wait /slow"]);
     sandbox.docker(["restart", "-t", "0", &before["db"][0]]);
-    assert_eq!(health(&sandbox.the("db")), "starting");
+    assert_eq!(health(&sandbox.container("db")), "starting");
     sandbox.docker(["exec", &before["db"][0], "sh", "-c", "rm /wait"]);
     sandbox.renew(["sync"]).expect(0);
-    let [db, web] = ["db", "web"].map(|name| sandbox.the(name));
+    let [db, web] = ["db", "web"].map(|name| sandbox.container(name));
     assert_eq!(health(&db), "healthy");
     let said = sandbox.docker(["logs", "-t", &before["db"][0]]);
     let ready = said.lines().last().and_then(|line| line.split(' ').next()).expect("a time");
@@ -95,18 +95,18 @@ fn a_service_stays_while_its_old_dependency_is_starting() {
 #[test]
 fn a_dependency_that_never_gets_healthy_leaves_its_dependents_as_they_are() {
     let Some(sandbox) = running(HEALTHY) else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &changed(HEALTHY, "sleep 1000;"))], "Never healthy");
-    let started = text(&sandbox.the("web"), "/State/StartedAt").to_owned();
+    let started = text(&sandbox.container("web"), "/State/StartedAt").to_owned();
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
         sandbox.only_changed(&before, &["db"]);
         sandbox.runs(&["db", "web"]);
-        assert_eq!(text(&sandbox.the("web"), "/State/StartedAt"), started);
+        assert_eq!(text(&sandbox.container("web"), "/State/StartedAt"), started);
     }
     sandbox.commit(&[("compose.yaml", &changed(HEALTHY, ""))], "Healthy");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   recreate  config
         web  recreate  image
@@ -119,7 +119,7 @@ fn a_dependency_that_never_gets_healthy_leaves_its_dependents_as_they_are() {
 fn a_dependency_that_does_not_start_leaves_its_dependents_as_they_are() {
     let stack = HEALTHY.replace("service_healthy", "service_started");
     let Some(sandbox) = running(&stack) else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &changed(&stack, "exit 3;"))], "It ends at once");
     for _ in 0..2 {
@@ -158,7 +158,7 @@ services:
 fn a_one_shot_that_fails_leaves_everything_that_waits_for_it_as_it_is() {
     let Some(sandbox) = running(MIGRATED) else { return };
     let before = sandbox.ids();
-    let started = |service: &str| text(&sandbox.the(service), "/State/StartedAt").to_owned();
+    let started = |service: &str| text(&sandbox.container(service), "/State/StartedAt").to_owned();
     let names = ["aside", "proxy", "side", "web"];
     let starts = names.map(started);
     let more = format!("{MIGRATED}    environment: {{MORE: \"1\"}}\n");
@@ -172,7 +172,7 @@ fn a_one_shot_that_fails_leaves_everything_that_waits_for_it_as_it_is() {
     }
     let good = bad.replace("[\"false\"]", "[\"true\", \"now\"]");
     sandbox.commit(&[("compose.yaml", &good)], "A migration that does not");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         aside    recreate  config
         migrate  recreate  config

@@ -73,7 +73,7 @@ fn wait_for_log_end(sandbox: &Sandbox, compose_service: &str, end: &str) -> Stri
         }
         thread::sleep(Duration::from_millis(100));
     }
-    panic!("{end:?} is not the end of {said:?}\n{:#}", sandbox.the(compose_service)["State"]);
+    panic!("{end:?} is not the end of {said:?}\n{:#}", sandbox.container(compose_service)["State"]);
 }
 
 fn detail(sandbox: &Sandbox, compose_service: &str) -> String {
@@ -89,7 +89,7 @@ fn changed_files_signal_a_running_container_once() {
     let before = sandbox.ids();
     sandbox.commit(&[("site/colour", "blue\n")], "Blue");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         plain   none    settled
         reader  signal  files
@@ -109,7 +109,7 @@ fn changed_files_signal_a_running_container_once() {
     let author = sandbox.root().join("author");
     sandbox.git(&author, &["mv", "site/colour", "site/color"]);
     sandbox.commit(&[], "American");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         plain   none    settled
         reader  signal  files
@@ -126,7 +126,7 @@ fn a_stopped_container_is_started_and_sees_its_new_files() {
     let before = sandbox.ids();
     sandbox.docker(["stop", &before["reader"][0]]);
     sandbox.commit(&[("site/colour", "blue\n")], "Blue");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         plain   none   settled
         reader  start  stopped
@@ -153,14 +153,14 @@ fn a_container_that_dies_of_the_signal_fails_the_change_and_is_healed() {
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("other/colour", "blue\n")], "Blue");
     let run = sandbox.plan_then_sync(2);
-    run.did(
+    run.assert_actions(
         "
         plain   signal  files
         reader  none    settled
     ",
     );
     run.result("app", "failed");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         plain   start  stopped
         reader  none   settled
@@ -182,7 +182,7 @@ fn a_file_that_is_mounted_by_itself_needs_a_new_container() {
     let before = sandbox.ids();
     sandbox.commit(&[("one.conf", "second\n")], "The file changes");
     assert!(detail(&sandbox, "reader").contains("one.conf is mounted as a single file"));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         plain   none      settled
         reader  recreate  files
@@ -203,7 +203,7 @@ fn files_action_none_ignores_changed_files_but_not_a_new_image() {
     let before = sandbox.ids();
     sandbox.commit(&[("site/colour", "blue\n")], "Blue");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         plain   none  settled
         reader  none  files
@@ -217,7 +217,7 @@ fn files_action_none_ignores_changed_files_but_not_a_new_image() {
 
     sandbox.publish("web:1");
     sandbox.commit(&[("site/colour", "green\n"), ("other/colour", "green\n")], "Green");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         plain   recreate  image
         reader  recreate  image
@@ -236,7 +236,7 @@ fn heal_crashed_heals_a_crash_but_not_a_stop_or_removal_by_hand() {
     sandbox.docker(["stop", &before["db"][0]]);
     sandbox.docker(["kill", &before["web"][0]]);
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none   settled
         db     none   stopped
@@ -254,7 +254,7 @@ fn heal_crashed_heals_a_crash_but_not_a_stop_or_removal_by_hand() {
     sandbox.publish("db:1");
     sandbox.docker(["rm", "-f", &before["cache"][0]]);
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  missing
         db     none  stopped
@@ -265,7 +265,7 @@ fn heal_crashed_heals_a_crash_but_not_a_stop_or_removal_by_hand() {
     sandbox.runs(&["web"]);
     // Once it is started by hand, renew manages it again.
     sandbox.docker(["start", &before["db"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      missing
         db     recreate  image
@@ -348,7 +348,7 @@ fn heal_none_starts_no_stopped_or_removed_container() {
     let Some(sandbox) = three_pushed() else { return };
     // The first start of a compose service does not count as healing.
     sandbox.config(service(&json!({ "heal": "none" })));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  start  missing
         db     start  missing
@@ -361,7 +361,7 @@ fn heal_none_starts_no_stopped_or_removed_container() {
     sandbox.docker(["rm", "-f", &before["cache"][0]]);
     sandbox.publish("web:1");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none      missing
         db     none      stopped
@@ -374,7 +374,7 @@ fn heal_none_starts_no_stopped_or_removed_container() {
     sandbox.config(service(&json!({
         "heal": "none", "per_service": { "db": { "heal": "all" } },
     })));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   missing
         db     start  stopped
@@ -423,7 +423,7 @@ fn an_unhealthy_container_is_replaced_if_recreate_on_has_unhealthy() {
     let peers = json!({ "peer_urls": ["http://127.0.0.2:9/"], "timeout": "1s" });
     sandbox.config(service(&json!({ "recreate_on": ["unhealthy"], "health": peers })));
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         db   none      settled
         web  recreate  unhealthy
@@ -448,7 +448,7 @@ fn a_container_that_stays_unhealthy_is_replaced_once() {
     let first = sandbox.ids()["web"][0].clone();
     sandbox.docker(["exec", &first, "sh", "-c", "echo > /etc/state/sick"]);
     wait_for_health(&sandbox, &first, "unhealthy");
-    sandbox.plan_then_sync(2).did(
+    sandbox.plan_then_sync(2).assert_actions(
         "
         db   none      settled
         web  recreate  unhealthy
@@ -474,7 +474,7 @@ fn observe_mode_changes_nothing() {
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     sandbox.docker(["rm", "-f", &before["cache"][0]]);
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  observed
         db     none  observed
@@ -495,7 +495,7 @@ fn observe_mode_changes_nothing() {
     assert_eq!(sandbox.git(&sandbox.host, &["status", "--porcelain"]), "");
     sandbox.settled();
     sandbox.config(service(&json!({})));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  start     missing
         db     start     stopped
@@ -512,7 +512,7 @@ fn one_compose_service_may_be_observed_with_the_files_it_mounts() {
     let before = sandbox.ids();
     sandbox.commit(&[("site/colour", "blue\n"), ("other/colour", "blue\n")], "Blue");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         plain   none      observed
         reader  recreate  files
@@ -544,6 +544,6 @@ fn a_slow_health_check_extends_a_shorter_verify_timeout() {
                  healthcheck: {test: [CMD, cat, /ok], interval: 1s, timeout: 20s, retries: 20}\n";
     sandbox.commit(&[("compose.yaml", &format!("{THREE}{check}"))], "A slow start");
     sandbox.plan_then_sync(0).result("app", "changed");
-    assert_eq!(sandbox.the("web")["State"]["Health"]["Status"], "healthy");
+    assert_eq!(sandbox.container("web")["State"]["Health"]["Status"], "healthy");
     sandbox.settled();
 }

@@ -39,7 +39,7 @@ fn a_new_image_reaches_every_replica() {
     let Some(sandbox) = scaled() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &STACK.replace("web:1", "web:2"))], "web 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none      settled
         web  recreate  image
@@ -65,7 +65,7 @@ fn one_stale_replica_is_seen_and_replaced() {
     let good = before["web"].iter().filter(|id| sandbox.ids()["web"].contains(id)).count();
     assert_eq!(good, 2, "the test needs two good replicas");
 
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none      settled
         web  recreate  image
@@ -83,7 +83,7 @@ fn a_removed_replica_is_recreated() {
     let Some(sandbox) = scaled() else { return };
     let before = sandbox.ids();
     sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-2")]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none   settled
         web  start  missing
@@ -112,10 +112,10 @@ fn scaling_up_is_not_failed_by_an_earlier_restart_of_the_first_replica() {
     sandbox.plan_then_sync(0);
     let first = sandbox.ids()["web"][0].clone();
     sandbox.trigger(&first, "kill -TERM 1");
-    wait_for("a restart", 300, || (sandbox.the("web")["RestartCount"] == 1).then_some(()));
+    wait_for("a restart", 300, || (sandbox.container("web")["RestartCount"] == 1).then_some(()));
     sandbox.come_up(&["web"]);
     sandbox.commit(&[("compose.yaml", &stack(2))], "Two");
-    sandbox.plan_then_sync(0).did("web start missing").result("app", "changed");
+    sandbox.plan_then_sync(0).assert_actions("web start missing").result("app", "changed");
     assert!(sandbox.ids()["web"].contains(&first));
     sandbox.settled();
 }

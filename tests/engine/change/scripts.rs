@@ -55,7 +55,7 @@ fn a_failing_pre_script_refuses_the_change_but_not_healing() {
     push(&sandbox, &[("hooks/pre.sh", PRE), ("compose.yaml", &web("2"))], "Another web");
     sandbox.docker(["kill", &before["db"][0]]);
     let run = sandbox.plan_then_sync(3);
-    run.did(
+    run.assert_actions(
         "
         cache  none      settled
         db     start     stopped
@@ -84,7 +84,7 @@ fn a_failing_pre_script_refuses_the_change_but_not_healing() {
 
     sandbox.write("agree", "");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none      settled
         db     none      settled

@@ -90,7 +90,7 @@ fn a_renamed_service_keeps_its_containers_and_releases() {
     let named = |name: &str| json!([others[0], entry(name, "SANDBOX-c/compose.yaml"), others[1]]);
     sandbox.config(named("shop"));
     let run = sandbox.plan_then_sync(0);
-    run.did("a none settled\n b none settled\n c none settled");
+    run.assert_actions("a none settled\n b none settled\n c none settled");
     assert!(!run.output.stderr.contains("is not in"), "{}", run.output);
     sandbox.only_changed(&before, &[]);
     assert!(files_of(&sandbox, "c").is_empty());

@@ -22,7 +22,7 @@ fn files_of_one_directory_are_merged_in_order() {
     sandbox.settled();
     let before = sandbox.ids();
     sandbox.commit(&[("compose.prod.yaml", &over.replace("SAID", "debug"))], "Say more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  config
@@ -53,7 +53,7 @@ fn files_of_two_directories_are_two_stacks() {
         "compose_files": ["SANDBOX-a/compose.yaml", "SANDBOX-b/compose.yaml"],
     }]));
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         one  start  missing
         two  start  missing
@@ -65,7 +65,7 @@ fn files_of_two_directories_are_two_stacks() {
     sandbox.runs(&["one", "two"]);
     let before = sandbox.ids();
     sandbox.commit(&[("SANDBOX-a/compose.yaml", &ONE.replace("web:1", "web:2"))], "web 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         one  recreate  image
         two  none      settled
@@ -133,7 +133,7 @@ fn a_service_that_must_be_built_is_named_and_does_not_stop_the_others() {
     let Some(sandbox) = three_pushed() else { return };
     let built = format!("{THREE}  site:\n    build: .\n");
     sandbox.commit(&[("compose.yaml", &built), ("Dockerfile", "FROM scratch\n")], "A site");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  start  missing
         db     start  missing
@@ -175,10 +175,10 @@ fn paths_are_relative_to_a_repo_dir_inside_a_larger_repository() {
         }],
     });
     sandbox.write("renew.json", &config.to_string());
-    sandbox.plan_then_sync(0).did("one  start  missing");
+    sandbox.plan_then_sync(0).assert_actions("one  start  missing");
     sandbox.settled();
     sandbox.commit(&[("infra/host1/SANDBOX/conf/a", "2")], "Other content");
-    sandbox.plan_then_sync(0).did("one  recreate  files");
+    sandbox.plan_then_sync(0).assert_actions("one  recreate  files");
     let folder = sandbox.host.join("infra/host1");
     let asked = std::fs::read_to_string(folder.join(format!("{}-asked", sandbox.id)));
     assert_eq!(asked.expect("the script ran").trim(), folder.display().to_string());
@@ -223,7 +223,7 @@ fn services_that_share_a_project_leave_each_other_alone() {
     sandbox.write("three.yaml", &sandbox.fill(three));
     let up = ["-p", &sandbox.id, "-f", "../three.yaml", "up", "-d"];
     sandbox.compose(up);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         one    none    settled
         three  remove  orphan
@@ -259,7 +259,7 @@ fn stacks_of_one_service_may_share_a_project() {
     let before = sandbox.ids();
     let louder = TWO.replace("db:1\n", "db:1\n    environment: {LEVEL: debug}\n");
     sandbox.commit(&[("b/compose.yaml", &louder)], "Say more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         one  none      settled
         two  recreate  config

@@ -46,7 +46,7 @@ fn a_change_waits_for_its_window() {
         + "    environment: { LEVEL: \"2\" }\n  extra:\n    image: IMAGES/db:1\n";
     sandbox.commit(&[("compose.yaml", &next)], "Much is new");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  deferred
         db     none  settled
@@ -67,7 +67,7 @@ fn a_change_waits_for_its_window() {
     sandbox.settled();
 
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  image
         db     none      settled
@@ -94,7 +94,7 @@ fn the_current_release_is_healed_outside_a_window() {
     sandbox.docker(["rm", "-f", &before["web"][0]]);
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none   deferred
         db     start  stopped
@@ -108,7 +108,7 @@ fn the_current_release_is_healed_outside_a_window() {
     let web = sandbox.ids()["web"][0].clone();
     let env = sandbox.docker(["inspect", "-f", "{{.Config.Env}}", &web]);
     assert!(!env.contains("LEVEL"), "{env}");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none  deferred
         db     none  deferred
@@ -118,7 +118,7 @@ fn the_current_release_is_healed_outside_a_window() {
     sandbox.settled();
     let healed = sandbox.ids();
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  image
         db     recreate  image
@@ -139,20 +139,20 @@ fn mounted_files_wait_for_the_window_too() {
     sandbox.commit(&[("compose.yaml", stack), ("site/colour", "red\n")], "A site");
     // The first deployment does not wait, because there is no current release to disturb.
     app(&sandbox, false, &json!({ "files_action": "signal:HUP" }));
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     let before = sandbox.ids();
     sandbox.commit(&[("site/colour", "blue\n"), ("README", "Free.\n")], "Blue");
-    sandbox.plan_then_sync(0).did("web none deferred").result("app", "deferred");
+    sandbox.plan_then_sync(0).assert_actions("web none deferred").result("app", "deferred");
     let seen = || sandbox.docker(["exec", &sandbox.ids()["web"][0], "cat", "/etc/site/colour"]);
     assert_eq!(seen(), "red");
     sandbox.settled();
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     assert_eq!(seen(), "red", "it comes back as it was");
     sandbox.settled();
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did("web recreate files");
+    sandbox.plan_then_sync(0).assert_actions("web recreate files");
     assert_eq!(seen(), "blue");
     sandbox.settled();
 }
@@ -187,14 +187,14 @@ fn a_dependent_is_healed_while_the_change_of_its_parent_is_deferred() {
     app(&sandbox, false, &json!({}));
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &stack.replace("x:1", "x:2"))], "x 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  none  deferred
         x    none  deferred
     ",
     );
     sandbox.docker(["restart", &before["x"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  start  dependent
         x    none   deferred
@@ -202,7 +202,7 @@ fn a_dependent_is_healed_while_the_change_of_its_parent_is_deferred() {
     );
     sandbox.only_changed(&before, &[]);
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  dependent
         x    recreate  image
@@ -219,7 +219,7 @@ fn an_accepted_change_waits_for_its_window() {
     app(&sandbox, false, &json!({}));
     let next = format!("{THREE}networks:\n  default:\n    internal: true\n");
     sandbox.commit(&[("compose.yaml", &next)], "Nobody outside");
-    sandbox.plan_then_sync(3).did(
+    sandbox.plan_then_sync(3).assert_actions(
         "
         cache  none  refused
         db     none  refused
@@ -228,7 +228,7 @@ fn an_accepted_change_waits_for_its_window() {
     );
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   deferred
         db     none   deferred
@@ -238,7 +238,7 @@ fn an_accepted_change_waits_for_its_window() {
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  config
         db     recreate  config
@@ -280,7 +280,7 @@ fn failed_healing_outside_a_window_does_not_quarantine_the_target() {
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["web"]);
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
 }
 

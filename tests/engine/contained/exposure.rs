@@ -26,18 +26,18 @@ fn a_writable_mount_of_the_repository_waits_for_a_person() {
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &web("volumes: ['.:/app']"))], "Writable");
     let run = sandbox.plan_then_sync(3);
-    run.result("app", "refused").did("web none refused");
+    run.result("app", "refused").assert_actions("web none refused");
     run.trouble().says("exposes_repository", &["the git directory"], "renew accept app");
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(3).did("web start missing");
-    assert_eq!(sandbox.the("web")["Mounts"][0]["RW"], false, "healed as it was");
+    sandbox.plan_then_sync(3).assert_actions("web start missing");
+    assert_eq!(sandbox.container("web")["Mounts"][0]["RW"], false, "healed as it was");
 
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(sandbox.the("web")["Mounts"][0]["RW"], true);
+    assert_eq!(sandbox.container("web")["Mounts"][0]["RW"], true);
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert!(warnings(&sandbox, "status").contains("web can write the git directory"));
     sandbox.settled();
 }
@@ -49,9 +49,9 @@ fn a_writable_mount_of_the_repository_is_taken_over_and_healed() {
     sandbox.commit(&[("compose.yaml", &web("volumes: ['.:/app']"))], "Writable");
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
-    sandbox.plan_then_sync(0).did("web none adopted");
+    sandbox.plan_then_sync(0).assert_actions("web none adopted");
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
-    sandbox.plan_then_sync(3).did("web start missing");
+    sandbox.plan_then_sync(3).assert_actions("web start missing");
     sandbox.runs(&["web"]);
     sandbox.settled();
 }

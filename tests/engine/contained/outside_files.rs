@@ -88,7 +88,9 @@ fn devices_and_pipes_that_a_stack_names_are_not_opened() {
     fs::create_dir(sandbox.host.join("dev")).expect("a folder");
     symlink("/dev/zero", sandbox.host.join("dev/zero")).expect("a link");
     sandbox.commit(&[("compose.yaml", &stack)], "A device");
-    sandbox.plan_then_sync(0).did("cache none settled\n db none settled\n web recreate config");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache none settled\n db none settled\n web recreate config");
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
 }

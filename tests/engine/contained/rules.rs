@@ -144,13 +144,13 @@ fn host_access_is_refused_until_it_is_allowed() {
     let more = "    cap_add: [NET_ADMIN]\n    volumes: [\"/etc/hostname:/x:ro\"]\n";
     sandbox.commit(&[("compose.yaml", &format!("{STACK}{more}"))], "web wants more");
     let run = sandbox.plan_then_sync(3);
-    run.result("app", "refused").did("db none settled\n web none refused");
+    run.result("app", "refused").assert_actions("db none settled\n web none refused");
     let asked = ["web asks this host for path:/etc/hostname, cap:NET_ADMIN"];
     run.trouble().says("not_allowed", &asked, "\"cap:NET_ADMIN\", \"path:/etc/hostname\"");
     refused_for(&planned(&sandbox), "web", "path:/etc/hostname, cap:NET_ADMIN", "plan");
     let said = sandbox.renew(["accept", "app"]).expect(1).stderr;
     assert!(said.contains("`contained` does not allow"), "nobody can accept it: {said}");
-    sandbox.plan_then_sync(3).did("db none settled\n web none refused");
+    sandbox.plan_then_sync(3).assert_actions("db none settled\n web none refused");
     sandbox.only_changed(&before, &[]);
     let file = fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
     assert!(!file.contains("cap_add"), "the files wait with the change: {file}");
@@ -158,16 +158,16 @@ fn host_access_is_refused_until_it_is_allowed() {
     // The current release is still healed.
     sandbox.docker(["rm", "-f", &before["web"][0]]);
     let run = sandbox.plan_then_sync(3);
-    run.result("app", "refused").did("db none settled\n web start missing");
-    assert!(sandbox.the("web")["HostConfig"]["CapAdd"].is_null(), "as it was");
+    run.result("app", "refused").assert_actions("db none settled\n web start missing");
+    assert!(sandbox.container("web")["HostConfig"]["CapAdd"].is_null(), "as it was");
 
     allow(&sandbox, &[], &json!({ "mode": "observe" }));
     let (reason, detail) = planned(&sandbox).remove("web").expect("web");
     assert!(reason == "observed" && detail.starts_with("not_allowed: "), "{reason} {detail}");
 
     allow(&sandbox, &["cap:NET_ADMIN", "path:/etc"], &json!({}));
-    sandbox.plan_then_sync(0).did("db none settled\n web recreate config");
-    let added = sandbox.the("web")["HostConfig"]["CapAdd"].to_string();
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate config");
+    let added = sandbox.container("web")["HostConfig"]["CapAdd"].to_string();
     assert!(added.contains("NET_ADMIN"), "{added}");
     sandbox.settled();
 }
@@ -401,14 +401,14 @@ fn scripts_of_the_commit_run_only_if_allowed() {
     sandbox.commit(&[("compose.yaml", STACK), ("hook.sh", &script)], "Two services");
     let hook = json!({ "clean_script": "hook.sh" });
     allow(&sandbox, &[], &hook);
-    sandbox.plan_then_sync(3).did("db none refused\n web none refused");
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web none refused");
     sandbox.runs(&[]);
     allow(&sandbox, &["scripts"], &hook);
-    sandbox.plan_then_sync(0).did("db start missing\n web start missing");
+    sandbox.plan_then_sync(0).assert_actions("db start missing\n web start missing");
     fs::remove_file(&ran).expect("it ran");
     allow(&sandbox, &[], &hook);
     sandbox.docker(["kill", &sandbox.ids()["db"][0]]);
-    sandbox.plan_then_sync(0).did("db start stopped\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db start stopped\n web none settled");
     assert!(!ran.exists(), "healing runs no script");
 }
 

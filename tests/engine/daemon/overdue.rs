@@ -24,7 +24,7 @@ fn a_service_that_is_skipped_for_too_long_fails_the_sync_and_shows_in_the_status
     let (_, why) = written.split_once('\n').expect("a time and a reason");
     fs::write(&mark, format!("2020-01-01T00:00:00Z\n{why}")).expect("an earlier time");
     let (since, holder) = ("skipped since 2020-01-01", std::process::id().to_string());
-    sandbox.complains(2, &[]).says("busy_too_long", &[since, &holder], "kill");
+    sandbox.sync_error(2, &[]).says("busy_too_long", &[since, &holder], "kill");
     let status = sandbox.renew(["status"]);
     assert!(status.stdout.contains("Needs a human") && status.stdout.contains(since), "{status}");
 

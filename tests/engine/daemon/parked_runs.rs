@@ -270,7 +270,11 @@ fn the_soak_of_a_healed_container_delays_no_further_healing() {
         let record = fs::read_to_string(sandbox.state().join("services/a.json")).expect("a record");
         let record: Value = serde_json::from_str(&record).expect("JSON");
         let image = &record["projects"][sandbox.fill("SANDBOX-a")]["services"][name]["image_id"];
-        assert_eq!(*image, sandbox.the(name)["Image"], "the release keeps the image of {name}");
+        assert_eq!(
+            *image,
+            sandbox.container(name)["Image"],
+            "the release keeps the image of {name}"
+        );
     }
     daemon.kill_alone();
 }

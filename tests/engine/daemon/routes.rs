@@ -48,7 +48,7 @@ fn result(sandbox: &Sandbox, verb: &str, body: &str) -> Value {
 #[test]
 fn every_command_does_what_its_counterpart_on_the_command_line_does() {
     let Some(sandbox) = Sandbox::open() else { return };
-    let hostname = || sandbox.the("web")["Config"]["Hostname"].clone();
+    let hostname = || sandbox.container("web")["Config"]["Hostname"].clone();
     sandbox.publish("web:1");
     push(&sandbox, "hostname: one");
     let _daemon = sandbox.start_listening();

@@ -73,7 +73,7 @@ fn a_changed_network_is_applied_to_the_whole_stack_once_it_is_accepted() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
-    sandbox.plan_then_sync(3).did(ALL_REFUSED).result("app", "refused");
+    sandbox.plan_then_sync(3).assert_actions(ALL_REFUSED).result("app", "refused");
     let plan = sandbox.renew(["plan", "--json"]).expect(0).stdout;
     for words in ["docker network inspect SANDBOX_default", "docker compose config", "accept app"] {
         assert!(plan.contains(&sandbox.fill(words)), "{words}: {plan}");
@@ -82,7 +82,7 @@ fn a_changed_network_is_applied_to_the_whole_stack_once_it_is_accepted() {
     assert!(said.contains("app: accepted: topology: network default"), "{said}");
     sandbox.only_changed(&before, &[]);
     assert_eq!(colour(&sandbox), "<no value>", "accepting changes nothing by itself");
-    sandbox.plan_then_sync(0).did(ALL_RECREATED).result("app", "changed");
+    sandbox.plan_then_sync(0).assert_actions(ALL_RECREATED).result("app", "changed");
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
@@ -101,10 +101,10 @@ fn an_acceptance_does_not_cover_a_later_commit() {
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "blue"))], "A blue one");
-    sandbox.plan_then_sync(3).did(ALL_REFUSED);
+    sandbox.plan_then_sync(3).assert_actions(ALL_REFUSED);
     // Nor does it cover the first change again: the acceptance was dropped when the target differed.
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "Red after all");
-    sandbox.plan_then_sync(3).did(ALL_REFUSED);
+    sandbox.plan_then_sync(3).assert_actions(ALL_REFUSED);
     sandbox.only_changed(&before, &[]);
 }
 
@@ -116,14 +116,14 @@ fn a_network_used_by_a_foreign_container_is_not_recreated_and_nothing_stops() {
     let stranger = sandbox.docker(["run", "-d", "--network", &network, &image]);
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
     sandbox.renew(["accept", "app"]).expect(0);
-    let started = |service: &str| sandbox.the(service)["State"]["StartedAt"].clone();
+    let started = |service: &str| sandbox.container(service)["State"]["StartedAt"].clone();
     let since = ["cache", "db", "web"].map(started);
     let sync = sandbox.renew(["sync"]).expect(2);
     assert!(sync.stderr.contains("cannot be recreated"), "{sync}");
     assert_eq!(["cache", "db", "web"].map(started), since, "nothing stopped");
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["rm", "-f", "-v", &stranger]);
-    sandbox.plan_then_sync(0).did(ALL_RECREATED);
+    sandbox.plan_then_sync(0).assert_actions(ALL_RECREATED);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
@@ -141,16 +141,18 @@ fn the_peers_are_asked_before_the_whole_stack_stops() {
     sandbox.config(json!([asking]));
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.plan_then_sync(3).did(ALL_REFUSED);
+    sandbox.plan_then_sync(3).assert_actions(ALL_REFUSED);
     sandbox.only_changed(&before, &[]);
     connected(&sandbox);
     // A stopped container is healed without healthy peers.
     sandbox.docker(["kill", &before["db"][0]]);
-    sandbox.plan_then_sync(3).did("cache none refused\n db start stopped\n web none refused");
+    sandbox
+        .plan_then_sync(3)
+        .assert_actions("cache none refused\n db start stopped\n web none refused");
     sandbox.only_changed(&before, &[]);
     // The acceptance outlasts the refusal by the gate.
     sandbox.config(json!([app]));
-    sandbox.plan_then_sync(0).did(ALL_RECREATED);
+    sandbox.plan_then_sync(0).assert_actions(ALL_RECREATED);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     sandbox.settled();
@@ -186,7 +188,7 @@ fn a_removed_network_is_recreated() {
         sandbox.docker(["stop", "-t", "1", &before[service][0]]);
     }
     sandbox.docker(["network", "rm", &format!("{}_default", sandbox.id)]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  start  stopped
         db     start  stopped
@@ -202,7 +204,7 @@ fn a_removed_network_is_recreated() {
     }
     sandbox.docker(["network", "rm", &format!("{}_default", sandbox.id)]);
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
-    sandbox.plan_then_sync(0).did(ALL_RECREATED);
+    sandbox.plan_then_sync(0).assert_actions(ALL_RECREATED);
     assert_eq!(colour(&sandbox), "red");
     connected(&sandbox);
     keeps(&sandbox, &PLACES);
@@ -217,7 +219,7 @@ fn an_accepted_change_of_a_volume_definition_keeps_the_volume() {
     let since = made();
     let labelled = STACK.replace("  data:\n", "  data:\n    labels: {colour: red}\n");
     sandbox.commit(&[("compose.yaml", &labelled)], "A red volume");
-    sandbox.plan_then_sync(3).did(
+    sandbox.plan_then_sync(3).assert_actions(
         "
         cache  none  settled
         db     none  refused
@@ -226,7 +228,7 @@ fn an_accepted_change_of_a_volume_definition_keeps_the_volume() {
     );
     let said = sandbox.renew(["accept", "app"]).expect(0).stdout;
     assert!(said.contains("the existing one is kept"), "{said}");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  config
@@ -252,11 +254,13 @@ fn a_renamed_volume_is_used_once_accepted_and_the_old_one_stays() {
     let renamed = STACK.replace("data:", "other:").replace("- data:/data", "- other:/data");
     sandbox.commit(&[("compose.yaml", &renamed)], "Another volume");
     let run = sandbox.plan_then_sync(3);
-    run.did("cache none settled\n db none refused\n web none settled");
+    run.assert_actions("cache none settled\n db none refused\n web none settled");
     let said = sandbox.renew(["accept", "app"]).expect(0).stdout;
     let words = sandbox.fill("db: /data is volume SANDBOX_data and would be volume SANDBOX_other");
     assert!(said.contains(&words), "{said}");
-    sandbox.plan_then_sync(0).did("cache none settled\n db recreate config\n web none settled");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache none settled\n db recreate config\n web none settled");
     assert_eq!(sandbox.in_db("cat /data/file || echo new"), "new");
     assert_eq!(sandbox.in_volume("SANDBOX_data", "file"), "kept");
     keeps(&sandbox, &["/scratch"]);

@@ -80,7 +80,7 @@ impl Sandbox {
     pub fn refuses(&self, compose: &str, words: &[&str]) {
         let before = self.ids();
         self.commit(&[("compose.yaml", compose)], "A change");
-        self.plan_then_sync(3).result("app", "refused").did(
+        self.plan_then_sync(3).result("app", "refused").assert_actions(
             "
             db   none  refused
             web  none  settled
@@ -101,11 +101,11 @@ fn a_new_image_and_a_changed_definition_keep_the_data() {
     let Some(sandbox) = written() else { return };
     let newer = DATA.replace("db:1", "db:2");
     sandbox.commit(&[("compose.yaml", &newer)], "db 2");
-    sandbox.plan_then_sync(0).did("db recreate image\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image\n web none settled");
     keeps(&sandbox, &PLACES);
     let louder = newer.replace("    tmpfs: [/tmp]\n", "    environment: {LEVEL: debug}\n");
     sandbox.commit(&[("compose.yaml", &louder)], "db says more, and needs no /tmp");
-    sandbox.plan_then_sync(0).did("db recreate config\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate config\n web none settled");
     keeps(&sandbox, &PLACES);
     sandbox.settled();
 }
@@ -118,7 +118,7 @@ fn files_of_the_repository_are_not_data() {
         .replace("      - ./ro:/ro:ro\n", "");
     let conf = ("conf/db.conf", "colour = blue\n");
     sandbox.commit(&[("compose.yaml", &moved), conf, ("files/seed", "Grow\n")], "Move db.conf");
-    sandbox.plan_then_sync(0).did("db recreate config\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate config\n web none settled");
     assert_eq!(sandbox.in_db("cat /db.conf /files/seed"), "colour = blue\nGrow");
     keeps(&sandbox, &PLACES);
     sandbox.settled();
@@ -153,12 +153,15 @@ fn the_current_release_is_healed_while_its_change_is_refused() {
     sandbox.refuses(&renamed.replace("db:1", "db:2"), &["mount_moved: /data is"]);
     let before = sandbox.ids();
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
-    sandbox.plan_then_sync(3).result("app", "refused").did("db start stopped\n web none settled");
+    sandbox
+        .plan_then_sync(3)
+        .result("app", "refused")
+        .assert_actions("db start stopped\n web none settled");
     sandbox.only_changed(&before, &[]);
     keeps(&sandbox, &PLACES);
     let file = fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
     assert!(file.contains("- data:/data"), "the files wait with the change: {file}");
-    sandbox.plan_then_sync(3).did("db none refused\n web none settled");
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");
 }
 
 #[test]
@@ -172,11 +175,11 @@ fn a_volume_of_the_image_is_refused_only_if_it_would_be_lost() {
     }
     let image = |tag: &str| DATA.replace("IMAGES/db:1", &format!("IMAGES/db:{tag}"));
     sandbox.commit(&[("compose.yaml", &image("v"))], "An image with a volume");
-    sandbox.plan_then_sync(0).did("db recreate image\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image\n web none settled");
     write(&sandbox, &["/kept"]);
     sandbox.settled();
     sandbox.commit(&[("compose.yaml", &image("w"))], "The next one");
-    sandbox.plan_then_sync(0).did("db recreate image\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image\n web none settled");
     keeps(&sandbox, &["/data", "/scratch", "/files", "/kept"]);
     sandbox.settled();
     sandbox.refuses(&image("x"), &["/kept is anonymous volume", "and would be nothing"]);
@@ -189,10 +192,10 @@ fn a_removed_orphan_leaves_its_data() {
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
     ]));
-    let mounts = sandbox.the("db")["Mounts"].clone();
+    let mounts = sandbox.container("db")["Mounts"].clone();
     let without = "services:\n  web:\n    image: IMAGES/web:1\n";
     sandbox.commit(&[("compose.yaml", without)], "No database any more");
-    sandbox.plan_then_sync(0).did("db remove orphan\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db remove orphan\n web none settled");
     sandbox.settled();
     // The anonymous volume stays too. It is removed here because the sandbox's cleanup would miss it.
     let mut scratch = mounts.as_array().expect("mounts").iter();
@@ -263,7 +266,7 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
     let Some(sandbox) = started_elsewhere() else { return };
     let before = sandbox.ids();
     // Nothing is to be changed: it is taken over as it runs.
-    sandbox.plan_then_sync(0).did("db none adopted\n web none adopted");
+    sandbox.plan_then_sync(0).assert_actions("db none adopted\n web none adopted");
     sandbox.settled();
     let newer = DATA.replace("db:1", "db:2");
     sandbox.refuses(
@@ -277,13 +280,13 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
     );
     // A stopped container is started while the change is refused.
     sandbox.docker(["stop", "-t", "0", &before["web"][0]]);
-    sandbox.plan_then_sync(3).did("db none refused\n web start stopped");
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web start stopped");
     sandbox.only_changed(&before, &[]);
     let said = sandbox.renew(["accept", "app"]).expect(0).stdout;
     assert!(said.contains("project_mismatch: "), "{said}");
     assert!(said.contains("mount_moved: db: /files is "), "{said}");
     sandbox.only_changed(&before, &[]);
-    sandbox.plan_then_sync(0).did("db recreate image\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image\n web none settled");
     keeps(&sandbox, &["/data", "/scratch"]);
     let old = sandbox.root().join("home").join(&sandbox.id).join("files/file");
     assert_eq!(fs::read_to_string(old).expect("the old file"), "kept\n");
@@ -291,7 +294,7 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
     // The remaining container moves to this checkout with its next change.
     let another = newer.replace("web:1", "db:2");
     sandbox.commit(&[("compose.yaml", &another)], "Another web");
-    sandbox.plan_then_sync(0).did("db none settled\n web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate image");
     sandbox.settled();
     let record = fs::read_to_string(sandbox.state().join("services/app.json")).expect("a record");
     assert!(!record.contains("accepted"), "used up: {record}");
@@ -312,9 +315,9 @@ fn a_path_with_a_symbolic_link_is_the_same_path() {
     let (file, project) = (format!("{dir}/compose.yaml"), sandbox.id.clone());
     sandbox.compose(["-p", &project, "--project-directory", &dir, "-f", &file, "up", "-d"]);
     write(&sandbox, &PLACES);
-    sandbox.plan_then_sync(0).did("db none adopted\n web none adopted");
+    sandbox.plan_then_sync(0).assert_actions("db none adopted\n web none adopted");
     sandbox.commit(&[("compose.yaml", &DATA.replace("db:1", "db:2"))], "db 2");
-    sandbox.plan_then_sync(0).did("db recreate image\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image\n web none settled");
     keeps(&sandbox, &PLACES);
     sandbox.settled();
 }

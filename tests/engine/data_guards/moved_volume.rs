@@ -26,10 +26,10 @@ fn a_moved_volume_is_refused_after_the_pull_until_it_is_accepted() {
     let run = sandbox.renew(["sync", "--json"]).expect(3).json();
     let detail = text(&run, "/services/0/actions/0/detail");
     assert!(detail.starts_with("mount_moved: ") && detail.contains("/var/db/data"), "{run:#}");
-    sandbox.plan_then_sync(3).did("db none refused");
+    sandbox.plan_then_sync(3).assert_actions("db none refused");
     sandbox.only_changed(&before, &[]);
     assert!(sandbox.renew(["accept", "app"]).expect(0).stdout.contains("mount_moved"));
-    sandbox.plan_then_sync(0).did("db recreate image");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image");
     assert!(sandbox.version("db").starts_with("db:18 "));
     sandbox.settled();
     sandbox.renew(["rollback", "app"]).expect(0);
@@ -47,11 +47,11 @@ fn the_old_image_is_healed_while_a_moved_tag_is_refused() {
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["db"]);
     sandbox.docker(["rm", "-f", &before["db"][0]]);
-    sandbox.plan_then_sync(3).did("db start missing");
+    sandbox.plan_then_sync(3).assert_actions("db start missing");
     assert_eq!(sandbox.version("db"), "db:latest push 1");
-    sandbox.plan_then_sync(3).did("db none refused");
+    sandbox.plan_then_sync(3).assert_actions("db none refused");
     // A later image that keeps the path needs no consent.
     sandbox.publish_with_volume("db:latest", "/var/db/data");
-    sandbox.plan_then_sync(0).did("db recreate image");
+    sandbox.plan_then_sync(0).assert_actions("db recreate image");
     assert_eq!(sandbox.version("db"), "db:latest push 3");
 }

@@ -101,7 +101,7 @@ fn a_project_rename_is_refused_until_it_is_accepted() {
         rename(&sandbox, way, &stack);
         let refused = "db none refused\n db none refused\n web none refused\n web none refused";
         let run = sandbox.plan_then_sync(3);
-        run.did(refused).result("app", "refused");
+        run.assert_actions(refused).result("app", "refused");
         sandbox.only_changed(&before, &[]);
         // The current release is healed under the old name.
         sandbox.docker(["rm", "-f", &before["web"][0]]);
@@ -121,7 +121,9 @@ fn a_project_rename_is_refused_until_it_is_accepted() {
             assert!(said.contains(&sandbox.fill(words)), "{way}: {words}: {said}");
         }
         let run = sandbox.plan_then_sync(0);
-        run.did("db remove config\n web remove config\n db start missing\n web start missing");
+        run.assert_actions(
+            "db remove config\n web remove config\n db start missing\n web start missing",
+        );
         assert_eq!(projects(&sandbox), ["db-new", "web-new"], "{way}\n{}", run.output);
         sandbox.runs(&["db", "web"]);
         assert!(run.output.stdout.contains(&sandbox.fill("volume SANDBOX-old_data")), "{way}");
@@ -227,10 +229,10 @@ fn only_the_renamed_stack_moves() {
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     sandbox.commit(&[("SANDBOX-b/compose.yaml", &format!("name: SANDBOX-c\n{b}"))], "Another name");
-    sandbox.plan_then_sync(3).did("a none settled\n b none refused\n b none refused");
+    sandbox.plan_then_sync(3).assert_actions("a none settled\n b none refused\n b none refused");
     sandbox.only_changed(&before, &[]);
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.plan_then_sync(0).did("a none settled\n b remove config\n b start missing");
+    sandbox.plan_then_sync(0).assert_actions("a none settled\n b remove config\n b start missing");
     sandbox.only_changed(&before, &["b"]);
     assert_eq!(projects(&sandbox), ["a-a", "b-c"]);
     sandbox.settled();

@@ -52,13 +52,21 @@ fn waits_for_its_share(sandbox: &Sandbox, share: &Share, mount: &str, rest: &str
     sandbox.settled();
     sandbox.commit(&[("compose.yaml", &web(2, mount, rest))], "Update");
     let run = sandbox.plan_then_sync(2);
-    run.did("web none blocked").trouble().says("mount_missing", &["photos"], "disk or share");
+    run.assert_actions("web none blocked").trouble().says(
+        "mount_missing",
+        &["photos"],
+        "disk or share",
+    );
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["web"]);
     for down in [&["stop"][..], &["rm", "-f"]] {
         sandbox.docker([down, &[&before["web"][0]]].concat());
         let run = sandbox.plan_then_sync(2);
-        run.did("web none blocked").trouble().says("mount_missing", &["photos"], "disk or share");
+        run.assert_actions("web none blocked").trouble().says(
+            "mount_missing",
+            &["photos"],
+            "disk or share",
+        );
     }
     share.come_back();
     sandbox.plan_then_sync(0);
@@ -104,14 +112,14 @@ fn a_stopped_container_is_started_once_its_share_is_back() {
     sandbox.docker(["stop", &sandbox.ids()["web"][0]]);
     share.leave();
     for _ in 0..2 {
-        sandbox.plan_then_sync(2).did("web none blocked");
+        sandbox.plan_then_sync(2).assert_actions("web none blocked");
     }
     share.come_back();
-    sandbox.plan_then_sync(0).did("web start stopped");
+    sandbox.plan_then_sync(0).assert_actions("web start stopped");
     // A target that no longer mounts it does not wait for it.
     share.leave();
     sandbox.commit(&[("compose.yaml", &web(1, "", ""))], "No photos");
-    sandbox.plan_then_sync(0).did("web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("web recreate config");
 }
 
 #[test]
@@ -123,11 +131,11 @@ fn folders_that_are_new_or_come_with_the_commit_block_nothing() {
     fs::remove_dir_all(sandbox.host.join("conf")).expect("to delete it");
     let more = format!("{mounts}, '{}/new:/new'", sandbox.root().display());
     sandbox.commit(&[("compose.yaml", &web(2, &more, "")), ("conf/a", "2")], "Update");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     // With the container removed too, a missing data folder counts as a fresh start.
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     fs::remove_dir_all(sandbox.host.join("data")).expect("to delete it");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
 }
 
 #[test]
@@ -180,7 +188,7 @@ fn a_new_compose_service_puts_no_empty_folder_in_place_of_the_share() {
     let copy =
         format!("  copy: {{image: 'IMAGES/web:1', volumes: ['{}/a:/a']}}\n", share.0.display());
     sandbox.commit(&[("compose.yaml", &web(1, &mount, &copy))], "One more");
-    sandbox.plan_then_sync(2).did("copy none blocked\n web none settled");
+    sandbox.plan_then_sync(2).assert_actions("copy none blocked\n web none settled");
     share.come_back();
     sandbox.renew(["sync"]).expect(0);
 }
@@ -200,7 +208,7 @@ fn a_share_that_vanishes_in_probation_quarantines_nothing() {
     share.leave();
     sandbox.trigger(&sandbox.ids()["web"][0], "echo >/sick");
     crate::support::wait_for("a sick web", 300, || {
-        (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+        (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
     });
     sandbox.renew(["sync", "--json"]).shows(&["has vanished"]);
     assert!(sandbox.record()["quarantine"].is_null());

@@ -46,14 +46,18 @@ fn a_sync_killed_after_the_change_does_not_change_it_again() {
     sync.kill_alone();
     let after = sandbox.ids();
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         db   none  settled
         web  none  settled
     ",
     );
     sandbox.only_changed(&after, &[]);
-    assert_eq!(sandbox.the("web")["State"]["Health"]["Status"], "healthy", "it was waited for");
+    assert_eq!(
+        sandbox.container("web")["State"]["Health"]["Status"],
+        "healthy",
+        "it was waited for"
+    );
     sandbox.settled();
 }
 
@@ -80,7 +84,7 @@ fn a_change_applied_by_hand_is_not_repeated() {
     let dir = sandbox.host.display().to_string();
     let up = ["--project-directory", &dir, "-f", "../other.yaml", "-p", &sandbox.id, "up", "-d"];
     sandbox.compose(up.into_iter().chain(["--no-deps", "web"]));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none      settled
         web  recreate  config
@@ -144,13 +148,17 @@ fn an_env_file_outside_the_repository_is_noticed_when_it_changes() {
 #[test]
 fn a_container_that_never_started_is_not_taken_for_a_later_target() {
     let Some(sandbox) = three_running() else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let with = |level: &str| format!("{THREE}    environment: {{LEVEL: {level}}}\n");
     // The preflight cannot detect that the image has no such program.
     let bad = format!("{}    command: [\"/no/such/program\"]\n", with("info"));
     sandbox.commit(&[("compose.yaml", &bad)], "A program that is not there");
     sandbox.plan_then_sync(2).result("app", "failed");
-    assert_eq!(sandbox.the("web")["State"]["Status"], "created", "the test needs such a container");
+    assert_eq!(
+        sandbox.container("web")["State"]["Status"],
+        "created",
+        "the test needs such a container"
+    );
     sandbox.commit(&[("compose.yaml", &with("debug"))], "Its own program, and louder");
     sandbox.plan_then_sync(0);
     sandbox.runs(&["web"]);

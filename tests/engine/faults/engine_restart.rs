@@ -127,13 +127,13 @@ fn an_engine_restart_quarantines_no_good_target_and_hides_no_bad_one() {
     assert_eq!(quarantine(&sandbox), Value::Null);
     sandbox.own_engine().start();
     wait_for("the database to stay up", 300, || {
-        let db = sandbox.the("db");
+        let db = sandbox.container("db");
         let restarts = db["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && text(&db, "/State/Status") == "running").then_some(())
     });
     let output = sandbox.renew(["sync"]).expect(0);
     assert_eq!(quarantine(&sandbox), Value::Null, "{output}");
-    assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"), "{output}");
+    assert_eq!(label(&sandbox.container("web"), "release"), Some("boot"), "{output}");
     sandbox.runs(&["db", "web"]);
 
     // A release that exits by itself is detected by the next run.
@@ -144,14 +144,14 @@ fn an_engine_restart_quarantines_no_good_target_and_hides_no_bad_one() {
     let output = sandbox.renew(["sync"]).expect(2);
     assert_ne!(quarantine(&sandbox), Value::Null, "{output}");
     sandbox.runs(&["db", "web"]);
-    assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"));
+    assert_eq!(label(&sandbox.container("web"), "release"), Some("boot"));
 
     // A release that the engine restarts in a loop is quarantined only for a while, and gets another try.
     let again = format!("{}    restart: always\n", release(&LONE.replace(STAYS, BAD), "again"));
     sandbox.commit(&[("compose.yaml", &again)], "A bad release that is started again");
     break_release_during_engine_restart(&sandbox, "again", Signal::KILL);
     let output = sandbox.renew(["sync"]).expect(2);
-    assert_eq!(label(&sandbox.the("web"), "release"), Some("boot"), "{output}");
+    assert_eq!(label(&sandbox.container("web"), "release"), Some("boot"), "{output}");
     let failed = &quarantine(&sandbox)[&sandbox.id]["web"];
     let until = failed.as_array().and_then(|all| all.last()?["until"].as_str().map(str::to_owned));
     // A killed engine sometimes restarts nothing. renew then starts all in order, and that is final.

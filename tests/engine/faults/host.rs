@@ -283,7 +283,7 @@ fn a_record_of_a_newer_renew_is_left_as_it_is() {
     sandbox.publish("web:2");
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "Another web");
     for _ in 0..2 {
-        sandbox.complains(1, &[]).says("state_newer", &["app.json", "99"], "upgrade renew");
+        sandbox.sync_error(1, &[]).says("state_newer", &["app.json", "99"], "upgrade renew");
         sandbox.only_changed(&before, &[]);
         assert_eq!(read(&record), newer.as_bytes());
     }

@@ -34,7 +34,11 @@ impl Scenario {
         for (source, moment, victim) in rows {
             let lane = |number| {
                 let point = |nth| Point { route: Route::Undo, source, nth, moment, victim };
-                (1..).step_by(stride).skip(number).step_by(LANES).find(|nth| !self.survives(point(*nth)));
+                (1..)
+                    .step_by(stride)
+                    .skip(number)
+                    .step_by(LANES)
+                    .find(|nth| !self.survives(point(*nth)));
             };
             std::thread::scope(|threads| {
                 (0..LANES).for_each(|number| drop(threads.spawn(move || lane(number))));
@@ -54,7 +58,7 @@ impl Scenario {
         let log = format!("{point}\n{}\n{first}\n{second}", killed.output);
         assert_eq!(second.code, self.code, "{log}");
         for (name, version) in self.versions {
-            assert_eq!(sandbox.the(name)["State"]["Status"], "running", "{name}: {log}");
+            assert_eq!(sandbox.container(name)["State"]["Status"], "running", "{name}: {log}");
             let script = script_of(&sandbox, name);
             assert!(script.starts_with(&format!(": {version};")), "{name} runs {script}: {log}");
         }

@@ -9,7 +9,7 @@ fn a_host_without_its_remote_still_heals() {
     let before = sandbox.ids();
     sandbox.remote_down();
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(1).did(
+    sandbox.plan_then_sync(1).assert_actions(
         "
         cache  none   settled
         db     none   settled
@@ -68,7 +68,7 @@ fn an_untracked_file_in_the_way_blocks_the_checkout_but_not_healing() {
     );
     sandbox.docker(["kill", &before["db"][0]]);
     let run = sandbox.plan_then_sync(1);
-    run.did(
+    run.assert_actions(
         "
         cache  none   settled
         db     start  stopped
@@ -80,7 +80,7 @@ fn an_untracked_file_in_the_way_blocks_the_checkout_but_not_healing() {
     assert_eq!(kept, "somebody's own words\n");
     std::fs::remove_file(sandbox.root().join(&stray)).expect("to remove it");
     sandbox.publish("web:2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     none      settled

@@ -35,7 +35,7 @@ fn a_peer_that_goes_down_during_a_pull_refuses_the_change() {
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["web"]);
     peer.says(200);
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.only_changed(&before, &["web"]);
 }
 

@@ -24,7 +24,7 @@ fn too_few_healthy_peers_refuse_a_change_but_not_healing() {
     sandbox.commit(&[("compose.yaml", &web("2"))], "Another web");
     sandbox.docker(["kill", &before["db"][0]]);
     let run = sandbox.plan_then_sync(3);
-    run.did(
+    run.assert_actions(
         "
         cache  none   settled
         db     start  stopped
@@ -39,7 +39,7 @@ fn too_few_healthy_peers_refuse_a_change_but_not_healing() {
     assert!(detail.contains("0 of 1") && detail.contains("500"), "{detail}");
 
     peer.says(204);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     none      settled
@@ -92,7 +92,7 @@ fn dependents_stay_with_a_refused_parent_and_a_cut_off_one_needs_no_peers() {
     peer.says(500);
     with_health(&sandbox, json!({ "peer_urls": [peer.url()] }));
     sandbox.commit(&[("compose.yaml", &stack.replace("x:1", "x:2"))], "x 2");
-    sandbox.plan_then_sync(3).did(
+    sandbox.plan_then_sync(3).assert_actions(
         "
         net    none  refused
         other  none  refused
@@ -105,7 +105,7 @@ fn dependents_stay_with_a_refused_parent_and_a_cut_off_one_needs_no_peers() {
     sandbox.docker(["restart", &before["x"][0]]);
     let other = stack.replace("other:\n    image: IMAGES/x:1", "other:\n    image: IMAGES/x:2");
     sandbox.commit(&[("compose.yaml", &other)], "x 1 again");
-    sandbox.plan_then_sync(3).did(
+    sandbox.plan_then_sync(3).assert_actions(
         "
         net    start  dependent
         other  none   refused

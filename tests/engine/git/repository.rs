@@ -33,7 +33,7 @@ fn a_remote_that_never_answers_does_not_block_healing() {
     let remote = sandbox.git(&sandbox.host, &["remote", "get-url", "origin"]);
     sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(1).did(WEB_IS_DOWN);
+    sandbox.plan_then_sync(1).assert_actions(WEB_IS_DOWN);
     let left = fs::read_dir("/proc").expect("processes").flatten().filter(|process| {
         let line = fs::read(process.path().join("cmdline")).unwrap_or_default();
         String::from_utf8_lossy(&line).contains(&url)
@@ -140,7 +140,7 @@ fn a_submodule_is_refused_where_a_service_uses_it() {
         sandbox.commit(&[("compose.yaml", &mounting(used))], "Use it");
         sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
         let run = sandbox.plan_then_sync(1);
-        run.did(WEB_IS_DOWN);
+        run.assert_actions(WEB_IS_DOWN);
         assert!(run.output.stdout.contains("lib/x is a submodule"), "{}", run.output);
         assert!(run.output.stdout.contains("unsupported_submodule"), "{}", run.output);
     }
@@ -215,7 +215,7 @@ fn files_of_an_enabled_submodule_are_deployed_and_rolled_back() {
     sandbox.write("home/.gitconfig", "[protocol \"file\"]\n\tallow = always\n");
     let web_changes = |reason: &str| {
         let did = format!("cache none settled\ndb none settled\nweb recreate {reason}\n");
-        sandbox.plan_then_sync(0).did(&did);
+        sandbox.plan_then_sync(0).assert_actions(&did);
         sandbox.settled();
         let web = &sandbox.ids()["web"][0];
         sandbox.docker(["exec", web, "cat", "/in"])
@@ -259,7 +259,7 @@ fn git_lfs_files_are_deployed_if_git_lfs_is_installed() {
     sandbox.commit(&[("compose.yaml", &mounting("art"))], "Use it");
     let web_changes = |reason: &str| {
         let did = format!("cache none settled\ndb none settled\nweb recreate {reason}\n");
-        sandbox.plan_then_sync(0).did(&did);
+        sandbox.plan_then_sync(0).assert_actions(&did);
         sandbox.settled();
         sandbox.docker(["exec", &sandbox.ids()["web"][0], "cat", "/in/a, [b].png"])
     };
@@ -299,7 +299,7 @@ fn a_mounted_git_lfs_file_is_refused_without_git_lfs() {
     sandbox.commit(&[("compose.yaml", &mounting("art"))], "Use it");
     sandbox.docker(["kill", &before["db"][0]]);
     let run = sandbox.plan_then_sync(1);
-    run.did(
+    run.assert_actions(
         "
         cache  none   settled
         db     start  stopped

@@ -52,7 +52,7 @@ fn only_signed_steps_forward_are_deployed() {
     }
     sandbox.commit(&[("compose.yaml", &web("2"))], "Not signed");
     let run = sandbox.plan_then_sync(1);
-    run.did(NOTHING);
+    run.assert_actions(NOTHING);
     let output = sandbox.renew(["sync"]).expect(1);
     assert!(output.stderr.contains("is not signed"), "{output}");
     sandbox.docker(["kill", &before["db"][0]]);
@@ -66,7 +66,7 @@ fn only_signed_steps_forward_are_deployed() {
         sandbox.git(&author, &["config", name, value]);
     }
     let signed = sandbox.commit(&[("compose.yaml", &web("3"))], "Signed");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     none      settled
@@ -82,7 +82,7 @@ fn only_signed_steps_forward_are_deployed() {
     sandbox.plan_then_sync(0);
     sandbox.git(&author, &["reset", "--hard", &signed]);
     sandbox.git(&author, &["push", "--force", "origin", "HEAD"]);
-    sandbox.plan_then_sync(1).did(NOTHING);
+    sandbox.plan_then_sync(1).assert_actions(NOTHING);
     sandbox.only_changed(&now, &[]);
 }
 

@@ -65,7 +65,7 @@ fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     sandbox.docker(["kill", &before["owner"][0]]);
     let synced = sandbox.plan_then_sync(i32::from(!is_readable));
     synced
-        .did("beside recreate files\nother recreate files\nowner start stopped")
+        .assert_actions("beside recreate files\nother recreate files\nowner start stopped")
         .result("b", "changed");
     assert_eq!(
         [read_in(&sandbox, "other", "/in/file"), read_in(&sandbox, "beside", "/in/file")],
@@ -89,7 +89,9 @@ fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     }
 
     shell(&sandbox, "chown -R 65534 SANDBOX");
-    sandbox.plan_then_sync(0).did("beside none settled\nother none settled\nowner recreate files");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("beside none settled\nother none settled\nowner recreate files");
     assert_eq!(read_in(&sandbox, "owner", "/config/app.ini"), "2");
     sandbox.settled();
 }
@@ -134,7 +136,7 @@ fn a_full_disk_blocks_the_healing_of_no_service() {
         sandbox.docker(["kill", &before["owner"][0], &before["other"][0]]);
         let output = sandbox.renew(["sync"]).expect(1);
         for name in ["owner", "other"] {
-            assert_eq!(sandbox.the(name)["State"]["Status"], "running", "{name}\n{output}");
+            assert_eq!(sandbox.container(name)["State"]["Status"], "running", "{name}\n{output}");
         }
     }
     sandbox.only_changed(&before, &[]);

@@ -29,7 +29,7 @@ fn stack(services: &[(&str, &str)]) -> String {
 /// Fails unless `service` holds the lock on its data, and no two containers ever held it at once.
 #[track_caller]
 fn assert_sole_writer(sandbox: &Sandbox, service: &str, what: &str) {
-    let id = text(&sandbox.the(service), "/Id").to_owned();
+    let id = text(&sandbox.container(service), "/Id").to_owned();
     let said = sandbox.docker(["exec", &id, "sh", "-c", "ls /data"]);
     assert_eq!(said, "lock", "{what}: what {service} has");
 }
@@ -100,12 +100,12 @@ fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     // b becomes an orphan, and keeps running.
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data")]))], "Another name");
     let run = sandbox.plan_then_sync(2);
-    run.did("a none blocked\n b none orphan");
+    run.assert_actions("a none blocked\n b none orphan");
     run.trouble().says("not_reached", &["a waits for volume", "b"], "remove_orphans");
     sandbox.only_changed(&before, &[]);
     // It is declared again, with other data: that is a change, which a person has to accept.
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data"), ("b", "other")]))], "Both");
-    sandbox.plan_then_sync(2).did("a none blocked\n b none refused");
+    sandbox.plan_then_sync(2).assert_actions("a none blocked\n b none refused");
     sandbox.only_changed(&before, &[]);
     assert_sole_writer(&sandbox, "b", "as it ran");
     sandbox.docker(["rm", "-f", &before["b"][0]]);
@@ -114,15 +114,17 @@ fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     sandbox
         .commit(&[("compose.yaml", &stack(&[("c", "data"), ("a", ""), ("b", "other")]))], "To c");
     let before = sandbox.ids();
-    sandbox.plan_then_sync(2).did("a none refused\n b none settled\n c none blocked");
+    sandbox.plan_then_sync(2).assert_actions("a none refused\n b none settled\n c none blocked");
     sandbox.only_changed(&before, &[]);
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.plan_then_sync(0).did("a recreate config\n b none settled\n c start missing");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("a recreate config\n b none settled\n c start missing");
     // Several containers may write the same data if the target declares that.
     let shared = stack(&[("a", ""), ("b", "other"), ("c", "data"), ("d", "data")]);
     sandbox.commit(&[("compose.yaml", &shared)], "Shared");
     let run = sandbox.plan_then_sync(0);
-    run.did("a none settled\n b none settled\n c none settled\n d start missing");
+    run.assert_actions("a none settled\n b none settled\n c none settled\n d start missing");
     sandbox.settled();
 }
 
@@ -167,7 +169,7 @@ fn a_container_that_shares_data_with_an_orphan_is_healed() {
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data")]))], "b leaves");
     sandbox.plan_then_sync(0);
     sandbox.docker(["rm", "-f", &sandbox.ids()["a"][0]]);
-    sandbox.plan_then_sync(0).did("a start missing\n b none orphan");
+    sandbox.plan_then_sync(0).assert_actions("a start missing\n b none orphan");
     sandbox.settled();
 }
 

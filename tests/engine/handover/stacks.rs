@@ -36,7 +36,7 @@ fn a_container_name_moves_between_two_stacks() {
         let label = "{{index .Config.Labels \"com.docker.compose.service\"}}";
         assert_eq!(sandbox.docker(["inspect", "-f", label, &name]), who, "{}", run.output);
         for service in ["a", "b"] {
-            assert_eq!(sandbox.the(service)["State"]["Status"], "running", "{}", run.output);
+            assert_eq!(sandbox.container(service)["State"]["Status"], "running", "{}", run.output);
         }
         sandbox.settled();
     }
@@ -107,7 +107,10 @@ fn a_port_is_handed_over_between_host_networking_and_a_published_port() {
         "    healthcheck: {test: [CMD, \"false\"], interval: 1s, timeout: 20s, retries: 2}\n";
     sandbox.commit(&[("compose.yaml", &format!("{on_host}{sick}"))], "Sick on the host");
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.the("web")["HostConfig"]["NetworkMode"], sandbox.fill("SANDBOX_default"));
+    assert_eq!(
+        sandbox.container("web")["HostConfig"]["NetworkMode"],
+        sandbox.fill("SANDBOX_default")
+    );
     sandbox.runs(&["web"]);
     sandbox.commit(&[("compose.yaml", &on_host)], "Good on the host");
     sandbox.plan_then_sync(0);

@@ -10,7 +10,7 @@ fn a_stopped_container_is_started_again() {
     let before = sandbox.ids();
     sandbox.docker(["stop", &before["db"][0]]);
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none   settled
         db     start  stopped
@@ -28,7 +28,7 @@ fn a_killed_container_is_started_again() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.docker(["kill", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   settled
         db     none   settled
@@ -66,7 +66,7 @@ fn a_removed_container_is_recreated() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   settled
         db     none   settled
@@ -83,7 +83,7 @@ fn a_removed_network_comes_back_with_its_stack() {
     let Some(sandbox) = three_running() else { return };
     sandbox.compose(["down"]);
     assert!(sandbox.ids().is_empty());
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  start  missing
         db     start  missing
@@ -115,24 +115,32 @@ fn a_container_that_a_backup_stopped_stays_stopped_and_its_change_waits() {
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     sandbox.docker(["stop", &before["db"][0]]);
-    sandbox.plan_then_sync(0).did("cache none settled\ndb none stopped\nweb none settled");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache none settled\ndb none stopped\nweb none settled");
     sandbox.settled();
 
     let changed = stack.replace(":1\n", ":1\n    environment: [NEW=1]\n");
     sandbox.commit(&[("compose.yaml", &changed), ("conf/db", "2")], "Change all three");
-    sandbox.plan_then_sync(0).did("cache recreate config\ndb none stopped\nweb none deferred");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache recreate config\ndb none stopped\nweb none deferred");
     sandbox.only_changed(&before, &["cache"]);
     // A dependent is healed without it.
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did("cache none settled\ndb none stopped\nweb start missing");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache none settled\ndb none stopped\nweb start missing");
     sandbox.runs(&["web"]);
     sandbox.only_changed(&before, &["cache", "web"]);
-    assert_eq!(sandbox.the("db")["State"]["Status"], "exited");
+    assert_eq!(sandbox.container("db")["State"]["Status"], "exited");
 
     sandbox.docker(["start", &before["db"][0]]);
     let conf = || sandbox.docker(["exec", &sandbox.ids()["db"][0], "cat", "/conf/db"]);
     assert_eq!(conf(), "1", "the old container must find its own files");
-    sandbox.plan_then_sync(0).did("cache none settled\ndb recreate config\nweb recreate config");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache none settled\ndb recreate config\nweb recreate config");
     assert_eq!(conf(), "2");
     sandbox.settled();
 }

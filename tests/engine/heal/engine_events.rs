@@ -100,7 +100,7 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
     ] {
         let id = &sandbox.ids()["web"][0];
         wakes_a_run(&sandbox, || sandbox.docker(fault.iter().map(|arg| arg.replace("ID", id))));
-        let web = sandbox.the("web");
+        let web = sandbox.container("web");
         assert_eq!(web["State"]["Health"]["Status"], "healthy", "{fault:?}");
         assert!(web["NetworkSettings"]["Networks"].get(&network).is_some(), "{fault:?}");
     }
@@ -142,7 +142,7 @@ fn a_restart_policy_wakes_no_run_and_the_daemon_resubscribes_after_an_engine_res
     let listening = Listening::start(&sandbox, json!({}), 0);
     sandbox.trigger(&sandbox.ids()["web"][0], "kill 1");
     wait_for("docker's own restart", 120, || {
-        let web = sandbox.the("web");
+        let web = sandbox.container("web");
         (web["RestartCount"] == 1 && web["State"]["Status"] == "running").then_some(())
     });
     wakes_a_run(&sandbox, || sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]));
@@ -195,7 +195,7 @@ fn healing_on_events_obeys_heal_pause_and_heal_on_events() {
     sandbox.renew(["pause", "app"]).expect(0);
     wakes_a_run(&sandbox, || sandbox.docker(["kill", &ids["web"][0]]));
     for name in ["cache", "db", "web"] {
-        assert_eq!(sandbox.the(name)["State"]["Status"], "exited", "{name}");
+        assert_eq!(sandbox.container(name)["State"]["Status"], "exited", "{name}");
     }
 
     let listens = || live(&sandbox)["components"].to_string().contains("engine_events");

@@ -39,7 +39,7 @@ fn a_container_that_lost_a_network_is_recreated() {
     let before = sandbox.ids();
     sandbox.docker(["network", "disconnect", &other, &web]);
     let run = sandbox.plan_then_sync(0);
-    run.result("app", "changed").did(
+    run.result("app", "changed").assert_actions(
         "
         cache  none      settled
         db     none      settled
@@ -55,7 +55,7 @@ fn a_container_that_lost_a_network_is_recreated() {
     for network in [&own, &other] {
         sandbox.docker(["network", "disconnect", network, &db]);
     }
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  dependent
@@ -121,7 +121,7 @@ fn the_container_that_took_a_fixed_address_is_named() {
     sandbox.docker(["stop", "-t", "0", &web]);
     db_gets(&format!("{net}.2"));
     for _ in 0..2 {
-        let told = sandbox.complains(2, &[]);
+        let told = sandbox.sync_error(2, &[]);
         told.says("address_taken", &["web", &format!("{net}.2"), &db], "another address");
     }
     db_gets(&format!("{net}.3"));
@@ -199,7 +199,7 @@ fn one_container_that_cannot_start_does_not_stop_the_healing_of_others() {
     sandbox.docker(["kill", &before["cache"][0], &before["db"][0]]);
     let taken = std::net::TcpListener::bind(port).expect("the port again");
     let run = sandbox.plan_then_sync(2);
-    run.did(
+    run.assert_actions(
         "
         cache  start  stopped
         db     start  stopped

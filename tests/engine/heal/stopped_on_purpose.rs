@@ -36,7 +36,9 @@ fn docker_on(sandbox: &Sandbox, command: &str, names: &[&str]) {
 }
 
 fn wait_until_exited(sandbox: &Sandbox, name: &str) {
-    wait_for("an exit", 60, || (sandbox.the(name)["State"]["Status"] == "exited").then_some(()));
+    wait_for("an exit", 60, || {
+        (sandbox.container(name)["State"]["Status"] == "exited").then_some(())
+    });
 }
 
 /// Has a container with [`RUNS_END_FILE`] run a last command.
@@ -47,7 +49,7 @@ fn end_with(sandbox: &Sandbox, name: &str, command: &str) {
 /// The compose services whose containers do not run.
 fn down(sandbox: &Sandbox) -> Vec<String> {
     let mut names: Vec<String> = sandbox.ids().into_keys().collect();
-    names.retain(|name| sandbox.the(name)["State"]["Status"] != "running");
+    names.retain(|name| sandbox.container(name)["State"]["Status"] != "running");
     names
 }
 
@@ -87,7 +89,9 @@ fn a_stop_is_distinguished_from_a_crash_without_the_engines_events() {
     end_with(&sandbox, "crashed", "exit 3");
     end_with(&sandbox, "starved", "exec tail /dev/zero");
     end_with(&sandbox, "exhausted", "exit 3");
-    wait_for("a restart", 60, || (sandbox.the("exhausted")["RestartCount"] == 1).then_some(()));
+    wait_for("a restart", 60, || {
+        (sandbox.container("exhausted")["RestartCount"] == 1).then_some(())
+    });
     sandbox.come_up(&["exhausted"]);
     end_with(&sandbox, "exhausted", "exit 3");
     // The engine cannot mount a folder on a file.
@@ -172,7 +176,7 @@ fn status_shows_a_sleeping_container_and_its_waiting_update() {
     };
     assert!(!sleeps().contains("Pending"));
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("blog none stopped");
+    sandbox.plan_then_sync(0).assert_actions("blog none stopped");
     assert!(sleeps().contains("wanted: recreate (image)"));
     let status = sandbox.renew(["status", "--json"]).json();
     assert_eq!(status["services"][0]["left_down"][0]["stopped_by"], "sablier");
@@ -180,7 +184,7 @@ fn status_shows_a_sleeping_container_and_its_waiting_update() {
 
     docker_on(&sandbox, "start", &["blog"]);
     assert!(!sandbox.renew(["status"]).stdout.contains("sleeps"));
-    sandbox.plan_then_sync(0).did("blog recreate image");
+    sandbox.plan_then_sync(0).assert_actions("blog recreate image");
     sandbox.settled();
 }
 
@@ -193,7 +197,7 @@ fn the_change_of_a_dependent_neither_wakes_nor_replaces_a_sleeping_container() {
     docker_on(&sandbox, "stop", &["blog"]);
     sandbox
         .commit(&[("compose.yaml", &services.replace("1', ", "1', user: '1', "))], "Change both");
-    sandbox.plan_then_sync(0).did("blog none stopped\nproxy recreate config");
+    sandbox.plan_then_sync(0).assert_actions("blog none stopped\nproxy recreate config");
     sandbox.only_changed(&before, &["proxy"]);
     assert_eq!(down(&sandbox), ["blog"]);
 }
@@ -209,7 +213,7 @@ fn a_backup_of_more_than_six_hours_needs_a_human() {
             .into_iter()
             .enumerate()
     {
-        let mut container = sandbox.the(name);
+        let mut container = sandbox.container(name);
         container["State"]["FinishedAt"] = json!(Utc::now() - TimeDelta::minutes(minutes));
         let path = format!("/containers/{}/json", sandbox.ids()[name][0]);
         let host = engine_with(&sandbox, path, container.to_string() + &" ".repeat(index * 99));
@@ -250,10 +254,10 @@ fn a_backup_that_begins_during_a_change_is_not_cut_off() {
     sandbox.docker(["exec", &first, "sh", "-c", ": >/ok"]);
     let output = sync.finish();
     assert_eq!(down(&sandbox), ["db"], "{output}");
-    sandbox.plan_then_sync(0).did("db none stopped\nfirst none settled");
+    sandbox.plan_then_sync(0).assert_actions("db none stopped\nfirst none settled");
     sandbox.only_changed(&before, &["first"]);
     docker_on(&sandbox, "start", &["db"]);
-    sandbox.plan_then_sync(0).did("db recreate config\nfirst none settled");
+    sandbox.plan_then_sync(0).assert_actions("db recreate config\nfirst none settled");
 }
 
 #[test]
@@ -269,15 +273,15 @@ fn a_completed_one_shot_that_fails_when_restarted_by_hand_is_reported_and_not_re
     sandbox.renew(["sync"]).expect(0);
     sandbox.trigger(&sandbox.ids()["job"][0], ": >/end");
     wait_until_exited(&sandbox, "job");
-    let started = sandbox.the("job")["State"]["StartedAt"].take();
+    let started = sandbox.container("job")["State"]["StartedAt"].take();
     let said = sandbox.renew(["sync"]).expect(0).stderr;
     assert!(said.contains("exited with code 7"), "{said}");
-    sandbox.plan_then_sync(0).did("job none stopped");
-    assert_eq!(sandbox.the("job")["State"]["StartedAt"], started);
+    sandbox.plan_then_sync(0).assert_actions("job none stopped");
+    assert_eq!(sandbox.container("job")["State"]["StartedAt"], started);
     let warnings = || sandbox.renew(["status", "--json"]).json()["warnings"].take();
     assert_eq!(reasons(&warnings()), ["rerun_failed"]);
 
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("job recreate image");
+    sandbox.plan_then_sync(0).assert_actions("job recreate image");
     assert_eq!(warnings(), json!([]));
 }

@@ -32,7 +32,7 @@ fn the_current_and_the_previous_image_stay() {
         sandbox.publish("web:1");
         sandbox.publish(&format!("db:{version}"));
         sandbox.commit(&[("compose.yaml", &stack(version))], "Another db");
-        sandbox.plan_then_sync(0).did(
+        sandbox.plan_then_sync(0).assert_actions(
             "
             cache  none      settled
             db     recreate  image

@@ -47,7 +47,7 @@ fn pull_policy_decides_when_images_are_pulled() {
     }
     sandbox.commit(&[("compose.yaml", &stack)], "Of each kind");
     let run = sandbox.plan_then_sync(2);
-    run.did(
+    run.assert_actions(
         "
         always   start  missing
         built    none   needs_build
@@ -73,7 +73,7 @@ fn pull_policy_decides_when_images_are_pulled() {
     for name in ["always", "built", "missing", "never", "plain", "shipped"] {
         sandbox.publish(&format!("{name}:1"));
     }
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         always   recreate  image
         built    none      settled
@@ -115,10 +115,10 @@ fn docker_hub_images_come_from_the_engines_mirrors() {
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: SANDBOX/web:1\n    network_mode: none\n";
     sandbox.commit(&[("compose.yaml", stack)], "web");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert_eq!(sandbox.version("web"), "web:1 push 2");
     sandbox.settled();
     let asked = |front: &Front| front.asked().iter().any(|line| line.starts_with("HEAD"));
@@ -131,7 +131,7 @@ fn a_silent_registry_is_reported_and_probed_until_it_is_back() {
     let front = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &stack_via(&front, "1"))], "web");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
     let before = sandbox.ids();
@@ -158,7 +158,7 @@ fn a_silent_registry_is_reported_and_probed_until_it_is_back() {
     front.be_silent(false);
     let backoff = sandbox.state().join("silent-registries.json");
     assert!(fs::exists(&backoff).expect("the state"));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert!(!backoff.exists(), "the first answer ends the back-off");
     sandbox.settled();
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
@@ -187,7 +187,7 @@ fn a_digest_that_a_pull_does_not_deliver_changes_nothing_and_is_pulled_once() {
     let (before, release) = (sandbox.ids(), sandbox.record()["release"].clone());
 
     lies.store(true, Ordering::SeqCst);
-    sandbox.plan_then_sync(0).did("web none settled").result("app", "ok");
+    sandbox.plan_then_sync(0).assert_actions("web none settled").result("app", "ok");
     let pulls = || front.asked().iter().filter(|line| !line.starts_with("HEAD")).count();
     let pulled = pulls();
     (0..3).for_each(|_| sandbox.settled());
@@ -223,13 +223,13 @@ services:
 ";
     fs::write(sandbox.host.join(".env"), "REGION=north\n").expect("a file of the host's own");
     sandbox.commit(&[("compose.yaml", stack)], "web");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     for (path, content) in [("local.prod", "LEVEL=1"), ("conf/north/site", "SITE=n")] {
         let path = sandbox.host.join(path);
         fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
         fs::write(path, content).expect("an env file");
-        sandbox.plan_then_sync(0).did("web recreate config");
+        sandbox.plan_then_sync(0).assert_actions("web recreate config");
         assert!(sandbox.has_env("web", content));
         sandbox.settled();
     }

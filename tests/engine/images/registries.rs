@@ -37,7 +37,7 @@ fn stack_via(front: &Front, tag: &str) -> String {
 fn deploy_via(front: &Front, sandbox: &Sandbox) {
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &stack_via(front, "1"))], "web");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
 }
 
@@ -68,16 +68,16 @@ fn credentials_come_from_the_config_or_a_helper_and_their_absence_is_reported() 
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &stack_via(&front, "1"))], "web");
     let image = sandbox.fill(&format!("{at}/SANDBOX/web:1"));
-    sandbox.complains(2, &[]).says("pull_denied", &[&image], "docker login");
+    sandbox.sync_error(2, &[]).says("pull_denied", &[&image], "docker login");
     docker_config(&sandbox, &json!({ "auths": { &at: { "auth": BASIC } } }));
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     let before = sandbox.ids();
 
     // Without credentials the digest is unknown, which is not drift.
     docker_config(&sandbox, &json!({}));
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web none unknown");
+    sandbox.plan_then_sync(0).assert_actions("web none unknown");
     let (reason, detail) = planned(&sandbox);
     assert!(reason == "unknown" && detail.contains("docker login"), "{detail}");
     sandbox.only_changed(&before, &[]);
@@ -96,11 +96,11 @@ fn credentials_come_from_the_config_or_a_helper_and_their_absence_is_reported() 
     fs::write(&helper, script).expect("a helper");
     fs::set_permissions(&helper, fs::Permissions::from_mode(0o755)).expect("a mode");
     docker_config(&sandbox, &json!({ "credHelpers": { &at: "sandbox" } }));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     docker_config(&sandbox, &json!({ "credsStore": "sandbox" }));
     sandbox.settled();
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
 
     // A failing helper is reported, and the password appears in no output.
     fs::write(&helper, "#!/bin/sh\necho 'the keyring is locked'\nexit 1\n").expect("a helper");
@@ -131,20 +131,20 @@ fn a_real_registry_works_with_a_password_and_a_private_authority() {
     let stack = format!("services:\n  web:\n    image: {at}/SANDBOX/web:1\n");
     sandbox.commit(&[("compose.yaml", &stack)], "web");
     docker_config(&sandbox, &json!({ "auths": { &at: { "auth": BASIC } } }));
-    let told = sandbox.complains(2, &[]);
+    let told = sandbox.sync_error(2, &[]);
     assert!(told.message.contains("x509"), "the authority is not known: {told:?}");
 
     let _trust = Trust::of(&at, &dir.join("ca.crt"));
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     let before = sandbox.ids();
     sandbox.publish("web:1");
     registry.take_over(&sandbox.root().join("registry/store"));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
     docker_config(&sandbox, &json!({ "auths": { &at: { "auth": "dTp3cm9uZw==" } } }));
-    sandbox.plan_then_sync(0).did("web none unknown");
+    sandbox.plan_then_sync(0).assert_actions("web none unknown");
 }
 
 /// The address of this host on docker's bridge.
@@ -209,7 +209,7 @@ fn a_token_is_fetched_from_the_registrys_own_server() {
     docker_config(&sandbox, &json!({ "auths": { &front.address: { "auth": BASIC } } }));
     deploy_via(&front, &sandbox);
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
     // The credentials were exchanged for a token with a scope.
     let asked = front.asked();
@@ -240,7 +240,7 @@ fn a_hostile_token_server_gets_no_credentials() {
     let before = sandbox.ids();
     hostile.store(true, std::sync::atomic::Ordering::SeqCst);
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web none unknown");
+    sandbox.plan_then_sync(0).assert_actions("web none unknown");
     let (_, detail) = planned(&sandbox);
     assert!(detail.contains("without encryption"), "{detail}");
     assert!(trap.asked().is_empty(), "it gets no request: {:?}", trap.asked());
@@ -342,7 +342,7 @@ fn a_rate_limited_registry_is_asked_once_a_pass() {
     sandbox.publish("web:1");
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(front.asked().len(), so_far + 1, "{:?}", front.asked());
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none  unknown
         web  none  unknown
@@ -353,12 +353,12 @@ fn a_rate_limited_registry_is_asked_once_a_pass() {
     // A new tag has to be pulled, which fails under the rate limit.
     sandbox.commit(&[("compose.yaml", &format!("{}{db}", stack_via(&front, "2")))], "web 2");
     let image = sandbox.fill(&format!("{}/SANDBOX/web:2", front.address));
-    let told = sandbox.complains(2, &[]);
+    let told = sandbox.sync_error(2, &[]);
     told.says("pull_rate_limited", &[&image, "rate limit"], "renew tries again by itself");
     sandbox.only_changed(&before, &[]);
     limited.store(false, std::sync::atomic::Ordering::SeqCst);
     sandbox.publish("web:2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none      settled
         web  recreate  image
@@ -379,7 +379,7 @@ fn without_a_digest_header_the_digest_is_computed_from_the_manifest() {
     });
     deploy_via(&front, &sandbox);
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
 }
 
@@ -403,7 +403,7 @@ fn a_registry_that_fails_during_a_pull_blocks_the_change_until_it_is_back() {
     sandbox.commit(&[("compose.yaml", &stack_via(&front, "2"))], "web 2");
     let image = sandbox.fill(&format!("{}/SANDBOX/web:2", front.address));
     let run = sandbox.plan_then_sync(2);
-    run.did("web none blocked");
+    run.assert_actions("web none blocked");
     let told = run.trouble();
     assert!(["pull_stalled", "pull_network"].contains(&told.reason.as_str()), "{told:?}");
     told.says(&told.reason, &[&image], "check the network and the registry");
@@ -411,7 +411,7 @@ fn a_registry_that_fails_during_a_pull_blocks_the_change_until_it_is_back() {
     sandbox.runs(&["web"]);
     broken.store(false, std::sync::atomic::Ordering::SeqCst);
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
 }
 
@@ -460,7 +460,7 @@ fn a_pull_onto_a_full_disk_is_reported_and_stops_nothing() {
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
     let host = format!("unix://{}", front.address);
     let image = sandbox.fill("IMAGES/web:2");
-    let told = sandbox.complains(2, &[("DOCKER_HOST", &host)]);
+    let told = sandbox.sync_error(2, &[("DOCKER_HOST", &host)]);
     told.says("disk_full", &[&image, "no space left"], "docker image prune");
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["cache", "db", "web"]);
@@ -492,7 +492,7 @@ fn an_image_that_only_this_host_has_never_drifts() {
     sandbox.only_changed(&before, &[]);
     // After a local rebuild the tag names another image. That is drift, and needs no registry.
     commit("two");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  image

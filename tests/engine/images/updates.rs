@@ -10,7 +10,7 @@ fn a_new_tag_in_git_recreates_that_service_only() {
     sandbox.publish("web:2");
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none      settled
         db     none      settled
@@ -30,7 +30,7 @@ fn a_tag_that_moved_in_the_registry_recreates_that_service_only() {
     let before = sandbox.ids();
     let old = sandbox.version("db");
     sandbox.publish("db:1");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  image
@@ -48,15 +48,15 @@ fn a_new_image_for_another_platform_is_no_drift() {
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n";
     sandbox.publish_for_two("web:1", "one", "one");
     sandbox.commit(&[("compose.yaml", stack)], "web");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     let before = sandbox.ids();
     sandbox.publish_for_two("web:1", "one", "two");
-    sandbox.plan_then_sync(0).did("web none settled").result("app", "ok");
+    sandbox.plan_then_sync(0).assert_actions("web none settled").result("app", "ok");
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
     sandbox.publish_for_two("web:1", "two", "two");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert_eq!(sandbox.version("web"), "two");
     sandbox.settled();
 }
@@ -73,7 +73,7 @@ fn image_check_local_ignores_a_tag_that_moved_in_the_registry() {
     sandbox.only_changed(&before, &[]);
     // After a pull by hand, the local tag names another image.
     sandbox.docker(["pull", "-q", &sandbox.fill("IMAGES/db:1")]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  image
@@ -93,7 +93,7 @@ fn a_digest_is_followed_and_its_tag_is_not() {
     };
     let first = sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &stack(&first))], "web by digest");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   start  missing
         web  start  missing
@@ -104,7 +104,7 @@ fn a_digest_is_followed_and_its_tag_is_not() {
     let second = sandbox.publish("web:1");
     sandbox.settled();
     sandbox.commit(&[("compose.yaml", &stack(&second))], "web by another digest");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   none      settled
         web  recreate  image
@@ -122,7 +122,7 @@ fn a_revert_in_git_restores_the_previous_image() {
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("compose.yaml", THREE)], "web 1 again");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     none      settled

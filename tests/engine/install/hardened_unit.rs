@@ -110,7 +110,7 @@ fn a_whole_change_works_under_the_hardening_of_the_packaged_unit() {
     let expected = format!("pre_script one {bounds}\nclean_script two {bounds}\n");
     assert_eq!(ran(&machine, &second), expected);
     sandbox.comes_up_as("web", "web:2");
-    assert_eq!(text(&sandbox.the("web"), "/Mounts/0/Source"), "/srv/stacks/site");
+    assert_eq!(text(&sandbox.container("web"), "/Mounts/0/Source"), "/srv/stacks/site");
 
     wait_for("a watchdog ping", 300, || {
         std::thread::sleep(std::time::Duration::from_millis(250));

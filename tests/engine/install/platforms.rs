@@ -54,17 +54,17 @@ fn works_on(engine: &str, warning: &str) {
     let engine = engine.replace("ADDRESS", &sandbox.registry_address());
     sandbox.on_an_engine_from(&engine, 2048, &json!({}));
     finds(&sandbox.renew(["doctor", "--json"]), warning);
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
     sandbox.compose(["kill"]);
     sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
-    sandbox.plan_then_sync(0).did("web start stopped");
-    let image = sandbox.the("web")["Image"].clone();
+    sandbox.plan_then_sync(0).assert_actions("web start stopped");
+    let image = sandbox.container("web")["Image"].clone();
     assert_rolls_back(&sandbox);
-    assert_eq!(sandbox.the("web")["Image"], image);
+    assert_eq!(sandbox.container("web")["Image"], image);
 }
 
 /// Pushes a version of [`ONE`] with a new image that exits at once, and asserts that renew rolls it back.

@@ -103,7 +103,7 @@ fn a_restart_of_the_database_of_another_service_does_not_fail_the_probation() {
         notes.write("before");
         host.deploy("app", &json!({ "web": notes.web(2) })).expect(0);
         notes.write("after");
-        let db = host.sandbox.the("db");
+        let db = host.sandbox.container("db");
         host.close_gate("database");
         host.sandbox.docker(["restart", text(&db, "/Id")]);
         notes.wait_for_restarts("2", 3);
@@ -132,15 +132,15 @@ fn the_daemon_leaves_a_database_stopped_for_its_backup() {
         let wait_for_runs = |count| daemon.iter().for_each(|_| sandbox.wait_for_runs(count));
         wait_for_runs(1);
 
-        let db = text(&sandbox.the("db"), "/Id").to_owned();
-        let started = sandbox.the("db")["State"]["StartedAt"].clone();
+        let db = text(&sandbox.container("db"), "/Id").to_owned();
+        let started = sandbox.container("db")["State"]["StartedAt"].clone();
         sandbox.docker(["stop", &db]);
         wait_for_runs(3);
         let (image, backup) = (sandbox.fill("IMAGES/db:1"), sandbox.fill("SANDBOX-backup"));
         let copy = ["run", "--rm", "--network=none", "--volumes-from", &db, "-v"];
         let into = [&format!("{backup}:/backup"), &image, "cp", "-a", "/data/db", "/backup"];
         sandbox.docker(copy.into_iter().chain(into));
-        assert_eq!(sandbox.the("db")["State"]["StartedAt"], started, "started in its backup");
+        assert_eq!(sandbox.container("db")["State"]["StartedAt"], started, "started in its backup");
         // The application is in probation, and has lost its database.
         notes.wait_for_restarts("2", 3);
         wait_for_runs(2);
@@ -186,7 +186,7 @@ fn address_changes(host: &Host, proxy: SocketAddrV4) -> (Outcome, Output) {
         json!({ "web": notes.web(version), "proxy": nginx })
     };
     let address = || {
-        let networks = &sandbox.the("web")["NetworkSettings"]["Networks"];
+        let networks = &sandbox.container("web")["NetworkSettings"]["Networks"];
         networks[host.network()]["IPAddress"].clone()
     };
     // This container takes the lowest address. Once it is removed, the next container gets that address.

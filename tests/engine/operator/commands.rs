@@ -65,7 +65,7 @@ fn sync_now_and_a_sync_on_a_terminal_skip_the_backoff() {
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
     }
-    let started = || sandbox.the("web")["State"]["StartedAt"].clone();
+    let started = || sandbox.container("web")["State"]["StartedAt"].clone();
     let first = started();
     sandbox.renew(["sync", "--now"]).expect(2);
     let second = started();

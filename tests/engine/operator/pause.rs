@@ -23,7 +23,7 @@ fn a_paused_service_is_not_healed_until_it_is_resumed() {
     let tree = std::fs::read_to_string(&file).expect("a file");
 
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  paused
         db     none  paused
@@ -39,12 +39,12 @@ fn a_paused_service_is_not_healed_until_it_is_resumed() {
     assert!(plan.stdout.contains("`renew resume app`"), "{plan}");
     sandbox.settled();
     assert_eq!(sandbox.ids().get("web"), None, "nothing is recreated");
-    assert!(sandbox.the("db")["State"]["Status"] == "exited", "nothing is started");
+    assert!(sandbox.container("db")["State"]["Status"] == "exited", "nothing is started");
     assert_eq!(std::fs::read_to_string(&file).expect("a file"), tree, "its files stay");
     assert!(sandbox.host.join("notes").exists(), "and the branch is followed");
 
     sandbox.renew(["resume", "app"]).expect(0);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  config
         db     start     stopped
@@ -68,7 +68,7 @@ fn an_expired_pause_ends_and_its_file_is_removed() {
         (plan["services"][0]["actions"][0]["reason"] != "paused").then_some(())
     });
     assert!(file.exists(), "a plan changes nothing");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   settled
         db     start  stopped
@@ -90,7 +90,7 @@ fn a_service_can_be_paused_before_its_first_run_while_others_deploy() {
     ]));
     sandbox.renew(["pause", "app", "--for", "1h"]).expect(0);
     let run = sandbox.plan_then_sync(0);
-    run.did("o start missing");
+    run.assert_actions("o start missing");
     run.result("app", "paused").result("other", "changed");
     sandbox.settled();
 }

@@ -197,7 +197,7 @@ fn a_partly_blocked_stack_deploys_from_the_printed_model_with_its_secrets() {
     let before = sandbox.ids();
     fs::write(&own, "WORD=hello\nPASSWORD=0ther\n").expect("a file");
     let run = sandbox.plan_then_sync(2);
-    run.did("db none settled\n ghost none blocked\n web recreate config");
+    run.assert_actions("db none settled\n ghost none blocked\n web recreate config");
     assert!(!run.output.stdout.contains("0ther"), "{}", run.output);
     assert_eq!(sees("/run/secrets/password"), "0ther");
     sandbox.only_changed(&before, &["web"]);
@@ -251,7 +251,7 @@ services:
 
 /// The compose files of a container, as compose wrote them in its label.
 fn made_from(sandbox: &Sandbox) -> String {
-    let web = sandbox.the("web");
+    let web = sandbox.container("web");
     label(&web, "com.docker.compose.project.config_files").expect("a label").to_owned()
 }
 
@@ -270,13 +270,13 @@ fn an_edit_hidden_from_git_status_is_not_deployed() {
         sandbox.git(&sandbox.host, &["update-index", hide, "compose.yaml"]);
         fs::write(&file, calm.replace("calm", "wild")).expect("an edit");
         sandbox.publish("web:1");
-        sandbox.plan_then_sync(0).did("web recreate image");
+        sandbox.plan_then_sync(0).assert_actions("web recreate image");
         assert!(sandbox.has_env("web", "LEVEL=calm"), "{hide}");
         fs::write(&file, &calm).expect("the edit undone");
         sandbox.git(&sandbox.host, &["update-index", show, "compose.yaml"]);
     }
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert_eq!(made_from(&sandbox), file.display().to_string());
 }
 

@@ -22,7 +22,7 @@ configs: {conf: {file: ../outside/conf}}
 
 /// The mounts of a container as (destination, source), sorted.
 fn sources(sandbox: &Sandbox, service: &str) -> Vec<(String, String)> {
-    let one = sandbox.the(service);
+    let one = sandbox.container(service);
     let mounts = one["Mounts"].as_array().expect("mounts").iter();
     let mut found: Vec<(String, String)> = mounts
         .map(|mount| (text(mount, "/Destination").into(), text(mount, "/Source").into()))
@@ -64,7 +64,7 @@ fn a_path_above_the_repository_resolves_on_the_host() {
     assert_eq!(sources(&sandbox, "worker"), [("/data".to_owned(), at("outside/data"))]);
     assert_eq!(sources(&sandbox, "more"), [("/data".to_owned(), at("outside/more/data"))]);
     assert!(sandbox.has_env("web", "LEVEL=1"));
-    let web = text(&sandbox.the("web"), "/Id").to_owned();
+    let web = text(&sandbox.container("web"), "/Id").to_owned();
     sandbox.docker(["exec", &web, "/bin/sh", "-c", "echo kept >/data/new; echo kept >/fresh/new"]);
 
     let before = sandbox.ids();
@@ -73,7 +73,7 @@ fn a_path_above_the_repository_resolves_on_the_host() {
     sandbox.settled();
     sandbox.only_changed(&before, &[]);
     sandbox.write("outside/app.env", "LEVEL=2\n");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         more    none      settled
         web     recreate  config
@@ -92,7 +92,7 @@ fn a_mount_inside_the_state_directory_is_refused() {
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    volumes: ['../state/tmp/x:/x']\n";
     sandbox.commit(&[("compose.yaml", stack)], "Data where renew sweeps");
-    let trouble = sandbox.complains(1, &[]);
+    let trouble = sandbox.sync_error(1, &[]);
     trouble.says("private_path", &["web", "/state/tmp/x"], "compose file");
     assert!(sandbox.ids().is_empty());
 }

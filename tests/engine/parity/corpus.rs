@@ -114,7 +114,7 @@ fn configure(sandbox: &Sandbox, name: &str) {
     for made in settings["there"].as_array().into_iter().flatten() {
         sandbox.docker(made.as_array().into_iter().flatten().filter_map(Value::as_str));
     }
-    sandbox.by_hand(&by_hand);
+    sandbox.set_compose_args(&by_hand);
     sandbox.config(json!([service]));
 }
 

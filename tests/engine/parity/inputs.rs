@@ -58,7 +58,7 @@ fn a_file_of_the_host_is_noticed_however_its_path_is_written() {
     for (n, (keys, file)) in table.iter().enumerate() {
         sandbox.write(file, "LEVEL=22\n");
         eprintln!("{keys}");
-        sandbox.plan_then_sync(0).did(&recreates(table.len(), n, "config"));
+        sandbox.plan_then_sync(0).assert_actions(&recreates(table.len(), n, "config"));
     }
     sandbox.settled();
 }
@@ -115,9 +115,12 @@ fn a_tracked_file_with_an_absolute_path_is_read_from_the_commit() {
         assert!(sandbox.has_env(&format!("s{n}"), "A=2"));
     }
     for (name, value) in [("dir", "TREE"), ("top", "TREE/"), ("home", "ROOT")] {
-        assert_eq!(label(&sandbox.the("s0"), name), Some(&*fill(&sandbox, value)));
+        assert_eq!(label(&sandbox.container("s0"), name), Some(&*fill(&sandbox, value)));
     }
-    assert_eq!(label(&sandbox.the("s6"), "alias"), Some(&*fill(&sandbox, "ROOT/beside/6.cfg")));
+    assert_eq!(
+        label(&sandbox.container("s6"), "alias"),
+        Some(&*fill(&sandbox, "ROOT/beside/6.cfg"))
+    );
     assert!(sandbox.has_env("s8", "B=1"));
     assert_eq!(
         fs::read_link(sandbox.root().join("opt/deep/app")).ok(),
@@ -145,10 +148,10 @@ fn an_untracked_env_file_is_still_read_after_a_commit_removes_its_folder() {
     sandbox.renew(["sync"]).expect(0);
     sandbox.git(&sandbox.root().join("author"), &["rm", "-rq", "a", "b"]);
     sandbox.commit(&[("compose.yaml", &format!("{text}# Resolved anew\n"))], "No examples");
-    sandbox.plan_then_sync(0).did("s0 none settled\ns1 none settled");
+    sandbox.plan_then_sync(0).assert_actions("s0 none settled\ns1 none settled");
     fs::write(sandbox.host.join("b/deep/host.env"), "A=22\n").expect("a file");
-    sandbox.plan_then_sync(0).did(&recreates(keys.len(), 1, "config"));
-    sandbox.one_leaves_the_other_alone();
+    sandbox.plan_then_sync(0).assert_actions(&recreates(keys.len(), 1, "config"));
+    sandbox.assert_up_and_sync_change_nothing();
 }
 
 #[test]
@@ -169,9 +172,9 @@ fn files_that_reach_a_container_indirectly_are_drift() {
     sandbox.plan_then_sync(0);
     for n in 0..keys.len() {
         sandbox.commit(&[(&format!("{n}/a"), &profile(r#", "syscalls": []"#))], "Other content");
-        sandbox.plan_then_sync(0).did(&recreates(keys.len(), n, "files"));
+        sandbox.plan_then_sync(0).assert_actions(&recreates(keys.len(), n, "files"));
     }
-    sandbox.one_leaves_the_other_alone();
+    sandbox.assert_up_and_sync_change_nothing();
 }
 
 #[test]
@@ -204,8 +207,8 @@ fn an_input_that_cannot_be_supplied_is_refused_by_name() {
     }
     sandbox.commit(&[("compose.yaml", &stack(&sandbox, &["env_file: away/a"], ""))], "Again");
     sandbox.git(&sandbox.host, &["sparse-checkout", "add", "away"]);
-    sandbox.plan_then_sync(0).did("s0 recreate config");
-    sandbox.one_leaves_the_other_alone();
+    sandbox.plan_then_sync(0).assert_actions("s0 recreate config");
+    sandbox.assert_up_and_sync_change_nothing();
 }
 
 #[test]
@@ -234,7 +237,7 @@ fn an_input_passes_its_git_filter_and_a_hanging_filter_elsewhere_is_not_run() {
     sandbox.host_pull();
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.has_env("s0", "WORD=PLAIN"));
-    sandbox.one_leaves_the_other_alone();
+    sandbox.assert_up_and_sync_change_nothing();
 
     sandbox.git(&sandbox.host, &["config", "filter.stuck.smudge", "sleep 600"]);
     sandbox.commit(&[("keys/prod.secret", "word=second\n")], "Another word");

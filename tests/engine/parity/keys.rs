@@ -121,8 +121,8 @@ fn stack(sandbox: &Sandbox, keys: &[&str]) -> String {
 fn accepted<'k>(sandbox: &Sandbox, keys: &[&'k str]) -> Vec<&'k str> {
     sandbox.commit(&[("compose.yaml", &stack(sandbox, keys))], "To be tried");
     sandbox.host_pull();
-    let done = sandbox.tries(&["up", "-d"]);
-    sandbox.goes_down();
+    let done = sandbox.try_compose(&["up", "-d"]);
+    sandbox.compose_down();
     match (done.code, keys) {
         (0, _) => keys.to_vec(),
         (_, [one]) => {
@@ -171,7 +171,7 @@ fn a_rollback_does_not_read_the_label_file_again() {
     sandbox.commit(&[("compose.yaml", &bad)], "Bad");
     let sync = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(sync.json()["services"][0]["result"], "rolled_back", "{sync}");
-    let web = sandbox.the("web");
+    let web = sandbox.container("web");
     assert_eq!([label(&web, "old"), label(&web, "new")], [Some("1"), None]);
 }
 

@@ -102,6 +102,6 @@ fn common_stack_patterns_have_parity_with_compose() {
         ];
         sandbox.commit(&files, name);
         assert!(sandbox.assert_created_as_by_hand(), "{name}");
-        sandbox.starts_over();
+        sandbox.reset();
     }
 }

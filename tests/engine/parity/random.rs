@@ -148,7 +148,7 @@ fn check_seed(seed: u64) {
         sandbox.commit(&files, &change);
         if sandbox.assert_created_as_by_hand() {
             made.push(generated);
-            sandbox.starts_over();
+            sandbox.reset();
         }
         if made.len() == 2 {
             break;

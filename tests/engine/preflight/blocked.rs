@@ -57,9 +57,13 @@ fn a_blocked_service_is_healed_from_the_current_release() {
     }
     // The plan predicts the same heal.
     sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
-    sandbox.plan_then_sync(2).did("cache none settled\n db none settled\n web start stopped");
+    sandbox
+        .plan_then_sync(2)
+        .assert_actions("cache none settled\n db none settled\n web start stopped");
     drop(held);
-    sandbox.plan_then_sync(0).did("cache none settled\n db none settled\n web recreate config");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("cache none settled\n db none settled\n web recreate config");
     assert!(sandbox.has_env("web", "LEVEL=loud"));
     sandbox.settled();
 }
@@ -86,7 +90,7 @@ fn an_unset_variable_blocks_no_other_stack() {
     let before = sandbox.ids();
     push(&one.replace("first", "\"${NOPE}\""), &two("2"));
     let run = sandbox.plan_then_sync(1);
-    run.did("one none blocked\n two recreate image");
+    run.assert_actions("one none blocked\n two recreate image");
     assert_eq!(run.trouble().reason, "unset_variable");
     sandbox.only_changed(&before, &["two"]);
     assert!(sandbox.version("two").starts_with("db:2 "), "pulled and recreated");
@@ -123,7 +127,7 @@ fn a_container_is_not_stopped_while_its_dependency_is_unhealthy_or_blocked() {
     let db = before["db"][0].clone();
     sandbox.docker(["exec", &db, "sh", "-c", ": >/well"]);
     wait_for("an unhealthy db", 300, || {
-        (sandbox.the("db")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+        (sandbox.container("db")["State"]["Health"]["Status"] == "unhealthy").then_some(())
     });
     sandbox.commit(&[("compose.yaml", &louder(NEEDS_HEALTHY_DB))], "A label");
     let run = sandbox.plan_then_sync(2);
@@ -131,9 +135,9 @@ fn a_container_is_not_stopped_while_its_dependency_is_unhealthy_or_blocked() {
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["exec", &db, "sh", "-c", "echo yes >/well"]);
     wait_for("a healthy db", 300, || {
-        (sandbox.the("db")["State"]["Health"]["Status"] == "healthy").then_some(())
+        (sandbox.container("db")["State"]["Health"]["Status"] == "healthy").then_some(())
     });
-    sandbox.plan_then_sync(0).did("db none settled\n web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate config");
 
     // A dependency that is down and blocked also holds the change back.
     let address = free_address();
@@ -149,7 +153,7 @@ fn a_container_is_not_stopped_while_its_dependency_is_unhealthy_or_blocked() {
     assert_eq!(run.trouble().reason, "port_taken");
     sandbox.only_changed(&before, &["db"]);
     drop(held);
-    sandbox.plan_then_sync(0).did("db start missing\n web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("db start missing\n web recreate config");
     sandbox.settled();
 }
 
@@ -165,7 +169,7 @@ fn healing_works_despite_a_missing_ssh_key_or_an_unfinished_merge() {
         let before = sandbox.ids();
         sandbox.docker(["kill", &before["web"][0]]);
         let run = sandbox.plan_then_sync(1);
-        run.did("cache none settled\n db none settled\n web start stopped");
+        run.assert_actions("cache none settled\n db none settled\n web start stopped");
         assert_eq!(run.trouble().reason, reason);
         sandbox.only_changed(&before, &[]);
     };
@@ -214,7 +218,7 @@ fn a_blocked_migration_does_not_run_its_old_version_again() {
     for (code, text) in [(2, stack("two", lost) + outside), (1, stack("two", unset))] {
         sandbox.commit(&[("compose.yaml", &text)], "Two");
         for _ in 0..2 {
-            sandbox.plan_then_sync(code).did("migrate none blocked\n web none blocked");
+            sandbox.plan_then_sync(code).assert_actions("migrate none blocked\n web none blocked");
             sandbox.only_changed(&before, &[]);
             assert_eq!(ran(), "one\n");
         }

@@ -21,7 +21,7 @@ pub fn obstacle(sandbox: &Sandbox, stack: &str, says: (&str, &[&str], &str), cle
     let stack = stack.replace("cache:1\n", "cache:1\n    labels: [changed]\n");
     sandbox.commit(&[("compose.yaml", &stack)], "What cannot be had");
     let run = sandbox.plan_then_sync(2);
-    run.did(
+    run.assert_actions(
         "
         cache  recreate  config
         db     none      settled
@@ -37,9 +37,9 @@ pub fn obstacle(sandbox: &Sandbox, stack: &str, says: (&str, &[&str], &str), cle
     sandbox.runs(&["cache", "db", "web"]);
     let on_disk = std::fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
     assert!(!on_disk.contains("changed"), "the files of a failed service do not move\n{on_disk}");
-    sandbox.complains(2, &[]).says(says.0, says.1, says.2);
+    sandbox.sync_error(2, &[]).says(says.0, says.1, says.2);
     clear();
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     none      settled
@@ -81,7 +81,7 @@ fn a_port_held_by_a_process_blocks_the_change() {
     let before = sandbox.ids();
     let stack = web_with(&format!("    ports: ['{other}:80/udp']\n"));
     sandbox.commit(&[("compose.yaml", &stack)], "Another port");
-    let told = sandbox.complains(2, &[]);
+    let told = sandbox.sync_error(2, &[]);
     told.says("port_taken", &[&format!("{}/udp", other.port()), &pid], "stop the current holder");
     assert_eq!(sandbox.ids()["web"], before["web"]);
     sandbox.runs(&["web"]);
@@ -194,7 +194,7 @@ fn a_config_that_comes_with_the_commit_is_no_obstacle() {
     let Some(sandbox) = three_running() else { return };
     let stack = format!("{}configs:\n  c:\n    file: ./web.conf\n", web_with("    configs: [c]\n"));
     sandbox.commit(&[("compose.yaml", &stack), ("web.conf", "level = 1\n")], "A config");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     none      settled
@@ -208,13 +208,13 @@ fn a_config_that_comes_with_the_commit_is_no_obstacle() {
 fn an_image_for_another_architecture_is_not_deployed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
-    sandbox.publish_elsewhere("web:2", Form::Alone);
-    sandbox.publish_elsewhere("web:3", Form::Index);
+    sandbox.publish_for_other_platform("web:2", Form::Alone);
+    sandbox.publish_for_other_platform("web:3", Form::Index);
     for tag in ["2", "3"] {
         let image = sandbox.fill(&format!("IMAGES/web:{tag}"));
         let stack = THREE.replace("web:1", &format!("web:{tag}"));
         sandbox.commit(&[("compose.yaml", &stack)], "Not for this host");
-        let told = sandbox.complains(2, &[]);
+        let told = sandbox.sync_error(2, &[]);
         told.says("image_platform", &[&image, "processor"], "push the image for");
     }
     sandbox.only_changed(&before, &[]);
@@ -240,7 +240,7 @@ fn a_blocked_new_one_shot_is_not_started_and_its_dependent_keeps_running() {
     );
     sandbox.commit(&[("compose.yaml", &stack)], "A migration");
     let run = sandbox.plan_then_sync(2);
-    run.did(
+    run.assert_actions(
         "
         cache    none      settled
         db       none      settled

@@ -32,7 +32,7 @@ fn a_pull_below_the_floor_is_blocked_and_healing_continues() {
     let planned = sandbox.renew(["plan", "--json"]).expect(0).json();
     assert_eq!(planned["services"][0]["error"]["reason"], "disk_low");
     let run = sandbox.plan_then_sync(2);
-    run.did(
+    run.assert_actions(
         "
         cache  none      settled
         db     start     stopped
@@ -68,8 +68,8 @@ fn the_floor_counts_only_layers_that_must_be_downloaded() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let huge = 20 << 40;
-    sandbox.publish_swollen("web:2", 0, huge);
-    sandbox.publish_swollen("web:3", 1, huge);
+    sandbox.publish_with_false_size("web:2", 0, huge);
+    sandbox.publish_with_false_size("web:3", 1, huge);
     let free = free(&sandbox);
     // Leaves a margin for other writes on this machine, but far less than 20 TiB.
     with_floor(&sandbox, &(free - (free / 2).min(16 << 30)).to_string());

@@ -13,14 +13,14 @@ services:
 fn running_on_a_small_disk() -> Option<Sandbox> {
     let mut sandbox = Sandbox::open()?;
     sandbox.on_a_small_engine(24);
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     // `disk_floor` would block the pulls before the disk is full.
     let path = sandbox.root().join("renew.json");
     let text = std::fs::read_to_string(path).expect("a config");
     sandbox.write("renew.json", &text.replacen('{', "{\"disk_floor\":\"0\",", 1));
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", ONE)], "web");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     Some(sandbox)
 }
@@ -41,7 +41,7 @@ fn a_pull_that_fills_the_disk_stops_nothing_and_frees_its_space() {
         sandbox.publish_large(&format!("web:{tag}"), mebibytes);
         let stack = ONE.replace("web:1", &format!("web:{tag}"));
         sandbox.commit(&[("compose.yaml", &stack)], "A web that is too large");
-        let told = sandbox.complains(2, &[]);
+        let told = sandbox.sync_error(2, &[]);
         told.says("disk_full", &[&image, "disk is full", &disk, brings], &disk);
         sandbox.only_changed(&before, &[]);
         sandbox.runs(&["web"]);
@@ -53,7 +53,7 @@ fn a_pull_that_fills_the_disk_stops_nothing_and_frees_its_space() {
     sandbox.publish_large("web:4", 4);
     sandbox.commit(&[("compose.yaml", &ONE.replace("web:1", "web:4"))], "A web that fits");
     sandbox.fill_engine_disk(2 << 20);
-    sandbox.complains(2, &[]).says("disk_full", &["web:4", &disk], "docker image prune");
+    sandbox.sync_error(2, &[]).says("disk_full", &["web:4", &disk], "docker image prune");
     for _ in 0..3 {
         sandbox.renew(["sync"]).expect(2);
     }
@@ -64,7 +64,7 @@ fn a_pull_that_fills_the_disk_stops_nothing_and_frees_its_space() {
     );
     sandbox.only_changed(&before, &[]);
     sandbox.free_engine_disk();
-    sandbox.plan_then_sync(0).did("web recreate image").result("app", "changed");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image").result("app", "changed");
     assert_eq!(sandbox.version("web"), "web:4 push 4");
     sandbox.settled();
 }
@@ -76,18 +76,18 @@ fn a_change_without_a_pull_succeeds_while_the_engine_can_still_write() {
     // The engine needs a few dozen kilobytes for a container.
     sandbox.fill_engine_disk(256 << 10);
     sandbox.commit(&[("compose.yaml", &with_level("low"))], "Level low");
-    sandbox.plan_then_sync(0).did("web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("web recreate config");
     sandbox.only_changed(&before, &["web"]);
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     sandbox.fill_engine_disk(256 << 10);
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
 
     // With no space left, the running container is not stopped for one that cannot be created.
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &with_level("high"))], "Level high");
     sandbox.fill_engine_disk(0);
-    sandbox.plan_then_sync(2).did("web recreate config").trouble().says(
+    sandbox.plan_then_sync(2).assert_actions("web recreate config").trouble().says(
         "disk_full",
         &["web could not be created", "no space left on device"],
         "docker image prune",
@@ -101,11 +101,11 @@ fn a_change_without_a_pull_succeeds_while_the_engine_can_still_write() {
     sandbox.fill_engine_disk(0);
     let full = "no space left on device";
     let run = sandbox.plan_then_sync(2);
-    run.did("web start missing");
+    run.assert_actions("web start missing");
     run.trouble().says("disk_full", &["web could not be created", full], "docker image prune");
     sandbox.free_engine_disk();
     sandbox.expire_backoff();
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     assert!(sandbox.has_env("web", "LEVEL=high"), "the target, now that there is space");
     sandbox.settled();
 }

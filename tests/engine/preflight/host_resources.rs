@@ -54,7 +54,7 @@ fn an_address_held_by_another_container_blocks_the_change() {
     let gateway = format!("{net}.1");
     let stack = in_back(&format!("ipv4_address: {gateway}"), external);
     sandbox.commit(&[("compose.yaml", &stack)], "The address of the gateway");
-    let told = sandbox.complains(2, &[]);
+    let told = sandbox.sync_error(2, &[]);
     told.says("address_taken", &["web", &gateway, "network itself"], "another address");
     assert_eq!(sandbox.ids()["web"], web);
     sandbox.runs(&["cache", "db", "web"]);
@@ -122,12 +122,14 @@ fn a_reference_to_a_missing_container_blocks_the_change() {
         sandbox.commit(&[("compose.yaml", &stack)], line);
         let before = sandbox.ids();
         let run = sandbox.plan_then_sync(2);
-        run.did("cache none settled\n db recreate config\n web none blocked");
+        run.assert_actions("cache none settled\n db recreate config\n web none blocked");
         run.trouble().says("container_missing", &["web", &name, "does not exist"], "correct");
         sandbox.only_changed(&before, &["db"]);
         let other = ["run", "-d", "--ipc", "shareable", "--name", &name, &image];
         let other = sandbox.docker(other);
-        sandbox.plan_then_sync(0).did("cache none settled\n db none settled\n web recreate config");
+        sandbox
+            .plan_then_sync(0)
+            .assert_actions("cache none settled\n db none settled\n web recreate config");
         sandbox.settled();
         // A stopped container is enough only for `volumes_from`.
         sandbox.docker(["stop", "-t", "0", &other]);

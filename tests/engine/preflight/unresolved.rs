@@ -59,17 +59,17 @@ fn a_broken_stack_defers_the_other_stacks_of_its_service() {
     push(&sandbox, &louder(ONE), BROKEN, "2", "#!/bin/sh\n");
     for _ in 0..2 {
         let run = sandbox.plan_then_sync(1);
-        run.result("app", "failed").did("one none deferred\n two none settled");
+        run.result("app", "failed").assert_actions("one none deferred\n two none settled");
         assert_eq!(run.trouble().reason, "compose_config");
         sandbox.only_changed(&before, &[]);
         assert_eq!(on_disk(&sandbox), "1", "files and containers change together");
     }
     sandbox.docker(["rm", "-f", &before["one"][0]]);
-    sandbox.plan_then_sync(1).did("one start missing\n two none settled");
-    assert_ne!(sandbox.the("one")["Config"]["Labels"]["level"], "loud", "as it was");
+    sandbox.plan_then_sync(1).assert_actions("one start missing\n two none settled");
+    assert_ne!(sandbox.container("one")["Config"]["Labels"]["level"], "loud", "as it was");
     push(&sandbox, &louder(ONE), TWO, "2", "#!/bin/sh\n");
-    sandbox.plan_then_sync(0).did("one recreate config\n two none settled");
-    assert_eq!(sandbox.the("one")["Config"]["Labels"]["level"], "loud");
+    sandbox.plan_then_sync(0).assert_actions("one recreate config\n two none settled");
+    assert_eq!(sandbox.container("one")["Config"]["Labels"]["level"], "loud");
     assert_eq!(on_disk(&sandbox), "2");
     sandbox.settled();
 }
@@ -81,11 +81,11 @@ fn a_refused_change_is_not_deployed_when_the_next_target_does_not_resolve() {
     push(&sandbox, &louder(ONE), &louder(TWO), "2", REFUSING_SCRIPT);
     sandbox.plan_then_sync(3).result("app", "refused");
     push(&sandbox, &louder(ONE), BROKEN, "3", "#!/bin/sh\n");
-    sandbox.plan_then_sync(1).did("one none deferred\n two none deferred");
+    sandbox.plan_then_sync(1).assert_actions("one none deferred\n two none deferred");
     sandbox.only_changed(&before, &[]);
     assert_eq!(on_disk(&sandbox), "1");
     sandbox.docker(["kill", &before["two"][0]]);
-    sandbox.plan_then_sync(1).did("one none deferred\n two start stopped");
+    sandbox.plan_then_sync(1).assert_actions("one none deferred\n two start stopped");
     sandbox.only_changed(&before, &[]);
 }
 
@@ -97,10 +97,10 @@ fn a_refused_change_is_not_deployed_when_the_env_file_is_missing() {
     sandbox.plan_then_sync(3).result("app", "refused");
     push(&sandbox, &louder(ONE), &louder(TWO), "3", "#!/bin/sh\n");
     fs::remove_file(sandbox.root().join("app.env")).expect("a file");
-    sandbox.plan_then_sync(1).did("one none deferred\n two none deferred");
+    sandbox.plan_then_sync(1).assert_actions("one none deferred\n two none deferred");
     sandbox.only_changed(&before, &[]);
     sandbox.write("app.env", "TOKEN=first\n");
-    sandbox.plan_then_sync(0).did("one recreate config\n two recreate config");
+    sandbox.plan_then_sync(0).assert_actions("one recreate config\n two recreate config");
     sandbox.settled();
 }
 
@@ -113,9 +113,9 @@ fn a_stack_that_moves_up_in_compose_files_keeps_its_own_model() {
         "name": "app", "compose_files": ["SANDBOX-b/compose.yaml"], "env_file": "app.env",
     }]));
     sandbox.docker(["kill", &before["two"][0]]);
-    sandbox.plan_then_sync(1).did("two start stopped");
+    sandbox.plan_then_sync(1).assert_actions("two start stopped");
     push(&sandbox, ONE, &louder(TWO), "1", "#!/bin/sh\n");
-    sandbox.plan_then_sync(0).did("two recreate config");
+    sandbox.plan_then_sync(0).assert_actions("two recreate config");
     sandbox.settled();
 }
 
@@ -130,7 +130,7 @@ fn a_dot_env_cannot_select_another_engine_or_allow_remote_includes() {
     sandbox.plan_then_sync(0).result("app", "changed");
     assert!(sandbox.has_env("web", "READ=yes"));
     // The stack is resolved once more, now that the tree has the file.
-    sandbox.plan_then_sync(0).did("web none settled");
+    sandbox.plan_then_sync(0).assert_actions("web none settled");
     sandbox.settled();
 
     let (before, gits) = (sandbox.ids(), sandbox.records_git_calls());

@@ -78,7 +78,7 @@ fn the_output_of_a_failed_container_is_kept_and_the_cause_of_a_change_is_named()
     // A missing tag is reported as such, whatever failed before.
     sandbox.commit(&[("compose.yaml", &web("", STAYS).replace("web:1", "web:9"))], "No such tag");
     let run = sandbox.plan_then_sync(2);
-    run.did("web none blocked").trouble().says("image_not_found", &["web:9"], "image");
+    run.assert_actions("web none blocked").trouble().says("image_not_found", &["web:9"], "image");
 
     // Changes that no commit caused.
     sandbox.commit(&[("compose.yaml", &web("", STAYS)), ("notes", "1\n")], "The first web again");
@@ -147,7 +147,7 @@ fn a_crash_loop_without_a_change_is_reported_with_its_output() {
     sandbox.commit(&[("compose.yaml", &stack)], "A web");
     sandbox.renew(["sync"]).expect(0);
     std::fs::remove_file(sandbox.root().join("flag/up")).expect("a file");
-    let restarts = || sandbox.the("web")["RestartCount"].as_u64().filter(|count| *count > 3);
+    let restarts = || sandbox.container("web")["RestartCount"].as_u64().filter(|count| *count > 3);
     wait_for("a crash loop", 300, restarts);
     let run = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(run.json()["services"][0]["error"]["reason"], "restarting", "{run}");

@@ -36,7 +36,7 @@ fn a_stopped_engine_is_reported_with_its_socket() {
     let before = sandbox.ids();
     let socket = sandbox.root().join("no.sock").display().to_string();
     let nowhere = format!("unix://{socket}");
-    sandbox.complains(2, &[("DOCKER_HOST", &nowhere)]).says(
+    sandbox.sync_error(2, &[("DOCKER_HOST", &nowhere)]).says(
         "engine_not_running",
         &[&socket, "DOCKER_HOST"],
         "systemctl start docker",
@@ -46,9 +46,9 @@ fn a_stopped_engine_is_reported_with_its_socket() {
     let mut changed: serde_json::Value = serde_json::from_str(&config).expect("JSON");
     changed["docker"] = serde_json::json!({ "host": nowhere });
     sandbox.write("renew.json", &changed.to_string());
-    sandbox.complains(2, &[]).says("engine_not_running", &[&socket, "docker.host"], "docker.host");
+    sandbox.sync_error(2, &[]).says("engine_not_running", &[&socket, "docker.host"], "docker.host");
     sandbox.write("renew.json", &config);
-    sandbox.complains(2, &[("DOCKER_HOST", "tcp://127.0.0.1:1")]).says(
+    sandbox.sync_error(2, &[("DOCKER_HOST", "tcp://127.0.0.1:1")]).says(
         "docker_host",
         &["tcp://127.0.0.1:1", "DOCKER_HOST"],
         "unix:///var/run/docker.sock",
@@ -119,7 +119,7 @@ fn a_missing_or_unusable_compose_plugin_is_reported() {
     ] {
         fs::write(&plugin, script).expect("a plugin");
         chmod(&plugin, 0o755);
-        sandbox.complains(2, &[]).says(reason, &parts, "docker-compose-plugin");
+        sandbox.sync_error(2, &[]).says(reason, &parts, "docker-compose-plugin");
     }
     fs::rename(&kept, &plugin).expect("to move it back");
     chmod(&plugin, 0o755);
@@ -136,9 +136,9 @@ fn a_broken_compose_file_is_reported_with_the_message_of_compose() {
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", "services:\n  web:\n  image: x\n   b: 1\n")], "Not YAML");
     let real = sandbox.host.join("compose.yaml").display().to_string();
-    sandbox.complains(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
+    sandbox.sync_error(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
     sandbox.commit(&[("compose.yaml", &THREE.replace("image: IMAGES/db:1", "imgae: x"))], "A typo");
-    sandbox.complains(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "fix");
+    sandbox.sync_error(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "fix");
     sandbox.only_changed(&before, &[]);
     sandbox.commit(&[("compose.yaml", THREE)], "As it was");
     sandbox.renew(["sync"]).expect(0);
@@ -156,7 +156,7 @@ fn a_missing_env_file_is_reported_with_its_path() {
         let stack = format!("{THREE}    env_file: {name}\n");
         sandbox.commit(&[("compose.yaml", &stack)], "An env file");
         let way = format!("make {path} on this host");
-        sandbox.complains(1, &[]).says("compose_env_file", &[path], &way);
+        sandbox.sync_error(1, &[]).says("compose_env_file", &[path], &way);
     }
     sandbox.only_changed(&before, &[]);
     fs::write(&inside, "LEVEL=high\n").expect("an env file");
@@ -171,7 +171,7 @@ fn an_unset_variable_is_reported_by_name() {
     let before = sandbox.ids();
     let stack = format!("{THREE}    environment:\n      PASSWORD: ${{DB_PASSWORD}}\n");
     sandbox.commit(&[("compose.yaml", &stack)], "A password");
-    sandbox.complains(1, &[]).says("unset_variable", &["DB_PASSWORD"], ".env");
+    sandbox.sync_error(1, &[]).says("unset_variable", &["DB_PASSWORD"], ".env");
     sandbox.only_changed(&before, &[]);
     fs::write(sandbox.host.join(".env"), "DB_PASSWORD=hunter2\n").expect("an env file");
     sandbox.plan_then_sync(0);

@@ -23,7 +23,7 @@ fn a_change_is_recorded_with_its_author_images_and_downtime() {
     sandbox.publish("web:2");
     let commit = sandbox
         .commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "A newer web\n\nMore.");
-    let old = sandbox.the("web")["Image"].clone();
+    let old = sandbox.container("web")["Image"].clone();
     sandbox.plan_then_sync(0);
     sandbox.writes_nothing(|| sandbox.settled());
 
@@ -52,7 +52,7 @@ fn a_change_is_recorded_with_its_author_images_and_downtime() {
     let image = &done["image"];
     assert_eq!(image["before"], sandbox.fill("IMAGES/web:1"));
     assert_eq!(image["declared"], sandbox.fill("IMAGES/web:2"));
-    assert_eq!((&image["running"], &image["now"]), (&old, &sandbox.the("web")["Image"]));
+    assert_eq!((&image["running"], &image["now"]), (&old, &sandbox.container("web")["Image"]));
     let down_ms = done["down_ms"].as_u64().expect("a time");
     assert!((1..60_000).contains(&down_ms), "{down_ms}");
 
@@ -167,7 +167,7 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     assert_eq!((&seen["last_change"]["id"], &seen["release"]), (&2.into(), &2.into()), "{seen:#}");
     let images = seen["images"].as_array().expect("a list");
     assert_eq!(images[2]["declared"], sandbox.fill("IMAGES/web:1"));
-    assert_eq!(images[2]["running"], sandbox.the("web")["Image"]);
+    assert_eq!(images[2]["running"], sandbox.container("web")["Image"]);
 }
 
 #[test]
@@ -229,9 +229,9 @@ fn an_out_of_memory_kill_is_reported() {
     sandbox.plan_then_sync(0);
     sandbox.trigger(&sandbox.ids()["web"][0], "echo > /go");
     wait_for("the kernel to end it", 300, || {
-        (sandbox.the("web")["State"]["Status"] == "exited").then_some(())
+        (sandbox.container("web")["State"]["Status"] == "exited").then_some(())
     });
-    if sandbox.the("web")["State"]["OOMKilled"] != true {
+    if sandbox.container("web")["State"]["OOMKilled"] != true {
         return crate::support::needs::left_out("this engine cannot limit memory");
     }
     let why = sandbox.renew(["why", "app"]).expect(0);

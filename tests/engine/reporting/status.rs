@@ -71,7 +71,7 @@ fn the_last_run_is_known_without_a_write_to_disk() {
 #[test]
 fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
     let Some(sandbox) = web_running() else { return };
-    let first = text(&sandbox.the("web"), "/Image").to_owned();
+    let first = text(&sandbox.container("web"), "/Image").to_owned();
     sandbox.publish("web:latest");
     sandbox.renew(["sync"]).expect(0);
     let file = sandbox.state().join("history/app.json");
@@ -95,8 +95,10 @@ fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
     }
 
     let india = &[("TZ", "IST-5:30")];
-    let version =
-        format!("web:latest {} built 2026-01-01", &text(&sandbox.the("web"), "/Image")[7..19]);
+    let version = format!(
+        "web:latest {} built 2026-01-01",
+        &text(&sandbox.container("web"), "/Image")[7..19]
+    );
     let (retry, back) = (
         "`renew retry app --config renew.json`",
         "`renew rollback app --to 1 --config renew.json`",

@@ -65,7 +65,7 @@ fn status_shows_the_image_of_a_failed_change_that_is_kept() {
     push(&sandbox, &[("web", "bad")]);
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
-        let (status, web) = (status(&sandbox), sandbox.the("web"));
+        let (status, web) = (status(&sandbox), sandbox.container("web"));
         let images = status["services"][0]["images"].as_array().expect("a list");
         assert_eq!(images.len(), 1, "{status}");
         assert_eq!(images[0]["declared"], sandbox.fill("IMAGES/web:bad"), "{status}");

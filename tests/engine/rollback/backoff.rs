@@ -35,7 +35,7 @@ fn flagged(sandbox: &Sandbox, words: &str) -> String {
 
 /// When the one container of a compose service was started last.
 fn started(sandbox: &Sandbox, service: &str) -> Value {
-    sandbox.the(service)["State"]["StartedAt"].clone()
+    sandbox.container(service)["State"]["StartedAt"].clone()
 }
 
 /// The back-off entry with this name in the record.
@@ -180,11 +180,11 @@ fn a_rollback_does_not_pull_the_missing_image_of_another_compose_service() {
     };
     sandbox.commit(&[("compose.yaml", &stack("1", "sleep 1000"))], "Good");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     sandbox
         .commit(&[("compose.yaml", &stack("9", "exit 3"))], "Bad, and an image that is not there");
     let said = sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.essence("web"), was, "{said}");
+    assert_eq!(sandbox.restorable_state("web"), was, "{said}");
     let asked = said.stderr.matches(&sandbox.fill("pulling IMAGES/api:9")).count();
     assert_eq!(asked, 1, "{said}");
 }
@@ -231,7 +231,7 @@ fn the_first_run_after_an_outage_of_the_registry_deploys() {
         "a run during the back-off is no failure"
     );
     sandbox.registry_up();
-    sandbox.plan_then_sync(0).did("db start missing");
+    sandbox.plan_then_sync(0).assert_actions("db start missing");
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn a_good_unrelated_service_with_data_keeps_its_new_version() {
     assert_eq!(["web", "exporter", "cache"].map(|name| version(&sandbox, name)), ["2", "1", "1"]);
     let after = sandbox.ids();
     let run = sandbox.plan_then_sync(2);
-    run.did("cache none quarantined\n exporter none quarantined\n web none settled");
+    run.assert_actions("cache none quarantined\n exporter none quarantined\n web none settled");
     sandbox.only_changed(&after, &[]);
     push(&sandbox, &[&web(2, &[]), &plain("exporter", 3, &[]), &plain("cache", 2, &[])]);
     sync(&sandbox, 0, "changed");
@@ -92,7 +92,7 @@ fn a_good_service_whose_old_version_fails_goes_forward_again() {
     assert_eq!(["web", "exporter"].map(|name| version(&sandbox, name)), ["2", "1"]);
     sandbox.runs(&["exporter", "web"]);
     let after = sandbox.ids();
-    sandbox.plan_then_sync(2).did("exporter none quarantined\n web none settled");
+    sandbox.plan_then_sync(2).assert_actions("exporter none quarantined\n web none settled");
     sandbox.only_changed(&after, &[]);
 }
 
@@ -107,7 +107,7 @@ fn a_failure_in_probation_spares_a_good_service_with_data() {
     let before = sandbox.ids();
     sandbox.trigger(&before["exporter"][0], "echo >/dead");
     wait_for("a crash loop", 300, || {
-        (sandbox.the("exporter")["RestartCount"].as_u64() >= Some(4)).then_some(())
+        (sandbox.container("exporter")["RestartCount"].as_u64() >= Some(4)).then_some(())
     });
     sync(&sandbox, 2, "rolled_back");
     sandbox.only_changed(&before, &["exporter"]);
@@ -194,7 +194,7 @@ fn share_a_file(order: [&str; 2], mount_of_good: &str) {
     sync(&sandbox, 2, "rolled_back");
     assert_eq!(seen(), ["two", "two"]);
     let after = sandbox.ids();
-    sandbox.plan_then_sync(2).did("good none quarantined\n picky none quarantined");
+    sandbox.plan_then_sync(2).assert_actions("good none quarantined\n picky none quarantined");
     sandbox.only_changed(&after, &[]);
     let on_disk = std::fs::read_to_string(sandbox.host.join("shared/common.conf"));
     assert_eq!(on_disk.expect("the file"), "two");
@@ -227,7 +227,7 @@ fn a_version_that_went_forward_in_probation_is_not_rolled_back_again() {
     for says in ["went forward again", "its old version has failed"] {
         sandbox.trigger(&sandbox.ids()["web"][0], "echo >/dead");
         wait_for("a crash loop", 300, || {
-            (sandbox.the("web")["RestartCount"].as_u64() >= Some(4)).then_some(())
+            (sandbox.container("web")["RestartCount"].as_u64() >= Some(4)).then_some(())
         });
         sandbox.renew(["sync", "--json"]).shows(&[says]);
         assert_eq!(version(&sandbox, "web"), "2");
@@ -241,7 +241,7 @@ fn the_command_suggested_for_a_kept_failure_works_after_an_earlier_rollback() {
     sync(&sandbox, 0, "changed");
     push(&sandbox, &[&service("web", "exit 2", &[])]);
     sync(&sandbox, 2, "rolled_back");
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     push(&sandbox, &[&service("web", "exit 3", &[])]);
     assert!(sync(&sandbox, 2, "failed")["error"].to_string().contains("`renew rollback app`"));
     sandbox.renew(["rollback", "app"]).expect(0);

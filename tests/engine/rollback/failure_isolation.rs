@@ -35,7 +35,7 @@ fn a_refused_compose_service_does_not_hold_back_the_others() {
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &three(0, ""))], "Three");
     sandbox.plan_then_sync(0);
-    let mut was = sandbox.essence("b");
+    let mut was = sandbox.restorable_state("b");
     for (number, (line, word)) in REFUSED.iter().enumerate() {
         let level = number + 1;
         sandbox.commit(&[("compose.yaml", &three(level, line))], line);
@@ -44,7 +44,7 @@ fn a_refused_compose_service_does_not_hold_back_the_others() {
         for name in ["a", "c"] {
             assert!(sandbox.has_env(name, &format!("LEVEL={level}")), "{name}, {told}");
         }
-        assert_eq!(sandbox.essence("b"), was, "{told}");
+        assert_eq!(sandbox.restorable_state("b"), was, "{told}");
         let error = &run.json()["services"][0]["error"];
         let message = error["message"].as_str().unwrap_or_default();
         assert!(message.starts_with("b ") && message.contains(word), "{told}");
@@ -56,7 +56,7 @@ fn a_refused_compose_service_does_not_hold_back_the_others() {
         sandbox.commit(&[("compose.yaml", &three(level, ""))], "Without it");
         sandbox.renew(["sync"]).expect(0);
         sandbox.only_changed(&after, &["b"]);
-        was = sandbox.essence("b");
+        was = sandbox.restorable_state("b");
     }
     sandbox.settled();
 }
@@ -68,7 +68,7 @@ fn a_network_or_volume_that_cannot_be_created_fails_only_its_users() {
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &three(0, ""))], "Three");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("b");
+    let was = sandbox.restorable_state("b");
     for (level, section, line) in
         [(1, "networks", "networks: [extra]"), (2, "volumes", "volumes: ['extra:/extra']")]
     {
@@ -78,7 +78,7 @@ fn a_network_or_volume_that_cannot_be_created_fails_only_its_users() {
         for name in ["a", "c"] {
             assert!(sandbox.has_env(name, &format!("LEVEL={level}")), "{name}, {line}\n{run}");
         }
-        assert_eq!(sandbox.essence("b"), was, "{line}\n{run}");
+        assert_eq!(sandbox.restorable_state("b"), was, "{line}\n{run}");
         let message = run.json()["services"][0]["error"]["message"].to_string();
         assert!(message.contains("b ") && message.contains("no-such"), "{line}\n{run}");
     }
@@ -92,7 +92,7 @@ fn a_refused_compose_service_does_not_stop_the_others_on_a_first_deployment() {
         sandbox.commit(&[("compose.yaml", &three(1, line))], line);
         let run = sandbox.renew(["sync", "--json"]).expect(2);
         for name in ["a", "c"] {
-            assert_eq!(sandbox.the(name)["State"]["Status"], "running", "{name}\n{run}");
+            assert_eq!(sandbox.container(name)["State"]["Status"], "running", "{name}\n{run}");
         }
         let message = run.json()["services"][0]["error"]["message"].to_string();
         assert!(message.contains("b ") && message.contains(word), "{run}");
@@ -176,7 +176,7 @@ fn ports_and_names_are_handed_over_in_one_run() {
         let found = [one, two, three].map(has).join(" ");
         assert_eq!(found, *expected, "{what}\n{}", run.output);
         for (name, _, container, _) in services.iter().filter(|one| !one.2.is_empty()) {
-            let is = sandbox.the(name)["Name"].as_str().unwrap_or_default().to_owned();
+            let is = sandbox.container(name)["Name"].as_str().unwrap_or_default().to_owned();
             assert_eq!(is, sandbox.fill(&format!("/SANDBOX-{container}")), "{what}");
         }
         sandbox.settled();
@@ -199,14 +199,14 @@ fn ports_and_names_are_handed_over_in_one_run() {
     assert_eq!(who_has(&sandbox, two), "web");
 
     // A swap of which one half fails is rolled back as a whole.
-    let was = ["web", "side"].map(|name| sandbox.essence(name));
+    let was = ["web", "side"].map(|name| sandbox.restorable_state(name));
     let bad =
         [("web", three, "y", ""), ("side", two, "x", ""), ("a", one, "", "depends_on: [web]")];
     let bad = stack(&bad).replace("while :; do echo side", "exit 3; while :; do echo side");
     sandbox.commit(&[("compose.yaml", &bad)], "A swap with a bad half");
     let run = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(run.json()["services"][0]["result"], "rolled_back", "{run}");
-    assert_eq!(["web", "side"].map(|name| sandbox.essence(name)), was, "{run}");
+    assert_eq!(["web", "side"].map(|name| sandbox.restorable_state(name)), was, "{run}");
     assert_eq!([one, two, three].map(|port| who_has(&sandbox, port)).join(" "), "a web side");
 }
 
@@ -245,7 +245,7 @@ fn fixed_addresses_are_handed_over_in_one_run() {
                 continue;
             }
             let path = sandbox.fill("/NetworkSettings/Networks/SANDBOX_default/IPAddress");
-            let found = sandbox.the(name);
+            let found = sandbox.container(name);
             let is = text_at(&found, &path);
             assert_eq!(is, format!("{net}.{last}"), "{what}: {name}\n{}", run.output);
         }

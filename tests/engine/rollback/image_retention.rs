@@ -26,7 +26,7 @@ fn holders(sandbox: &Sandbox) -> String {
 fn start_crash_loop(sandbox: &Sandbox) {
     sandbox.trigger(&sandbox.ids()["web"][0], "echo > /dead");
     wait_for("three restarts", 300, || {
-        let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
+        let count = sandbox.container("web")["RestartCount"].as_u64().unwrap_or_default();
         (count >= 3).then_some(())
     });
 }
@@ -42,12 +42,12 @@ fn a_rollback_finds_its_image_after_a_prune() {
         sandbox.publish(&format!("web:{tag}"));
     }
     sandbox.commit(&[("compose.yaml", &with_tag(1))], "1");
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     assert_eq!(holders(&sandbox), "", "a running image needs no holder");
 
     // The image is retained, so it survives an image prune while the registry is down.
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     sandbox.commit(&[("compose.yaml", &with_tag(2))], "2");
     sandbox.plan_then_sync(0).result("app", "changed");
     let held = holders(&sandbox);
@@ -56,10 +56,10 @@ fn a_rollback_finds_its_image_after_a_prune() {
     sandbox.registry_down();
     start_crash_loop(&sandbox);
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     assert_eq!(holders(&sandbox), "", "it runs again, and the bad one is not kept");
     let after = sandbox.ids();
-    sandbox.plan_then_sync(2).did("web none quarantined");
+    sandbox.plan_then_sync(2).assert_actions("web none quarantined");
     sandbox.only_changed(&after, &[]);
 
     // After a system prune the image is pulled again, by its digest.
@@ -70,7 +70,7 @@ fn a_rollback_finds_its_image_after_a_prune() {
     assert_eq!(holders(&sandbox), "", "a system prune takes them");
     start_crash_loop(&sandbox);
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
 
     // After a system prune with the registry down, the rollback is reported as impossible. It succeeds once
     // the registry is back.
@@ -80,7 +80,7 @@ fn a_rollback_finds_its_image_after_a_prune() {
     sandbox.registry_down();
     start_crash_loop(&sandbox);
     let stuck = sandbox.ids();
-    sandbox.complains(2, &[]).says(
+    sandbox.sync_error(2, &[]).says(
         "rollback_impossible",
         &["web failed and cannot go back", "@sha256:", "cannot be reached"],
         "the registry",
@@ -88,6 +88,6 @@ fn a_rollback_finds_its_image_after_a_prune() {
     sandbox.only_changed(&stuck, &[]);
     sandbox.registry_up();
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     assert_eq!(sandbox.docker(["volume", "ls", "-q"]), "");
 }

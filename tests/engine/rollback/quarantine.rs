@@ -83,19 +83,19 @@ fn a_quarantined_target_is_not_retried_in_twenty_runs_and_fifty_commits() {
 fn a_change_that_is_interrupted_three_times_counts_as_failed() {
     let Some(sandbox) = slow_running() else { return };
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     let db = sandbox.ids()["db"].clone();
     sandbox.commit(&[("compose.yaml", &SLOW.replace("web:1", "web:2"))], "web 2");
     (0..3).for_each(|_| sandbox.kill_before_up(["sync"]));
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["error"]["reason"], "cut_off", "{run:#}");
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     assert_eq!(sandbox.ids()["db"], db);
     let after = sandbox.ids();
     sandbox
         .plan_then_sync(2)
         .result("app", "quarantined")
-        .did("db none settled\n web none quarantined");
+        .assert_actions("db none settled\n web none quarantined");
     sandbox.only_changed(&after, &[]);
     // `retry` resets the count.
     sandbox.kill_before_up(["retry", "app"]);
@@ -113,7 +113,7 @@ fn a_transient_failure_is_retried_with_growing_backoff() {
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "pre_script": "pre.sh",
     }]));
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     // The port is taken after preflight has found it free.
     let port = free_address();
     let stack = format!("{THREE}    ports: [\"{port}:80\"]\n");
@@ -128,7 +128,7 @@ fn a_transient_failure_is_retried_with_growing_backoff() {
         let run = sync.finish().expect(2).json();
         fs::remove_file(sandbox.root().join("bound")).expect("a file");
         assert_eq!(run["services"][0]["result"], "rolled_back", "{run:#}");
-        assert_eq!(sandbox.essence("web"), was);
+        assert_eq!(sandbox.restorable_state("web"), was);
         let mut state = sandbox.record();
         let failed = &mut state["quarantine"][&sandbox.id]["web"][0];
         let time = |text: &Value| {
@@ -139,7 +139,7 @@ fn a_transient_failure_is_retried_with_growing_backoff() {
         // While preflight sees that the port is taken, no container is stopped.
         let after = sandbox.ids();
         let run = sandbox.plan_then_sync(2);
-        run.did("cache none settled\n db none settled\n web none blocked");
+        run.assert_actions("cache none settled\n db none settled\n web none blocked");
         run.trouble().says("port_taken", &["web needs port"], "");
         sandbox.only_changed(&after, &[]);
         drop(taken);
@@ -173,10 +173,10 @@ fn accept_does_not_lift_a_quarantine() {
     sandbox.commit(&[("compose.yaml", &stack("two", "bad"))], "Another volume");
     let before = sandbox.ids();
     let run = sandbox.plan_then_sync(2);
-    run.did("db none refused\n web none quarantined");
+    run.assert_actions("db none refused\n web none quarantined");
     sandbox.only_changed(&before, &[]);
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.plan_then_sync(2).did("db recreate config\n web none quarantined");
+    sandbox.plan_then_sync(2).assert_actions("db recreate config\n web none quarantined");
     sandbox.only_changed(&before, &["db"]);
     sandbox.commit(&[("compose.yaml", &stack("two", "good"))], "Mended");
     sandbox.renew(["sync"]).expect(0);

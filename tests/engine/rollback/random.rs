@@ -291,7 +291,7 @@ fn a_crash_loop_is_never_ok_and_a_failed_rollback_is_retried() {
     let ports = format!("    ports: [\"{port}:80\"]\n");
     sandbox.commit(&[("compose.yaml", &web(lives, &ports))], "Good");
     sandbox.renew(["sync"]).expect(0);
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     for (code, typed) in [(4, None), (5, Some("retry"))] {
         let dies = format!("sleep 2; exit {code}");
         sandbox.commit(&[("compose.yaml", &web(&dies, ""))], "Bad");
@@ -304,11 +304,11 @@ fn a_crash_loop_is_never_ok_and_a_failed_rollback_is_retried() {
             None => sandbox.renew(["sync"]).expect(2),
             Some(word) => sandbox.renew([word, "app"]).expect(2),
         };
-        assert_eq!(sandbox.essence("web"), was, "{typed:?}");
+        assert_eq!(sandbox.restorable_state("web"), was, "{typed:?}");
         let asks = sandbox.renew(["rollback", "app"]).expect(1);
         assert!(asks.stderr.contains("--to"), "{asks}");
         sandbox.commit(&[("compose.yaml", &web(lives, &ports))], "Good again");
         sandbox.renew(["sync"]).expect(0);
-        assert_eq!(sandbox.essence("web"), was);
+        assert_eq!(sandbox.restorable_state("web"), was);
     }
 }

@@ -46,13 +46,13 @@ fn file(sandbox: &Sandbox, name: &str) -> String {
 #[test]
 fn a_failed_change_is_rolled_back_exactly_and_quarantined() {
     let Some(sandbox) = shop_running() else { return };
-    let (before, was) = (sandbox.ids(), sandbox.essence("web"));
+    let (before, was) = (sandbox.ids(), sandbox.restorable_state("web"));
     sandbox.commit(&[("compose.yaml", &broken()), ("conf/rc", "A=2\n")], "A bad web");
     let run = sandbox.plan_then_sync(2);
-    run.result("app", "rolled_back").did("db none settled\n web recreate config");
+    run.result("app", "rolled_back").assert_actions("db none settled\n web recreate config");
     run.trouble().says("restarting", &["web"], "renew retry app");
     sandbox.only_changed(&before, &["web"]);
-    assert_eq!(sandbox.essence("web"), was, "rolled back exactly");
+    assert_eq!(sandbox.restorable_state("web"), was, "rolled back exactly");
     assert_eq!(file(&sandbox, "conf/rc"), "A=1\n", "the mounted files are those of the release");
 
     // Neither later runs nor unrelated commits try it again.
@@ -61,7 +61,7 @@ fn a_failed_change_is_rolled_back_exactly_and_quarantined() {
         sandbox.commit(&[("notes", &n.to_string())], "Notes");
         sandbox.forget_started();
         let run = sandbox.plan_then_sync(2);
-        run.result("app", "quarantined").did("db none settled\n web none quarantined");
+        run.result("app", "quarantined").assert_actions("db none settled\n web none quarantined");
         run.trouble().says("quarantined", &["web", "restarts over and over"], "renew retry app");
         assert_eq!(file(&sandbox, "notes"), n.to_string(), "the rest follows the branch");
     }
@@ -69,27 +69,27 @@ fn a_failed_change_is_rolled_back_exactly_and_quarantined() {
 
     // The current release is still healed.
     sandbox.docker(["rm", "-f", &after["web"][0]]);
-    sandbox.plan_then_sync(2).did("db none settled\n web start missing");
-    assert_eq!(sandbox.essence("web"), was, "healed as it was");
+    sandbox.plan_then_sync(2).assert_actions("db none settled\n web start missing");
+    assert_eq!(sandbox.restorable_state("web"), was, "healed as it was");
 
     // Other compose services still get changes, and a new target for `web` is tried at once.
     let other =
         broken().replace("image: IMAGES/db:1", "image: IMAGES/db:1\n    environment: {A: b}");
     sandbox.commit(&[("compose.yaml", &other)], "A better db");
     let run = sandbox.plan_then_sync(2);
-    run.did("db recreate config\n web none quarantined");
+    run.assert_actions("db recreate config\n web none quarantined");
     assert!(sandbox.has_env("db", "A=b"));
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     // `db` now runs a later commit, but `web` is still healed from its own release.
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
-    sandbox.plan_then_sync(2).did("db none settled\n web start missing");
+    sandbox.plan_then_sync(2).assert_actions("db none settled\n web start missing");
     assert_eq!(
-        (sandbox.essence("web"), file(&sandbox, "conf/rc")),
+        (sandbox.restorable_state("web"), file(&sandbox, "conf/rc")),
         (was.clone(), "A=1\n".to_owned())
     );
     sandbox.commit(&[("compose.yaml", &other.replace("exit 3; ", ""))], "A good web");
     let run = sandbox.plan_then_sync(0);
-    run.result("app", "changed").did("db none settled\n web recreate config");
+    run.result("app", "changed").assert_actions("db none settled\n web recreate config");
     assert!(sandbox.has_env("web", "LEVEL=2"));
     assert_eq!(file(&sandbox, "conf/rc"), "A=2\n");
     sandbox.settled();
@@ -119,48 +119,52 @@ services:
 ";
     sandbox.commit(&[("compose.yaml", stack)], "A web");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     sandbox.publish("web:1");
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.essence("web"), was, "the same image, though the tag means another");
+    assert_eq!(
+        sandbox.restorable_state("web"),
+        was,
+        "the same image, though the tag means another"
+    );
     sandbox.registry_down();
     let after = sandbox.ids();
-    sandbox.plan_then_sync(2).result("app", "quarantined").did("web none quarantined");
+    sandbox.plan_then_sync(2).result("app", "quarantined").assert_actions("web none quarantined");
     sandbox.docker(["rm", "-f", &after["web"][0]]);
-    sandbox.plan_then_sync(2).did("web start missing");
-    assert_eq!(sandbox.essence("web"), was, "healed from the image that is here");
+    sandbox.plan_then_sync(2).assert_actions("web start missing");
+    assert_eq!(sandbox.restorable_state("web"), was, "healed from the image that is here");
     sandbox.registry_up();
     let healed = sandbox.ids();
     sandbox.forget_started();
-    sandbox.plan_then_sync(2).did("web none quarantined");
+    sandbox.plan_then_sync(2).assert_actions("web none quarantined");
     // The bad image is not pulled again after it is removed.
     let bad = sandbox.fill("IMAGES/web:1");
     sandbox.docker(["rmi", "-f", &bad]);
-    sandbox.plan_then_sync(2).did("web none quarantined");
+    sandbox.plan_then_sync(2).assert_actions("web none quarantined");
     sandbox.only_changed(&healed, &[]);
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
 }
 
 #[test]
 fn a_bad_mounted_file_is_rolled_back() {
     let Some(sandbox) = shop_running() else { return };
-    let (before, was) = (sandbox.ids(), sandbox.essence("web"));
+    let (before, was) = (sandbox.ids(), sandbox.restorable_state("web"));
     sandbox.commit(&[("conf/rc", "exit 5\n"), ("conf/more", "x\n")], "A bad file");
     sandbox
         .plan_then_sync(2)
         .result("app", "rolled_back")
-        .did("db none settled\n web recreate files");
+        .assert_actions("db none settled\n web recreate files");
     sandbox.only_changed(&before, &["web"]);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     assert_eq!(file(&sandbox, "conf/rc"), "A=1\n");
     assert!(!sandbox.root().join(sandbox.fill("SANDBOX/conf/more")).exists());
     let after = sandbox.ids();
     sandbox.plan_then_sync(2).result("app", "quarantined");
     sandbox.only_changed(&after, &[]);
     sandbox.commit(&[("conf/rc", "A=3\n")], "A good file");
-    sandbox.plan_then_sync(0).did("db none settled\n web recreate files");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate files");
     assert_eq!(file(&sandbox, "conf/more"), "x\n");
     sandbox.settled();
 }
@@ -185,27 +189,29 @@ fn all_stacks_of_a_service_are_rolled_back_together() {
         "name": "app", "compose_files": ["data/compose.yaml", "front/compose.yaml"],
     }]));
     sandbox.plan_then_sync(0);
-    let was = [sandbox.essence("data"), sandbox.essence("front")];
+    let was = [sandbox.restorable_state("data"), sandbox.restorable_state("front")];
     let bad = stack("front", "web:1", "exit 9");
     sandbox.commit(
         &[("data/compose.yaml", &stack("data", "db:2", main)), ("front/compose.yaml", &bad)],
         "Another database, and a bad front",
     );
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!([sandbox.essence("data"), sandbox.essence("front")], was);
+    assert_eq!([sandbox.restorable_state("data"), sandbox.restorable_state("front")], was);
     assert_eq!(
         file(&sandbox, "data/compose.yaml"),
         sandbox.fill(&data),
         "its file is rolled back too"
     );
-    let made = |name: &str| sandbox.the(name)["Created"].as_str().unwrap_or_default().to_owned();
+    let made =
+        |name: &str| sandbox.container(name)["Created"].as_str().unwrap_or_default().to_owned();
     assert!(made("front") < made("data"), "stacks are rolled back in reverse order");
     let after = sandbox.ids();
     let run = sandbox.plan_then_sync(2);
-    run.result("app", "quarantined").did("data none quarantined\n front none quarantined");
+    run.result("app", "quarantined")
+        .assert_actions("data none quarantined\n front none quarantined");
     sandbox.only_changed(&after, &[]);
     sandbox.commit(&[("front/compose.yaml", &stack("front", "web:1", "sleep 1000"))], "Mended");
-    sandbox.plan_then_sync(0).did("data recreate image\n front recreate config");
+    sandbox.plan_then_sync(0).assert_actions("data recreate image\n front recreate config");
     sandbox.settled();
 }
 
@@ -228,10 +234,10 @@ services:
     }]));
     sandbox.commit(&[("compose.yaml", stack)], "A web");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     sandbox.write("app.env", "MODE=worse\n");
-    sandbox.plan_then_sync(2).result("app", "rolled_back").did("web recreate env");
-    assert_eq!(sandbox.essence("web"), was, "with the old environment");
+    sandbox.plan_then_sync(2).result("app", "rolled_back").assert_actions("web recreate env");
+    assert_eq!(sandbox.restorable_state("web"), was, "with the old environment");
     let after = sandbox.ids();
     sandbox.plan_then_sync(2).result("app", "quarantined");
     sandbox.only_changed(&after, &[]);
@@ -243,7 +249,7 @@ services:
 #[test]
 fn a_crash_in_probation_is_rolled_back_by_a_later_run() {
     let Some(sandbox) = shop_running() else { return };
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     let dies = SHOP.replace(
         ". /conf/rc; while :; do sleep 1; done",
         "until [ -e /dead ]; do sleep 0.1; done; exit 7",
@@ -252,19 +258,19 @@ fn a_crash_in_probation_is_rolled_back_by_a_later_run() {
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.trigger(&sandbox.ids()["web"][0], "echo > /dead");
     crate::support::wait_for("three restarts", 300, || {
-        let count = sandbox.the("web")["RestartCount"].as_u64().unwrap_or_default();
+        let count = sandbox.container("web")["RestartCount"].as_u64().unwrap_or_default();
         (count >= 3).then_some(())
     });
     // The plan predicts the rollback. It is not compared in full, because the container keeps restarting.
     let planned = sandbox.renew(["plan"]).expect(0).stdout;
     assert!(planned.contains("back to a good release"), "{planned}");
     sandbox.renew(["sync"]).expect(2);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     let after = sandbox.ids();
     sandbox
         .plan_then_sync(2)
         .result("app", "quarantined")
-        .did("db none settled\n web none quarantined");
+        .assert_actions("db none settled\n web none quarantined");
     sandbox.only_changed(&after, &[]);
 }
 
@@ -274,11 +280,11 @@ fn the_soak_catches_a_crash_after_seconds() {
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "verify": {"soak": "12s"},
     }]));
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     let dies = SHOP.replace(". /conf/rc; while :; do sleep 1; done", "sleep 3; exit 7");
     sandbox.commit(&[("compose.yaml", &dies)], "It dies after three seconds");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
 }
 
 #[test]
@@ -311,13 +317,13 @@ services:
         sandbox.config(json!([app]));
         sandbox.commit(&[("compose.yaml", &stack("1", "sleep 1000"))], "A migration");
         sandbox.plan_then_sync(0);
-        let (before, was) = (sandbox.ids(), sandbox.essence("web"));
+        let (before, was) = (sandbox.ids(), sandbox.restorable_state("web"));
         sandbox.commit(&[("compose.yaml", &stack("2", "exit 1"))], "Another, and a bad web");
         sandbox.plan_then_sync(2).result("app", result);
         let ran = &sandbox.ids()["init"];
         assert_ne!(*ran, before["init"], "the new migration ran");
         if result == "rolled_back" {
-            assert_eq!(sandbox.essence("web"), was);
+            assert_eq!(sandbox.restorable_state("web"), was);
             let after = sandbox.ids();
             sandbox.plan_then_sync(2).result("app", "quarantined");
             sandbox.only_changed(&after, &[]);
@@ -342,14 +348,16 @@ fn a_new_compose_service_that_fails_is_removed() {
     sandbox.commit(&[("compose.yaml", &more)], "A new service");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     sandbox.only_changed(&before, &[]);
-    sandbox.plan_then_sync(2).did("db none settled\n extra none quarantined\n web none settled");
+    sandbox
+        .plan_then_sync(2)
+        .assert_actions("db none settled\n extra none quarantined\n web none settled");
     sandbox.only_changed(&before, &[]);
 }
 
 #[test]
 fn a_manual_rollback_holds_the_release_until_retry() {
     let Some(sandbox) = shop_running() else { return };
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     let next = SHOP.replace("LEVEL: \"1\"", "LEVEL: \"2\"");
     sandbox.commit(&[("compose.yaml", &next), ("conf/rc", "A=2\n")], "Another level");
     sandbox.plan_then_sync(0);
@@ -365,16 +373,16 @@ fn a_manual_rollback_holds_the_release_until_retry() {
     let asks = sandbox.renew(["rollback", "app"]).expect(1);
     assert!(asks.stderr.contains("earlier ones are 1"), "{asks}");
     sandbox.renew(["rollback", "app", "--to", "1"]).expect(0);
-    assert_eq!(sandbox.essence("web"), was, "back on the release before");
+    assert_eq!(sandbox.restorable_state("web"), was, "back on the release before");
     assert_eq!(sandbox.ids()["db"], healed, "db already matches that release");
     assert_eq!(file(&sandbox, "conf/rc"), "A=1\n");
     let held = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &next.replace("LEVEL: \"2\"", "LEVEL: \"3\""))], "More");
-    sandbox.plan_then_sync(0).result("app", "held").did("db none held\n web none held");
+    sandbox.plan_then_sync(0).result("app", "held").assert_actions("db none held\n web none held");
     sandbox.only_changed(&held, &[]);
     sandbox.docker(["rm", "-f", &held["web"][0]]);
     sandbox.plan_then_sync(0).result("app", "held");
-    assert_eq!(sandbox.essence("web"), was, "healed as it was");
+    assert_eq!(sandbox.restorable_state("web"), was, "healed as it was");
     sandbox.renew(["retry", "app"]).expect(0);
     assert!(sandbox.has_env("web", "LEVEL=3"));
     assert_eq!(file(&sandbox, "conf/rc"), "A=2\n");

@@ -84,21 +84,21 @@ fn a_container_that_was_taken_over_keeps_its_plain_values() {
     assert!(plan.stdout.contains("db.env"), "{plan}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.docker(["stop", &sandbox.ids()["db"][0]]);
-    sandbox.plan_then_sync(0).did("db start stopped\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db start stopped\n web none settled");
     let heals = |down: &[&str]| {
         sandbox.docker([down, &[&sandbox.ids()["db"][0]]].concat());
         sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["db.env"], "env_command");
         sandbox.runs(&["db", "web"]);
         assert!(sandbox.has_env("db", "DB_PASSWORD=ses$ame"));
-        assert!(!sandbox.the("db").to_string().contains("ENC["));
+        assert!(!sandbox.container("db").to_string().contains("ENC["));
     };
     heals(&["rm", "-f"]);
 
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &stack(2, "env_file: db.env"))], "Update");
-    sandbox.plan_then_sync(3).did("db none refused\n web none settled");
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");
     assert!(sandbox.renew(["accept", "app"]).expect(0).stderr.contains("db.env"));
-    sandbox.plan_then_sync(1).did("db none blocked\n web none settled");
+    sandbox.plan_then_sync(1).assert_actions("db none blocked\n web none settled");
     sandbox.only_changed(&before, &[]);
     heals(&["stop"]);
     heals(&["rm", "-f"]);
@@ -114,9 +114,9 @@ fn a_container_that_ran_with_ciphertext_is_healed_and_not_changed() {
     sandbox.compose(["up", "-d"]);
     sandbox.renew(["sync"]).expect(0);
     sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
-    sandbox.plan_then_sync(0).did("db start missing\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db start missing\n web none settled");
     sandbox.commit(&[("compose.yaml", &stack(2, "env_file: db.env"))], "Update");
-    sandbox.plan_then_sync(1).did("db none blocked\n web none settled");
+    sandbox.plan_then_sync(1).assert_actions("db none blocked\n web none settled");
 }
 
 #[test]

@@ -51,10 +51,10 @@ fn rotates_and_survives_a_lost_key(sandbox: &Sandbox, encrypt: &str, decrypt: &[
     sync(sandbox, 0);
     assert!(sandbox.has_env("web", "TOKEN=hunter2first"));
     push("hunter2first");
-    sandbox.plan_then_sync(0).did("web none settled");
+    sandbox.plan_then_sync(0).assert_actions("web none settled");
     sandbox.settled();
     push("hunter3second");
-    sandbox.plan_then_sync(0).did("web recreate env");
+    sandbox.plan_then_sync(0).assert_actions("web recreate env");
     assert!(sandbox.has_env("web", "TOKEN=hunter3second"));
 
     let before = sandbox.ids();

@@ -98,7 +98,7 @@ fn a_rotation_recreates_every_long_running_container_of_the_service_once() {
         let before = sandbox.ids();
         sandbox.write("app.env", &format!("TOKEN={token}\n"));
         let run = sandbox.plan_then_sync(0);
-        run.did(&format!("{ROTATED}\n side recreate env"));
+        run.assert_actions(&format!("{ROTATED}\n side recreate env"));
         run.result("app", "changed");
         sandbox.only_changed(&before, &["db", "side", "web"]);
         assert!(sandbox.has_env("db", &format!("TOKEN={token}")));
@@ -135,7 +135,7 @@ fn a_symlink_that_is_switched_is_a_rotation() {
     sandbox.settled();
     let before = sandbox.ids();
     switch("v2");
-    sandbox.plan_then_sync(0).did(ROTATED);
+    sandbox.plan_then_sync(0).assert_actions(ROTATED);
     sandbox.only_changed(&before, &["db", "web"]);
     assert!(sandbox.has_env("db", "TOKEN=second"));
     sandbox.settled();
@@ -159,11 +159,11 @@ fn an_env_file_that_is_seen_for_the_first_time_restarts_nothing() {
     sandbox.settled();
     let before = sandbox.ids();
     configure(&sandbox, &json!({}));
-    sandbox.plan_then_sync(0).did(SETTLED);
+    sandbox.plan_then_sync(0).assert_actions(SETTLED);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
     sandbox.write("app.env", "TOKEN=other\n");
-    sandbox.plan_then_sync(0).did(ROTATED);
+    sandbox.plan_then_sync(0).assert_actions(ROTATED);
     sandbox.settled();
 }
 
@@ -191,11 +191,11 @@ fn a_file_that_cannot_be_read_restarts_nothing_and_stopped_containers_are_starte
         spoil();
         sandbox.docker(["kill", &before["db"][0]]);
         let run = sandbox.plan_then_sync(1);
-        run.did(&SETTLED.replace("db    none  settled", "db    start  stopped"));
+        run.assert_actions(&SETTLED.replace("db    none  settled", "db    start  stopped"));
         run.result("app", "failed");
         sandbox.only_changed(&before, &[]);
         sandbox.runs(&["db", "web"]);
-        sandbox.plan_then_sync(1).did(SETTLED);
+        sandbox.plan_then_sync(1).assert_actions(SETTLED);
         let said = error(&sandbox, 1);
         assert_eq!(said["reason"], reason, "{what}: {said}");
         let message = said["message"].as_str().unwrap_or_default();
@@ -250,7 +250,7 @@ fn a_file_that_is_being_written_is_left_for_the_next_run() {
     let run = sandbox.plan_then_sync(1);
     let said = error(&sandbox, 1);
     drop(writer);
-    run.did(&SETTLED.replace("db    none  settled", "db    start  stopped"));
+    run.assert_actions(&SETTLED.replace("db    none  settled", "db    start  stopped"));
     assert_eq!(said["reason"], "env_file_changing", "{said}");
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["db", "web"]);
@@ -270,17 +270,17 @@ fn a_refused_rotation_is_retried_but_not_while_the_file_is_missing() {
     sandbox.write("app.env", "TOKEN=second\n");
     for _ in 0..2 {
         let run = sandbox.plan_then_sync(3);
-        run.did("db none refused\n init none completed\n web none refused");
+        run.assert_actions("db none refused\n init none completed\n web none refused");
         run.result("app", "refused");
     }
     configure(&sandbox, &json!({}));
     fs::rename(env_file(&sandbox), sandbox.root().join("aside")).expect("to take it away");
     for _ in 0..2 {
-        sandbox.plan_then_sync(1).did(SETTLED);
+        sandbox.plan_then_sync(1).assert_actions(SETTLED);
     }
     sandbox.only_changed(&before, &[]);
     fs::rename(sandbox.root().join("aside"), env_file(&sandbox)).expect("to bring it back");
-    sandbox.plan_then_sync(0).did(ROTATED);
+    sandbox.plan_then_sync(0).assert_actions(ROTATED);
     sandbox.only_changed(&before, &["db", "web"]);
     assert!(sandbox.has_env("db", "TOKEN=second"));
     sandbox.settled();
@@ -290,7 +290,7 @@ fn a_refused_rotation_is_retried_but_not_while_the_file_is_missing() {
     sandbox.write("app.env", "TOKEN=third\n");
     sandbox.plan_then_sync(3);
     sandbox.write("app.env", "TOKEN=second\n");
-    sandbox.plan_then_sync(0).did(SETTLED);
+    sandbox.plan_then_sync(0).assert_actions(SETTLED);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
 }
@@ -314,7 +314,7 @@ fn a_bad_rotation_fails_until_it_is_fixed_and_restarts_good_containers_only_once
     let Some(sandbox) = running(PICKY) else { return };
     let before = sandbox.ids();
     sandbox.write("app.env", "TOKEN=bad\n");
-    sandbox.plan_then_sync(2).did("db recreate env\n web recreate env");
+    sandbox.plan_then_sync(2).assert_actions("db recreate env\n web recreate env");
     sandbox.only_changed(&before, &["db", "web"]);
     let before = sandbox.ids();
     for _ in 0..2 {
@@ -322,7 +322,7 @@ fn a_bad_rotation_fails_until_it_is_fixed_and_restarts_good_containers_only_once
         sandbox.only_changed(&before, &[]);
     }
     sandbox.write("app.env", "TOKEN=good\n");
-    sandbox.plan_then_sync(0).did("db recreate env\n web recreate env");
+    sandbox.plan_then_sync(0).assert_actions("db recreate env\n web recreate env");
     assert!(sandbox.has_env("db", "TOKEN=good"));
     sandbox.settled();
 }

@@ -37,7 +37,9 @@ fn a_variable_that_was_always_missing_blocks_nothing() {
     assert!(first.stdout.contains("nothing sets MAIL_RELAY, PORT"), "{first}");
     let defaults = "environment: {A: '${MAIL_RELAY:-}', B: '${PORT:-80}', MAIL_RELAY: }";
     push(&sandbox, &[web(2), service("db", 2, defaults), service("new", 1, "labels: ['a=$NOPE']")]);
-    sandbox.plan_then_sync(0).did("db recreate image\n web recreate image\n new start missing");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("db recreate image\n web recreate image\n new start missing");
 }
 
 #[test]
@@ -52,12 +54,12 @@ fn a_newly_missing_variable_blocks_only_its_own_change() {
     push(&sandbox, &[web, service("db", 2, "")]);
     sandbox.renew(["accept", "app"]).expect(0);
     let run = sandbox.plan_then_sync(1);
-    run.did("db recreate image\n web none blocked");
+    run.assert_actions("db recreate image\n web none blocked");
     run.trouble().says("unset_variable", &["web", "ZEROS"], ".env");
     sandbox.only_changed(&before, &["db"]);
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(1).did("db none settled\n web start missing");
-    assert_eq!(sandbox.the("web")["Config"]["Cmd"], json!(["sleep", "100000"]));
+    sandbox.plan_then_sync(1).assert_actions("db none settled\n web start missing");
+    assert_eq!(sandbox.container("web")["Config"]["Cmd"], json!(["sleep", "100000"]));
 }
 
 #[test]
@@ -87,7 +89,7 @@ fn a_record_of_an_earlier_version_still_shows_which_variables_were_unset() {
     past.expect("a record").remove("unset").expect("its unset variables");
     sandbox.store_record(&record);
     push(&sandbox, &web(2));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
 }
 
 #[test]
@@ -107,7 +109,7 @@ fn a_first_start_with_a_blank_password_or_path_waits_for_accept() {
         ],
     );
     let run = sandbox.plan_then_sync(3);
-    run.did(
+    run.assert_actions(
         "named none refused\n filled none refused\n mounts none refused\n file none refused
          dependent none refused\n other start missing",
     );
@@ -131,7 +133,7 @@ fn a_first_start_goes_ahead_once_the_variable_is_set() {
     let run = sandbox.renew(["sync", "--json"]).expect(3).json();
     assert!(text(&run, "/services/0/actions/0/detail").contains("DB_KEY"), "{run:#}");
     fs::write(sandbox.host.join(".env"), "DB_KEY=hunter2\n").expect("an env file");
-    sandbox.plan_then_sync(0).did("db start missing");
+    sandbox.plan_then_sync(0).assert_actions("db start missing");
     sandbox.settled();
 }
 

@@ -34,7 +34,7 @@ fn a_good_update_survives_a_reboot_and_a_bad_one_returns() {
     site.kill_engine();
     site.registry_down();
     let machine = boot(&site);
-    let started = site.the("web")["State"]["StartedAt"].clone();
+    let started = site.container("web")["State"]["StartedAt"].clone();
     site.release_file(2, &patched(2));
     site.await_slots("/trial/tries", "2");
     await_starts(&machine, 2, 1);
@@ -42,7 +42,7 @@ fn a_good_update_survives_a_reboot_and_a_bad_one_returns() {
     assert!(!machine.journal("cat").contains("Failed with result"));
     let program = format!("/proc/{}/exe", machine.renew("MainPID"));
     machine.call(&["readlink", &program]).shows(&["state/self/a/renew"]);
-    assert_eq!(site.the("web")["State"]["StartedAt"], started);
+    assert_eq!(site.container("web")["State"]["StartedAt"], started);
 
     machine.shut_down();
     assert_eq!(site.slots()["trial"]["tries"], 3, "a reboot is no crash");
@@ -60,7 +60,7 @@ fn a_good_update_survives_a_reboot_and_a_bad_one_returns() {
     await_starts(&machine, 3, 1);
     drop(machine);
     let machine = boot(&site);
-    let started = site.the("web")["State"]["StartedAt"].clone();
+    let started = site.container("web")["State"]["StartedAt"].clone();
     assert_eq!(site.slots()["trial"]["tries"], 1, "a power cut counts once");
     machine.call(&["kill", "-STOP", &machine.renew("MainPID")]).expect(0);
     site.await_event("update_bad");
@@ -73,7 +73,7 @@ fn a_good_update_survives_a_reboot_and_a_bad_one_returns() {
     let journal = machine.journal("cat");
     assert!(journal.contains("Watchdog timeout") && !journal.contains("too quickly"), "{journal}");
     assert_eq!(site.starts(), "3 3 3 4 4 4");
-    assert!(site.ids() == ids && site.the("web")["State"]["StartedAt"] == started);
+    assert!(site.ids() == ids && site.container("web")["State"]["StartedAt"] == started);
 }
 
 /// Sets the cgroup limit that `MemoryMax=` would set. On a host with cgroup v1 the booted machine has no

@@ -55,7 +55,7 @@ fn a_commit_that_was_pending_is_deployed_by_the_first_sync() {
         let Some(sandbox) = by_hand(&[], &[]) else { return };
         let before = sandbox.ids();
         sandbox.commit(&[("compose.yaml", &stack), ("conf/a", conf)], what);
-        sandbox.plan_then_sync(0).did(&format!("db none adopted\n web {expected}"));
+        sandbox.plan_then_sync(0).assert_actions(&format!("db none adopted\n web {expected}"));
         sandbox.only_changed(&before, &["web"]);
         sandbox.settled();
         // The state before the takeover is a release.
@@ -88,12 +88,12 @@ fn a_pending_commit_waits_for_its_window_and_survives_a_lost_state() {
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &STACK.replace("info", "debug"))], "Louder");
     windows::app(&sandbox, false, &json!({}));
-    sandbox.plan_then_sync(0).did("db none adopted\n web none deferred");
+    sandbox.plan_then_sync(0).assert_actions("db none adopted\n web none deferred");
     sandbox.only_changed(&before, &[]);
     // The branch has moved on, but the files of the service have not.
     fs::remove_dir_all(sandbox.state()).expect("a state");
     windows::app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did("db none adopted\n web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("db none adopted\n web recreate config");
     sandbox.only_changed(&before, &["web"]);
     assert!(sandbox.has_env("web", "LEVEL=debug"));
     sandbox.settled();
@@ -125,9 +125,9 @@ fn an_uncommitted_override_is_kept_and_reported_until_it_is_accepted() {
             assert!(told.contains(word), "{word}: {told}");
         }
         assert!(!told.contains("hunter2"), "{told}");
-        sandbox.plan_then_sync(0).did(UNTOUCHED);
+        sandbox.plan_then_sync(0).assert_actions(UNTOUCHED);
         sandbox.settled();
-        sandbox.plan_then_sync(0).did(SETTLED);
+        sandbox.plan_then_sync(0).assert_actions(SETTLED);
         assert!(detail(&sandbox).contains(named));
         for command in [["status", "--json"], ["why", "app"]] {
             let said = sandbox.renew(command);
@@ -135,12 +135,12 @@ fn an_uncommitted_override_is_kept_and_reported_until_it_is_accepted() {
         }
         // The next change would drop it.
         sandbox.commit(&[("compose.yaml", &STACK.replace("web:1", "web:2"))], "web 2");
-        sandbox.plan_then_sync(3).did("db none settled\n web none refused");
+        sandbox.plan_then_sync(3).assert_actions("db none settled\n web none refused");
         let told = detail(&sandbox);
         assert!(told.contains("made_otherwise: ") && told.contains("renew accept app"), "{told}");
         sandbox.only_changed(&before, &[]);
         sandbox.renew(["accept", "app"]).expect(0);
-        sandbox.plan_then_sync(0).did("db none settled\n web recreate image");
+        sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate image");
         assert!(sandbox.has_env("web", "LEVEL=info"));
         sandbox.settled();
         assert!(!detail(&sandbox).contains("git declares"));
@@ -157,7 +157,7 @@ fn an_override_is_reported_even_if_another_version_of_compose_created_the_contai
         sandbox.compose_claims_version("2.99.0");
         let told = detail(&sandbox);
         assert_eq!(told.contains("compose.override.yaml"), is_reported, "{told}");
-        sandbox.plan_then_sync(0).did(UNTOUCHED);
+        sandbox.plan_then_sync(0).assert_actions(UNTOUCHED);
         sandbox.commit(&[("compose.yaml", &STACK.replace("web:1", "web:2"))], "web 2");
         sandbox.plan_then_sync(if is_reported { 3 } else { 0 });
     }
@@ -168,11 +168,11 @@ fn an_override_that_is_committed_settles_without_a_restart() {
     let args = ["-f", "compose.yaml", "-f", "mine.yaml"];
     let Some(sandbox) = by_hand(&[("mine.yaml", MORE)], &args) else { return };
     let before = sandbox.ids();
-    sandbox.plan_then_sync(0).did(UNTOUCHED);
+    sandbox.plan_then_sync(0).assert_actions(UNTOUCHED);
     fs::remove_file(sandbox.host.join("mine.yaml")).expect("a file");
     sandbox.commit(&[("mine.yaml", MORE)], "What runs");
     sandbox.config(json!([{ "name": "app", "compose_files": [["compose.yaml", "mine.yaml"]] }]));
-    sandbox.plan_then_sync(0).did(SETTLED);
+    sandbox.plan_then_sync(0).assert_actions(SETTLED);
     sandbox.settled();
     assert!(!detail(&sandbox).contains("git declares"), "{}", detail(&sandbox));
     sandbox.only_changed(&before, &[]);
@@ -188,18 +188,18 @@ fn an_overridden_container_is_recreated_as_declared_once_accepted_or_removed() {
     fs::remove_file(sandbox.host.join("mine.yaml")).expect("a file");
     let before = sandbox.ids();
     assert!(detail(&sandbox).contains("environment.LEVEL"), "{}", detail(&sandbox));
-    sandbox.plan_then_sync(0).did(UNTOUCHED);
+    sandbox.plan_then_sync(0).assert_actions(UNTOUCHED);
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.plan_then_sync(0).did("db none settled\n web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate config");
     sandbox.only_changed(&before, &["web"]);
     assert!(sandbox.has_env("web", "LEVEL=info"));
     sandbox.settled();
 
     let Some(sandbox) = by_hand(&[("compose.override.yaml", MORE)], &[]) else { return };
-    sandbox.plan_then_sync(0).did(UNTOUCHED);
+    sandbox.plan_then_sync(0).assert_actions(UNTOUCHED);
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     assert!(detail(&sandbox).contains("compose.override.yaml"), "{}", detail(&sandbox));
-    sandbox.plan_then_sync(0).did("db none settled\n web start missing");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web start missing");
     assert!(sandbox.has_env("web", "LEVEL=info"));
     sandbox.settled();
 }
@@ -211,14 +211,14 @@ fn an_orphan_that_returns_to_git_is_compared_with_its_old_definition() {
     let before = sandbox.ids();
     let alone = "services:\n  db:\n    image: IMAGES/db:1\n";
     sandbox.commit(&[("compose.yaml", alone)], "No web");
-    sandbox.plan_then_sync(0).did("db none settled\n web none orphan");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web none orphan");
     sandbox.commit(&[("compose.yaml", STACK)], "It is back");
-    sandbox.plan_then_sync(0).did(SETTLED);
+    sandbox.plan_then_sync(0).assert_actions(SETTLED);
     sandbox.only_changed(&before, &[]);
     sandbox.commit(&[("compose.yaml", alone)], "No web");
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("compose.yaml", &STACK.replace("info", "debug"))], "It is back, and louder");
-    sandbox.plan_then_sync(0).did("db none settled\n web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web recreate config");
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
 }
@@ -258,7 +258,7 @@ fn a_stack_that_runs_under_another_project_name_is_not_started_twice() {
     let theirs = format!("{}-old", sandbox.id);
     sandbox.compose(["-p", &theirs, "up", "-d"]);
     let run = sandbox.plan_then_sync(2);
-    run.did("db none blocked").result("app", "failed");
+    run.assert_actions("db none blocked").result("app", "failed");
     assert_eq!(run.trouble().reason, "runs_already");
     let count = || {
         sandbox.docker(["ps", "-q", "--filter", &format!("name={}", sandbox.id)]).lines().count()
@@ -268,7 +268,7 @@ fn a_stack_that_runs_under_another_project_name_is_not_started_twice() {
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "compose_project_name": theirs },
     ]));
-    sandbox.plan_then_sync(0).did("db none adopted");
+    sandbox.plan_then_sync(0).assert_actions("db none adopted");
     // If renew.json declares both projects, both run.
     let one =
         json!({ "name": "app", "compose_files": ["compose.yaml"], "compose_project_name": theirs });

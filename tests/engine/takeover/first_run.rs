@@ -7,7 +7,7 @@ use crate::{THREE, three_pushed};
 fn a_first_sync_starts_everything() {
     let Some(sandbox) = three_pushed() else { return };
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  start  missing
         db     start  missing
@@ -46,7 +46,7 @@ fn a_stack_started_by_hand_is_taken_over_without_a_restart() {
     sandbox.compose(["up", "-d"]);
     let before = sandbox.ids();
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  adopted
         db     none  adopted
@@ -67,7 +67,7 @@ fn a_taken_over_stack_follows_git_from_then_on() {
     let before = sandbox.ids();
     sandbox.publish("db:2");
     sandbox.commit(&[("compose.yaml", &THREE.replace("db:1", "db:2"))], "db 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  image
@@ -89,7 +89,7 @@ fn a_first_sync_of_an_old_stack_brings_it_to_the_target() {
         .replace("web:1", "web:2")
         .replace("IMAGES/db:1\n", "IMAGES/db:1\n    environment: {LEVEL: debug}\n");
     sandbox.commit(&[("compose.yaml", &newer)], "web 2, and db says more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      adopted
         db     recreate  config
@@ -105,7 +105,7 @@ fn a_sync_after_a_lost_state_takes_the_stack_over_again() {
     let Some(sandbox) = crate::three_running() else { return };
     let before = sandbox.ids();
     std::fs::remove_dir_all(sandbox.state()).expect("a state to lose");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none  adopted
         db     none  adopted

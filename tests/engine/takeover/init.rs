@@ -97,7 +97,7 @@ fn init_sets_observe_mode_where_a_first_sync_would_change_a_container() {
     assert!(said.contains("web is only observed") && said.contains("needy is left out"), "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
-    assert_eq!(sandbox.the("cache")["State"]["Running"], false);
+    assert_eq!(sandbox.container("cache")["State"]["Running"], false);
 }
 
 #[test]

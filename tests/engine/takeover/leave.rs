@@ -125,6 +125,6 @@ fn two_separate_failures_are_both_reported_and_leave_warns_of_the_bad_tag() {
     let retag =
         left.stdout.lines().find(|line| line.starts_with("  docker") && line.contains(" tag "));
     shell(&sandbox, retag.unwrap_or_else(|| panic!("{left}")));
-    sandbox.tries(&["up", "-d", "--no-deps", "--pull", "never", "worker"]).expect(0);
+    sandbox.try_compose(&["up", "-d", "--no-deps", "--pull", "never", "worker"]).expect(0);
     assert!(sandbox.version("worker").contains("push 2"));
 }

@@ -85,13 +85,13 @@ fn an_upgrade_restarts_nothing() {
     // A real former version may be recent enough to write all of it.
     assert!(!is_whole() || std::env::var_os("RENEW_FORMER").is_some());
     let before = sandbox.ids();
-    sandbox.plan_then_sync(0).did("db none settled\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\n web none settled");
     sandbox.only_changed(&before, &[]);
     assert!(is_whole(), "{:#}", sandbox.record());
     sandbox.settled();
     // From now on, changes to the newly recorded fields are drift too.
     fs::set_permissions(author.join("run.sh"), fs::Permissions::from_mode(0o644)).expect("a mode");
     sandbox.commit(&[(".env", "LEVEL=1\nPASSWORD=0ther\n")], "Another password, and no program");
-    sandbox.plan_then_sync(0).did("db recreate config\n web recreate files");
+    sandbox.plan_then_sync(0).assert_actions("db recreate config\n web recreate files");
     sandbox.settled();
 }

@@ -76,18 +76,18 @@ fn a_local_url_that_stops_answering_fails_the_change() {
     }]));
     sandbox.commit(&[("compose.yaml", &pair(RUN))], "Good");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     // The next change records that the URL answers.
     sandbox.commit(&[("compose.yaml", &pair("while :; do sleep 2; done"))], "Still good");
     sandbox.plan_then_sync(0);
-    assert_ne!(sandbox.essence("web"), was);
-    let was = sandbox.essence("web");
+    assert_ne!(sandbox.restorable_state("web"), was);
+    let was = sandbox.restorable_state("web");
     let bad = pair("while :; do sleep 2; done").replace("LEVEL: one", "LEVEL: two");
     sandbox.commit(&[("compose.yaml", &bad)], "It says 500");
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["error"]["reason"], "local_url");
     assert_eq!(run["services"][0]["result"], "rolled_back");
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_slow_starter_is_left_alone_and_rolled_back_once_it_turns_unhealthy() {
     let Some(sandbox) = running(&pair(RUN), &json!({ "verify": { "timeout": "3s" } })) else {
         return;
     };
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     let slow = format!("{}\n", pair(RUN)).replace(
         "    networks: [back]\n",
         "    networks: [back]\n    healthcheck: {test: [\"CMD\", \"sh\", \"-c\", \"[ -e /ok ]\"], \
@@ -108,13 +108,13 @@ fn a_slow_starter_is_left_alone_and_rolled_back_once_it_turns_unhealthy() {
     match result.as_str() {
         Some("unverified") => {
             wait_for("it to be unhealthy", 300, || {
-                (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+                (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
             });
             sandbox.renew(["sync"]).expect(2);
         }
         _ => assert_eq!(result, "rolled_back", "{run}"),
     }
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     sandbox.plan_then_sync(2).result("app", "quarantined");
 }
 
@@ -150,7 +150,7 @@ fn a_failed_heal_causes_no_rollback() {
 #[test]
 fn a_rollback_restores_what_the_commit_removed_and_removes_what_it_added() {
     let Some(sandbox) = running(&pair(RUN), &json!({ "remove_orphans": true })) else { return };
-    let was = ["db", "web"].map(|name| sandbox.essence(name));
+    let was = ["db", "web"].map(|name| sandbox.restorable_state(name));
     let bad = pair("exit 3")
         .replace("  db:\n    image: IMAGES/db:1\n", "  new:\n    image: IMAGES/db:1\n")
         .replace("networks: [back]", "networks: [front]")
@@ -158,7 +158,7 @@ fn a_rollback_restores_what_the_commit_removed_and_removes_what_it_added() {
     sandbox.commit(&[("compose.yaml", &bad)], "Another network, without db, with new, and bad");
     let run = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(run.json()["services"][0]["result"], "rolled_back", "{run}");
-    assert_eq!(["db", "web"].map(|name| sandbox.essence(name)), was, "{run}");
+    assert_eq!(["db", "web"].map(|name| sandbox.restorable_state(name)), was, "{run}");
     sandbox.runs(&["db", "web"]);
     let after = sandbox.ids();
     sandbox.renew(["sync"]).expect(2);
@@ -172,11 +172,11 @@ fn a_rollback_restores_what_the_commit_removed_and_removes_what_it_added() {
 fn a_server_that_exits_with_zero_is_not_taken_for_a_one_shot_and_is_rolled_back() {
     let lasting = |main: &str| pair(main).replace("networks: [back]", "ports: ['127.0.0.1::80']");
     let Some(sandbox) = running(&lasting(RUN), &json!({})) else { return };
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     sandbox.commit(&[("compose.yaml", &lasting("exit 0"))], "It prints its usage");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     sandbox.runs(&["db", "web"]);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
 }
 
 #[test]
@@ -196,8 +196,10 @@ fn a_change_with_a_migration_is_kept_when_it_fails_in_probation() {
     let new = sandbox.ids()["web"].clone();
     sandbox.trigger(&new[0], "echo > /dead");
     wait_for("web to end", 300, || {
-        (sandbox.the("web")["State"]["Status"] == "exited").then_some(())
+        (sandbox.container("web")["State"]["Status"] == "exited").then_some(())
     });
-    sandbox.plan_then_sync(0).did("db none settled\n init none completed\n web start stopped");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("db none settled\n init none completed\n web start stopped");
     assert_eq!(sandbox.ids()["web"], new);
 }

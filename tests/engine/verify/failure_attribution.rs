@@ -41,13 +41,13 @@ fn a_manual_stop_or_restart_in_probation_causes_no_rollback() {
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     sandbox.compose(["stop", "web"]);
-    assert_eq!(sandbox.the("web")["State"]["ExitCode"], 1);
+    assert_eq!(sandbox.container("web")["State"]["ExitCode"], 1);
     let run = sandbox.renew(["sync", "--json"]);
     assert!(!run.stdout.contains("rolled_back"), "{run}");
     sandbox.only_changed(&before, &[]);
     sandbox.compose(["restart", "db", "web"]);
     wait_for("web to stay up", 300, || {
-        let web = sandbox.the("web");
+        let web = sandbox.container("web");
         let restarts = web["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && web["State"]["Status"] == "running").then_some(())
     });
@@ -219,7 +219,7 @@ fn a_release_is_not_rolled_back_while_its_dependency_is_stopped() {
     sandbox.compose(["stop", "db"]);
     sandbox.write("flag/down", "");
     wait_for("an unhealthy web", 300, || {
-        (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+        (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
     });
     let run = sandbox.renew(["sync"]);
     assert!(!run.stderr.contains("rolling back") && !run.stderr.contains("probation"), "{run}");
@@ -265,11 +265,11 @@ fn an_unhealthy_release_is_excused_by_a_stopped_dependency_but_not_by_a_crashed_
         sandbox.compose(command);
         sandbox.write("flag/down", "");
         wait_for("an unhealthy web", 300, || {
-            (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+            (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
         });
         std::fs::remove_file(sandbox.root().join("flag/down")).expect("the flag");
         let run = sandbox.renew(["sync"]);
-        let is = sandbox.the("web")["Config"]["Labels"]["release"].clone();
+        let is = sandbox.container("web")["Config"]["Labels"]["release"].clone();
         let expected = if is_rolled_back { before } else { release };
         assert_eq!(is, expected.to_string(), "{command:?}\n{run}");
         if command[0] == "pause" {

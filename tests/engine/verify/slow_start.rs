@@ -53,7 +53,7 @@ pub fn sync(sandbox: &Sandbox, code: i32, result: &str) -> Value {
 
 /// The script that the container of a compose service runs.
 pub fn script_of(sandbox: &Sandbox, name: &str) -> String {
-    sandbox.the(name)["Config"]["Cmd"][2].as_str().expect("a script").to_owned()
+    sandbox.container(name)["Config"]["Cmd"][2].as_str().expect("a script").to_owned()
 }
 
 fn running(settings: &Value, services: &[&str]) -> Option<Sandbox> {
@@ -68,7 +68,7 @@ fn verify(timeout: &str, soak: &str) -> Value {
 }
 
 fn restarts(sandbox: &Sandbox, name: &str) -> u64 {
-    sandbox.the(name)["RestartCount"].as_u64().expect("a count")
+    sandbox.container(name)["RestartCount"].as_u64().expect("a count")
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn an_application_is_kept_while_its_database_is_busy_and_its_dependents_follow_l
     sandbox.write("data/enough", "");
     sandbox.trigger(&at_work["web"][0], "echo >/ready");
     wait_for("web to be healthy", 300, || {
-        (sandbox.the("web")["State"]["Health"]["Status"] == "healthy").then_some(())
+        (sandbox.container("web")["State"]["Health"]["Status"] == "healthy").then_some(())
     });
     sync(&sandbox, 0, "changed");
     sandbox.only_changed(&at_work, &["proxy"]);
@@ -269,7 +269,7 @@ fn a_manual_stop_during_the_soak_does_not_fail_the_change() {
     assert_eq!(run.finish().expect(0).json()["services"][0]["result"], "unverified");
     let stopped = sandbox.ids();
     sync(&sandbox, 0, "ok");
-    assert_eq!(sandbox.the("web")["State"]["Status"], "exited");
+    assert_eq!(sandbox.container("web")["State"]["Status"], "exited");
     sandbox.docker(["start", &name]);
     sync(&sandbox, 0, "ok");
     sandbox.only_changed(&stopped, &[]);

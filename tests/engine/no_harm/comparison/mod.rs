@@ -180,7 +180,7 @@ impl Host {
     /// The state and the last lines of every container.
     pub fn logs(&self) -> String {
         let tell = |one: &Value| {
-            let logs = self.sandbox.tries_docker(["logs", "--tail", "4", text(one, "/Id")]);
+            let logs = self.sandbox.try_docker(["logs", "--tail", "4", text(one, "/Id")]);
             let (image, state) = (text(one, "/Config/Labels/version"), text(one, "/State/Status"));
             format!("{image}: {state}\n{}{}", logs.stdout, logs.stderr)
         };

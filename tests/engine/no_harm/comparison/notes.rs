@@ -121,7 +121,7 @@ impl<'a> Notes<'a> {
                 let run = ["run", "--rm", "--network=none", "-v", &volume, &image];
                 sandbox.docker(run.into_iter().chain(["sqlite3", "/data/notes.db", SELECT]))
             }
-            Store::Postgres => self.rows_in(text(&sandbox.the("db"), "/Id")),
+            Store::Postgres => self.rows_in(text(&sandbox.container("db"), "/Id")),
         };
         rows.lines().map(str::to_owned).collect()
     }
@@ -129,7 +129,7 @@ impl<'a> Notes<'a> {
     /// The notes in a container of PostgreSQL, one a line, as soon as it answers.
     pub fn rows_in(&self, container: &str) -> String {
         let psql = ["exec", container, "psql", "-XAt", "-h127.0.0.1", "-Upostgres", "-c", SELECT];
-        eventually(|| self.host.sandbox.tries_docker(psql).code == 0);
+        eventually(|| self.host.sandbox.try_docker(psql).code == 0);
         self.host.sandbox.docker(psql)
     }
 }
