@@ -73,7 +73,7 @@ impl Apply<'_> {
             match waves.advance(work, verdicts) {
                 Ok(()) => finished.push(*index),
                 Err(Halt::Wait(wakeup)) => waiting.extend([(*index, wakeup)]),
-                Err(failed @ Halt::Failed(_)) => return Err(failed),
+                Err(halt @ (Halt::Failed(_) | Halt::Repeat(_))) => return Err(halt),
             }
         }
         remaining.stacks.retain(|(index, _)| !finished.contains(index));

@@ -1,6 +1,6 @@
 //! Brings services in step with git. Knows nothing of the daemon.
 //!
-//! The modules from the top down. Each imports only from later lines (`tests/tidy/imports.rs`):
+//! The modules from the top down. Each imports only from later lines (`tests/repo/tidy/imports.rs`):
 //!
 //! - `operator`: the commands accept, follow, retry and rollback.
 //! - `engine_events`: reports containers that may need healing.
@@ -18,7 +18,8 @@
 //! - `source`: the repository, the target commit and the working tree.
 //! - `model`: reads compose's resolved model.
 //! - `report`: the result of a pass.
-//! - `clients`, `wait`: engine, compose, registries and clock; waiting as a value.
+//! - `wait`: waiting and repeating as values.
+//! - `clients`: engine, compose, registries and clock.
 
 mod apply;
 mod clients;

@@ -175,7 +175,8 @@ impl Run {
         Run { chosen_at: Some(chosen_at), ..Run::default() }
     }
 
-    /// Works until the run ends or has to wait. The report is free of secrets.
+    /// Works until the run ends or has to wait. The report is free of secrets. There is none
+    /// if the pass has to be repeated with fresher facts.
     ///
     /// # Errors
     /// Returns the time of its next turn.
@@ -183,20 +184,28 @@ impl Run {
         &mut self,
         cx: &Context<'_>,
         service: &Service,
-    ) -> Result<ServiceReport, Wakeup> {
+    ) -> Result<Option<ServiceReport>, Wakeup> {
         let (name, _secrets) = (service.name.as_str(), self.secrets.enter());
-        let done = self.lock_and_advance(cx, service);
+        let done = match (self.lock_and_advance(cx, service), cx.clients.round.needed()) {
+            // A result does not count if `NoPrograms` refused a program on the way to it.
+            (Ok(_) | Err(Halt::Failed(_)), Some(needed)) => Err(Halt::Repeat(needed)),
+            (done, _) => done,
+        };
         cx.clients.round.end_engine_look();
         let report = match done {
             Ok(report) => report.without_secrets(),
             Err(Halt::Failed(problem)) => ServiceReport::stopped(name, problem).without_secrets(),
             Err(Halt::Wait(wakeup)) => return Err(wakeup),
+            Err(Halt::Repeat(freshness)) => {
+                cx.clients.round.need(freshness);
+                self.locked = None;
+                return Ok(None);
+            }
         };
-        let is_repeated = cx.queue.is_postponed(name) || cx.clients.round.must_repeat();
-        if let Some(locked) = self.locked.take().filter(|_| !is_repeated) {
+        if let Some(locked) = self.locked.take().filter(|_| !cx.queue.is_postponed(name)) {
             history::publish(cx, &locked.lock, &report, locked.began);
         }
-        Ok(report)
+        Ok(Some(report))
     }
 
     /// Reconciles a service under its lock, unless it is paused.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 pub use crate::decide::scheduler::{WaitReason, Wakeup};
 use crate::problem::Problem;
+use crate::reconcile::clients::sharing::Freshness;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 
@@ -23,6 +24,8 @@ pub type Resumable<T> = Result<T, Halt>;
 pub enum Halt {
     /// The step continues when it is called again. An early or late call does no harm.
     Wait(Wakeup),
+    /// The step needs fresher facts. Its run ends without a report, and the pass begins again.
+    Repeat(Freshness),
     /// The step failed.
     Failed(Problem),
 }

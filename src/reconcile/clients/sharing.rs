@@ -87,16 +87,28 @@ impl Sharing {
         self.needed.set(Some(freshness));
     }
 
+    /// The facts with which the pass has to be repeated: those that a run asked for, or else local
+    /// ones if [`NoPrograms`] has refused a program.
+    pub(crate) fn needed(&self) -> Option<Freshness> {
+        let needed_program = self.no_programs.0.load(Ordering::SeqCst);
+        self.needed.get().or(needed_program.then_some(Freshness::Local))
+    }
+
     /// Returns true if the pass has no result and will be repeated.
     pub fn must_repeat(&self) -> bool {
-        self.needed.get().is_some() || self.no_programs.0.load(Ordering::SeqCst)
+        self.needed().is_some()
     }
 
     /// Switches to the fresher facts that the pass needed. Returns false if it needed none.
     pub fn begin_repeat(&self) -> bool {
-        let needed_program = self.no_programs.0.swap(false, Ordering::SeqCst);
-        let needed = self.needed.take().or(needed_program.then_some(Freshness::Local));
-        needed.inspect(|needed| self.freshness.set(*needed)).is_some()
+        self.needed().inspect(|needed| self.repeat_with(*needed)).is_some()
+    }
+
+    /// Switches to fresher facts, and forgets the demand for them.
+    pub(crate) fn repeat_with(&self, freshness: Freshness) {
+        self.freshness.set(freshness);
+        self.needed.set(None);
+        self.no_programs.0.store(false, Ordering::SeqCst);
     }
 }
 

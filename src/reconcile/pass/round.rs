@@ -117,7 +117,7 @@ impl Round {
         cx.directories.get_or_init(|| Arc::clone(&look.directories));
         let mut report = cx.report(look.fetch_error.clone());
         // A run that has no work does not wait.
-        report.services.extend(Run::default().take_turn(&cx, service).ok());
+        report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
         (!sharing.begin_repeat()).then_some(report)
     }
 

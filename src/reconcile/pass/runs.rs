@@ -111,7 +111,7 @@ impl Runs {
         let (name, has_waited) = (service.name.to_string(), parked.is_some());
         let mut run = parked.unwrap_or_else(|| Run::new(self.chosen_at));
         let turn = match self.barred.get(&name) {
-            Some(problem) => Ok(ServiceReport::stopped(&name, problem.clone())),
+            Some(problem) => Ok(Some(ServiceReport::stopped(&name, problem.clone()))),
             None => run.take_turn(cx, service),
         };
         match turn {
@@ -121,7 +121,8 @@ impl Runs {
                 vec![name]
             }
             Ok(_) if cx.queue.is_postponed(&name) => [cx.queue.end(&name), vec![name]].concat(),
-            Ok(report) => {
+            Ok(None) => cx.queue.end(&name),
+            Ok(Some(report)) => {
                 let result = report.result.unwrap_or(Outcome::Failed).name();
                 self.reports.insert(name.clone(), report);
                 if has_waited {

@@ -75,20 +75,23 @@ impl Pass {
         request: &PassRequest<'_>,
     ) -> Result<Synced, Wakeup> {
         let mut turn = self.take_turn(clients, request);
-        // The looks of other runs showed work, which needs fresher ones.
-        if self.waiting.is_none() && clients.round.begin_repeat() {
-            turn = self.open(clients, request);
-        }
-        let synced = match turn {
-            Ok(synced) => Ok(synced),
-            Err(Halt::Failed(problem)) => Err(problem),
-            Err(Halt::Wait(wakeup)) => {
-                if let (Some(round), None | Some(Waiting::ForRepository(..))) =
-                    (&request.round, &self.waiting)
-                {
-                    round.expect_no_look();
+        let synced = loop {
+            match turn {
+                Ok(synced) => break Ok(synced),
+                Err(Halt::Failed(problem)) => break Err(problem),
+                // Shared facts showed work. A pass with facts of its own is not repeated, so this ends.
+                Err(Halt::Repeat(freshness)) => {
+                    clients.round.repeat_with(freshness);
+                    turn = self.open(clients, request);
                 }
-                return Err(wakeup);
+                Err(Halt::Wait(wakeup)) => {
+                    if let (Some(round), None | Some(Waiting::ForRepository(..))) =
+                        (&request.round, &self.waiting)
+                    {
+                        round.expect_no_look();
+                    }
+                    return Err(wakeup);
+                }
             }
         };
         if let (Some(round), Err(_)) = (&request.round, &synced) {
@@ -264,7 +267,9 @@ impl Pass {
         let Running { mut runs, mut report, silent, .. } = *running;
         let clients = cx.clients;
         report.services = runs.take_reports(&cx, &request.services);
-        if clients.cancel.is_set() && report.services.len() < request.services.len() {
+        let lacks_runs =
+            report.services.len() < request.services.len() && !clients.round.must_repeat();
+        if clients.cancel.is_set() && lacks_runs {
             report.problems.push(Problem::interrupted());
         } else {
             if !self.is_overtaken(&cx.state) {
@@ -277,6 +282,9 @@ impl Pass {
         {
             log::debug!("{problem}");
         }
-        Ok(Synced::Done(report))
+        match clients.round.needed() {
+            Some(needed) => Err(Halt::Repeat(needed)),
+            None => Ok(Synced::Done(report)),
+        }
     }
 }

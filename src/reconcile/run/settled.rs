@@ -10,42 +10,41 @@ use crate::problem::Problem;
 use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::{Record, leases};
 
 /// Observes a service. If the result gives it work, the engine was asked by this run and the remote
 /// by this pass.
 ///
 /// # Errors
-/// Fails if the engine does not answer, and as interrupted if the pass has to be repeated with
-/// fresher facts about the repository.
+/// Fails if the engine does not answer. Halts with [`Halt::Repeat`] if the run needs fresher facts
+/// about the repository.
 pub(super) fn observe(
     scope: RunScope<'_>,
     target: &mut Target,
     record: &Record,
-) -> Result<Observation, Problem> {
+) -> Resumable<Observation> {
     let sharing = &scope.cx.clients.round;
     scope.cx.clients.fault.store(false, Ordering::SeqCst);
     let is_shared = sharing.engine_look().is_some();
     let observation = target.observe(scope, record);
     sharing.end_engine_look();
     let observation = observation?;
-    if sharing.must_repeat() {
-        return Err(Problem::interrupted());
+    if let Some(needed) = sharing.needed() {
+        return Err(Halt::Repeat(needed));
     }
     let freshness = sharing.freshness.get();
     if (is_shared || freshness != Freshness::Own) && !has_work(scope, target, &observation)? {
         if freshness == Freshness::Shared && needs_git(target) {
-            sharing.need(Freshness::Local);
-            return Err(Problem::interrupted());
+            return Err(Halt::Repeat(Freshness::Local));
         }
         return Ok(observation);
     }
     sharing.expect_change();
     if freshness != Freshness::Own {
-        sharing.need(Freshness::Own);
-        return Err(Problem::interrupted());
+        return Err(Halt::Repeat(Freshness::Own));
     }
-    if is_shared { target.observe(scope, record) } else { Ok(observation) }
+    Ok(if is_shared { target.observe(scope, record)? } else { observation })
 }
 
 /// Returns true if the run may pull, move files, change containers or judge an earlier change.

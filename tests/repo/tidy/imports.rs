@@ -133,7 +133,8 @@ const ROOMS: &[&[&str]] = &[
     &["source"],
     &["model"],
     &["report"],
-    &["clients", "wait"],
+    &["wait"],
+    &["clients"],
 ];
 
 #[test]
