@@ -17,8 +17,8 @@ use crate::reconcile::model::{Model, difference, mounts, parse};
 use crate::reconcile::resolve::export::links::Links;
 use crate::reconcile::resolve::export::needed;
 use crate::reconcile::resolve::export::selection::Selection;
+use crate::reconcile::resolve::inputs::referenced_files::{Variables, mounted, named_files};
 use crate::reconcile::resolve::profiles;
-use crate::reconcile::resolve::referenced_files::{Variables, mounted, named_files};
 use crate::reconcile::resolve::unset_variables::unset_variables;
 use crate::state::StateDir;
 use crate::sys::fs::PATH_BYTES_MAX;
@@ -44,7 +44,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "compose-file",
         sources: &[
-            "reconcile/resolve/referenced_files.rs",
+            "reconcile/resolve/inputs/referenced_files.rs",
             "reconcile/resolve/profiles.rs",
             "reconcile/resolve/unset_variables.rs",
             "reconcile/resolve/export/selection.rs",

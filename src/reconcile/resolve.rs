@@ -1,19 +1,14 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
-mod detour;
 pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
-mod inputs;
-mod mounted;
-mod outside_paths;
+pub(crate) mod inputs;
 pub mod profiles;
-pub mod referenced_files;
 pub mod secrets;
 pub mod spec;
-pub mod survey;
 mod unset_uses;
 pub mod unset_variables;
 
@@ -41,11 +36,12 @@ use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::mutex::locked;
 use crate::sys::overlap::overlap;
 use crate::sys::sha256::sha256;
-use detour::Detour;
 use env_file::Env;
 use export::selection::Selection;
 use export::{Export, Opened};
-use mounted::MountedPaths;
+use inputs::detour::Detour;
+use inputs::mounted::MountedPaths;
+use inputs::referenced_files;
 use profiles::may_hide_services;
 use spec::{DEADLINE, StackSpec};
 use unset_uses::UnsetSearch;

@@ -20,7 +20,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::data::{Data, reaches};
 use crate::reconcile::model::privileges::asks;
-use crate::reconcile::resolve::survey::Reached;
+use crate::reconcile::resolve::inputs::survey::Reached;
 use crate::state::Record;
 use crate::sys::fs::real;
 use crate::sys::path::{follow_links, normal};

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::export::surroundings::Surroundings;
 use super::survey::variables_of;
 use crate::docker::compose::{Scope, TempFile, home};
 use crate::problem::Problem;
+use crate::reconcile::resolve::export::surroundings::Surroundings;
 use crate::sys::path::normal;
 
 /// A scope whose variables lead into the export.
-pub(super) struct Detour {
+pub(crate) struct Detour {
     /// The arguments for compose. They are valid as long as the detour lives.
     pub scope: Scope,
     /// The env files that override variables.

@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::referenced_files::{Variables, interpolated};
-use super::spec::DEADLINE;
 use crate::docker::compose::{Compose, Scope, TempFile, home};
 use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
+use crate::reconcile::resolve::spec::DEADLINE;
 use crate::sys::fs::{read_bounded, real, text_or_empty};
 use crate::sys::path::normal;
 use texts::{decode, documents, escape_dollars};

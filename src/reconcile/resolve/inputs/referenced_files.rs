@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::export::selection::is_yaml_or_env;
 use crate::reconcile::model::Model;
+use crate::reconcile::resolve::export::selection::is_yaml_or_env;
 use crate::sys::fs::PATH_BYTES_MAX;
 use crate::sys::path::normal;
 

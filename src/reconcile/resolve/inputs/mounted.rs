@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use super::export::Export;
 use crate::reconcile::model::mounts::seccomp_profile;
 use crate::reconcile::model::{Model, inside};
+use crate::reconcile::resolve::export::Export;
 use crate::sys::path::normal;
 
 /// The paths of the commit that the containers of one stack get.
-pub(super) struct MountedPaths {
+pub(crate) struct MountedPaths {
     /// All of them, except the root of the repository.
     pub all: BTreeSet<String>,
     /// The links and the end of each path that does not name its file directly. The key is the path

@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::Resolver;
 use super::detour::Detour;
-use super::env_file::{BYTES_MAX, Env};
-use super::export::{Export, needed};
-use super::inputs::Surveyed;
-use super::secrets::of_env_file;
-use super::spec::StackSpec;
+use super::host_files::Surveyed;
 use super::survey::{Authors, NamedFiles, Reached, Survey};
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::asked_paths;
+use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
+use crate::reconcile::resolve::export::{Export, needed};
+use crate::reconcile::resolve::secrets::of_env_file;
+use crate::reconcile::resolve::spec::StackSpec;
 use crate::secrets;
 use crate::state::Resolved;
 use crate::sys::fs::{real, text_or_empty};
@@ -60,7 +60,7 @@ impl Resolver<'_> {
 
     /// Puts the commit's version of every file that the stack names where compose will read it.
     /// Returns the scope in which compose finds them, and all named files but the stack's own.
-    pub(super) fn prepare_inputs(
+    pub(crate) fn prepare_inputs(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -93,7 +93,7 @@ impl Resolver<'_> {
     }
 
     /// As [`Survey::checked_files`].
-    pub(super) fn checked_files(
+    pub(crate) fn checked_files(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -129,7 +129,7 @@ impl Resolver<'_> {
 
     /// Maps each path of a model that passes through a link of the commit to its end. The working
     /// tree may not have the link yet.
-    pub(super) fn linked_paths(
+    pub(crate) fn linked_paths(
         &self,
         export: &Export,
         model: Model<'_>,
