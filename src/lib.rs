@@ -23,7 +23,7 @@
 //! - [`decide`]: pure deciders: what a service needs, and when it is due.
 //! - [`sys`]: the narrow door to clock, processes, files, network and environment.
 //! - `secrets`: takes out of every text what must not be said.
-//! - `harmless`, `key_text`, `nearest`, `steady`: small tools that know nothing of renew.
+//! - `key_text`, `text`: small tools that know nothing of renew.
 
 #![cfg_attr(
     test,
@@ -42,12 +42,10 @@ pub mod events;
 #[path = "../tests/fuzz/mod.rs"]
 mod fuzz;
 pub mod git;
-mod harmless;
 pub mod health;
 pub mod init;
 mod key_text;
 pub mod lease;
-mod nearest;
 #[cfg(test)]
 #[path = "../tests/support/needs.rs"]
 mod needs;
@@ -58,6 +56,14 @@ pub mod reconcile;
 mod secrets;
 pub mod state;
 pub mod status;
-mod steady;
 pub mod sys;
+mod text;
 pub mod update;
+
+// The paths under which `tests/fuzz/parsers.rs` imports these.
+#[cfg(test)]
+use text::sanitize as harmless;
+#[cfg(test)]
+mod steady {
+    pub(crate) use crate::text::normalize::normalize as steady;
+}

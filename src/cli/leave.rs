@@ -8,11 +8,11 @@ use super::{audit, load, output};
 use crate::config::{Config, ConfigFile};
 use crate::doctor::{self, Host};
 use crate::events::{self, Event};
-use crate::harmless;
 use crate::problem::Problem;
 use crate::reconcile::{self, Handback};
 use crate::state::Pause;
 use crate::sys::clock::{Clock, SystemClock};
+use crate::text::sanitize;
 
 /// The `leave` command.
 pub(super) const COMMAND: Command = Command {
@@ -106,5 +106,5 @@ fn how_to_carry_on(Handback { service, command, recreates, instead, .. }: &Handb
 
 /// A sentence and its command. The command comes from renew.json alone, and must stay as it is.
 fn paragraph(sentence: &str, command: &str) -> String {
-    format!("{}  {}\n\n", Screen::of_stdout().item("", sentence), harmless::one_line(command))
+    format!("{}  {}\n\n", Screen::of_stdout().item("", sentence), sanitize::one_line(command))
 }

@@ -1,9 +1,9 @@
 //! Formats the releases that a service can go back to.
 
-use crate::harmless::short_id;
 use crate::reconcile::short;
 use crate::status::time::minute;
 use crate::status::{KeptImage, KeptRelease};
+use crate::text::sanitize::short_id;
 
 /// Lists the releases, the newest first, each with the command that returns to it.
 pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> {

@@ -1,11 +1,12 @@
 //! Makes text from git, compose and registries safe to print. Never changes its meaning.
 
-use crate::{harmless, secrets};
+use crate::secrets;
+use crate::text::sanitize;
 
 /// Returns the text as one line, with secrets hidden and control characters escaped.
 #[must_use]
 pub fn one_line(text: &str) -> String {
-    harmless::one_line(&secrets::hide(text))
+    sanitize::one_line(&secrets::hide(text))
 }
 
 /// The non-blank lines of a text, each safe to print.

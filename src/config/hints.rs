@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use crate::harmless::shell_word;
+use crate::text::sanitize::shell_word;
 
 /// The `--config` of this process, as a shell takes it.
 static CONFIG_OPTION: OnceLock<String> = OnceLock::new();

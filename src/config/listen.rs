@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::config::read::Reader;
 use crate::config::value::{ValueError, path};
-use crate::harmless::shell_word;
 use crate::problem::{Cause, Problem};
 use crate::sys::trust::{self, Owners};
+use crate::text::sanitize::shell_word;
 
 /// The shortest secret: the output length of SHA-256 (RFC 2104, section 3).
 const SECRET_BYTES_MIN: usize = 32;

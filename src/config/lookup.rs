@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::{Config, Lease, SELF_LEASE, Service};
-use crate::nearest::nearest;
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
+use crate::text::suggest::nearest;
 
 /// More names are not listed.
 const NAMES_MAX: usize = 8;

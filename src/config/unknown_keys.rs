@@ -10,7 +10,7 @@ use super::field_type::{FieldType, Preset};
 use super::fields::{ConfigField, FIELDS, Status, find};
 use super::json::{Member, Node, Value};
 use super::value::ValueError;
-use crate::nearest::nearest;
+use crate::text::suggest::nearest;
 
 /// The allowed content at one position of the document.
 #[derive(Debug, Default, Clone)]

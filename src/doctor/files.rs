@@ -5,13 +5,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use crate::harmless::shell_word;
 use crate::problem::{Cause, Problem, free_space};
 use crate::reconcile::{Env, bytes};
 use crate::state::StateDir;
 use crate::sys::files::Files;
 use crate::sys::fs::{free_bytes, real};
 use crate::sys::temp::TempDir;
+use crate::text::sanitize::shell_word;
 
 /// The room for records and for the export of a commit.
 const STATE_BYTES_MIN: u64 = 64_000_000;

@@ -2,9 +2,9 @@
 
 use super::finding::{DEADLINE, Finding, Host};
 use crate::config::Health;
-use crate::harmless::shell_word;
 use crate::health::{HealthUrl, Peers, ProbeResult, with_prober};
 use crate::problem::{Cause, Problem};
+use crate::text::sanitize::shell_word;
 
 /// Fails if too few peers are healthy for a restart, and warns if some are not.
 pub fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {

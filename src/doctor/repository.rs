@@ -7,9 +7,9 @@ use super::finding::{DEADLINE, Finding, Host};
 use super::stacks;
 use crate::config::Config;
 use crate::git::{self, Git};
-use crate::harmless::shell_word;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, Commits, short};
+use crate::text::sanitize::shell_word;
 
 /// Runs the checks that need the repository.
 pub fn check(host: Host<'_>) -> Vec<Finding> {

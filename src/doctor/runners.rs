@@ -7,10 +7,10 @@ use super::jobs::{self, HostJob, Starter, deploys, stops_containers};
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{Config, callers, tree_top};
 use crate::control;
-use crate::harmless::shell_word;
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::real;
 use crate::sys::shell_text::{calls, code, with_scripts, words};
+use crate::text::sanitize::shell_word;
 
 /// Checks renew's own unit and the timers of others.
 pub fn check(host: Host<'_>) -> Vec<Finding> {

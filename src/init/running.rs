@@ -14,10 +14,10 @@ use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, State};
 use crate::docker::reference::Reference;
 use crate::git::{self, Git};
-use crate::harmless::shell_word;
 use crate::problem::Problem;
 use crate::reconcile::Clients;
 use crate::sys::fs::real;
+use crate::text::sanitize::shell_word;
 
 /// The time limit of `docker compose config`.
 const DEADLINE: Duration = Duration::from_secs(60);

@@ -7,11 +7,11 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::harmless::{one_line, shell_word};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
 use crate::state::leases::SlotEntry;
 use crate::sys::http::{HttpError, Response};
+use crate::text::sanitize::{one_line, shell_word};
 
 /// Text from a server is cut to this length.
 const QUOTE_CHARS_MAX: usize = 200;

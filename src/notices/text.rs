@@ -3,8 +3,8 @@
 
 use crate::config::notify::PLACEHOLDERS;
 use crate::events::EventLine;
-use crate::harmless::{one_line, short_id};
 use crate::state::history::{HistoryEntry, ImageChange};
+use crate::text::sanitize::{one_line, short_id};
 
 /// Length at which the message is cut, so that the advice fits Discord's limit too.
 const MESSAGE_BYTES_MAX: usize = 1200;

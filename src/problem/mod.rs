@@ -10,9 +10,9 @@ use std::path::Path;
 
 pub use cause::{Blame, Cause, Owner, Retry};
 
-use crate::harmless::shell_word;
 use crate::secrets::hide;
-use crate::steady::steady;
+use crate::text::normalize::normalize;
+use crate::text::sanitize::shell_word;
 
 /// A failure that a person can act on. It is boxed, since half of all results carry one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,14 +54,14 @@ impl Problem {
         message: impl Into<String>,
         resolution: impl Into<String>,
     ) -> Problem {
-        let message = steady(message.into());
+        let message = normalize(message.into());
         Problem(Box::new(Parts { cause, message, resolution: resolution.into(), trouble }))
     }
 
     /// Replaces the message.
     #[must_use]
     pub fn with_message(mut self, message: String) -> Problem {
-        self.message = steady(message);
+        self.message = normalize(message);
         self
     }
 

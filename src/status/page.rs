@@ -12,10 +12,10 @@ use crate::config::hints;
 use crate::config::{Config, Service};
 use crate::decide::outcome::Outcome;
 use crate::decide::window::{Opening, opening};
-use crate::harmless::{one_line, short_id};
 use crate::secrets::hide;
 use crate::state::history::{HistoryEntry, PastAction};
 use crate::sys::env::hostname;
+use crate::text::sanitize::{one_line, short_id};
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";

@@ -7,12 +7,12 @@ use semver::{Version, VersionReq};
 
 use super::download::BINARY_BYTES_MAX;
 use crate::git::tags;
-use crate::harmless::one_line;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::files::Files;
 use crate::sys::fs::{read_bounded, text_or_empty};
 use crate::sys::{env, trust};
+use crate::text::sanitize::one_line;
 
 /// The space that is set aside for sources and build products.
 pub(super) const BUILD_BYTES: u64 = 1536 << 20;

@@ -10,12 +10,12 @@ use minisign_verify::{Error, PublicKey, Signature};
 use semver::Version;
 
 use crate::config::HttpUrl;
-use crate::harmless::one_line;
 use crate::problem::{Cause, Problem};
 use crate::secrets::Secrets;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::read_bounded;
 use crate::sys::http::{Client, Http, Method, Request};
+use crate::text::sanitize::one_line;
 
 /// The largest binary, which leaves room for a debug build.
 pub const BINARY_BYTES_MAX: u64 = 128 << 20;

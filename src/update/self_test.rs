@@ -7,11 +7,11 @@ use semver::Version;
 
 use super::process::renew_job;
 use crate::config::{self, ConfigFile};
-use crate::harmless::one_line;
 use crate::problem::{Cause, Problem};
 use crate::secrets::hide;
 use crate::sys::exec::helper::OURSELVES;
 use crate::sys::exec::{Exec, ExecError, Exit, Job};
+use crate::text::sanitize::one_line;
 
 /// Returns the fault of a binary that does not run, is not `version`, or rejects the configuration.
 /// Fails if the test says nothing about the binary.

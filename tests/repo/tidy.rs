@@ -339,7 +339,7 @@ fn no_decision_compares_the_text_of_a_reason_or_message() {
     for (path, text) in sources("src") {
         let is_test =
             path.ends_with("tests.rs") || path.parent().is_some_and(|dir| dir.ends_with("tests"));
-        if is_test || ["problem", "steady"].contains(&module_of(&path).as_str()) {
+        if is_test || module_of(&path) == "problem" || path.ends_with("text/normalize.rs") {
             continue;
         }
         for (number, line) in (1..).zip(product(&text).lines()) {

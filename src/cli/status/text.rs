@@ -9,12 +9,12 @@ use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::{DetailKind, Reason};
-use crate::harmless::short_id;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
+use crate::text::sanitize::short_id;
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.

@@ -177,5 +177,5 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
 }
 
 fn short_id(image_id: Option<&str>) -> &str {
-    image_id.map_or("none", crate::harmless::short_id)
+    image_id.map_or("none", crate::text::sanitize::short_id)
 }

@@ -3,7 +3,7 @@
 
 use crate::config::value::ValueError;
 pub use crate::decide::plan::{FilesAction, Heal};
-use crate::nearest::nearest;
+use crate::text::suggest::nearest;
 
 /// An enum whose every variant has one word in the configuration file.
 macro_rules! choices {

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use super::choice::{Thing, Whole};
 use super::{ValueError, plain};
-use crate::nearest::nearest;
 use crate::sys::path::normal;
+use crate::text::suggest::nearest;
 
 /// The capabilities of capabilities(7), as compose files name them.
 const CAPABILITIES: &[&str] = &[

@@ -23,7 +23,7 @@ use chrono::{DateTime, TimeZone, Utc};
 use every::Every;
 use vixie::Cron;
 
-use crate::nearest::nearest;
+use crate::text::suggest::nearest;
 
 pub use error::ScheduleError;
 pub use wall::Moment;

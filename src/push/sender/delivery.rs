@@ -9,7 +9,6 @@ use super::fleet::{LastPush, now};
 use super::link::HostAnswer;
 use super::upkeep::{FleetMember, log_unsaved};
 use crate::git::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
-use crate::harmless::one_line;
 use crate::problem::{Cause, Problem};
 use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, RollbackRequest};
 use crate::reconcile::{bytes, short};
@@ -17,6 +16,7 @@ use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::sha256::copy_hashing;
 use crate::sys::temp::TempDir;
 use crate::sys::{spool, trust};
+use crate::text::sanitize::one_line;
 
 /// A host reports the progress of a run at this interval.
 const WAIT_HEADER: &str = "Prefer: wait=3\r\n";

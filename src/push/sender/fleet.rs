@@ -12,7 +12,6 @@ use chrono::{DateTime, TimeDelta, Utc};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Serialize};
 
-use crate::nearest::nearest;
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::{Applicant, FleetAuthority, PrivateKey, random};
 use crate::push::pki::encoding::{
@@ -25,6 +24,7 @@ use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
 use crate::sys::lock::Lock;
 use crate::sys::{self, fs, trust};
+use crate::text::suggest::nearest;
 
 /// The certificate of the authority. A folder is a fleet once it has this file.
 pub const AUTHORITY_CERTIFICATE: &str = "ca.crt";

@@ -12,7 +12,6 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::compose::{Compose, Scope};
 use crate::docker::engine::DEFAULT_HOST;
 use crate::docker::reference::Reference;
-use crate::harmless::{shell_word, short_id};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::retain;
@@ -24,6 +23,7 @@ use crate::state::{Pause, Record, STACKS_MAX, ServiceLock, StateDir, known_servi
 use crate::sys;
 use crate::sys::files::Files;
 use crate::sys::fs::{read_own, text_or_empty};
+use crate::text::sanitize::{shell_word, short_id};
 
 /// The shell variable with the path of the output of `env_command`, as it is written in a command.
 const ENV_VARIABLE: &str = "\"$f\"";

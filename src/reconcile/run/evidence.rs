@@ -6,13 +6,13 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
 use crate::docker::engine::{Container, LogTail, State, log_tail};
-use crate::harmless::{one_line, uncoloured};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::crash_loop::looping;
 use crate::secrets::{self, Secrets};
 use crate::state::history::{ContainerEvidence, LINES_MAX, bound, last_lines};
+use crate::text::sanitize::{one_line, uncoloured};
 
 /// Number of containers whose logs are read at once. Failures that come together share a cause.
 const CONTAINERS_MAX: usize = 5;

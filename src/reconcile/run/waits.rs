@@ -8,11 +8,11 @@ use chrono::{DateTime, Utc};
 use super::scope::RunScope;
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait, Waits};
 use crate::decide::quarantine;
-use crate::harmless::short_id;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
 use crate::state::{Quarantine, Record, ServiceRecord};
+use crate::text::sanitize::short_id;
 
 /// The most quarantined compose services that one problem describes.
 const FAILURES_NAMED: usize = 3;

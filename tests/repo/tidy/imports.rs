@@ -105,15 +105,13 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("problem", &[]),
     ("decide", &[]),
     ("sys", &[]),
-    ("harmless", &[]),
     ("secrets", &[]),
-    ("steady", &[]),
-    ("nearest", &[]),
+    ("text", &[]),
     ("key_text", &[]),
 ];
 
 /// Modules that know nothing of renew. Every layer may import them.
-const TOOLS: &[&str] = &["harmless", "key_text", "nearest", "secrets", "steady"];
+const TOOLS: &[&str] = &["key_text", "secrets", "text"];
 
 /// The rooms of `reconcile` from the top down. A room imports only from later rows.
 const ROOMS: &[&[&str]] = &[

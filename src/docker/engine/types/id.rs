@@ -22,7 +22,7 @@ macro_rules! text_id {
             /// The first 12 hex digits, as docker shows them.
             #[must_use]
             pub fn short(&self) -> &str {
-                crate::harmless::short_id(&self.0)
+                crate::text::sanitize::short_id(&self.0)
             }
         }
 

@@ -54,7 +54,7 @@ fn is_hex_digit(c: char) -> bool {
 /// Replaces volatile parts by `…`, and removes the local end of a connection (`10.0.0.2:42353->`),
 /// whose port changes.
 #[must_use]
-pub fn steady(message: String) -> String {
+pub fn normalize(message: String) -> String {
     let mut result = without_local_ends(message);
     for (before, class, after) in VOLATILE {
         if result.contains(before) {
@@ -103,7 +103,7 @@ fn is_socket_address(word: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::steady;
+    use super::normalize;
 
     #[test]
     fn the_same_trouble_is_told_in_the_same_words() {
@@ -138,9 +138,9 @@ mod tests {
             ),
             ("runc: write /proc/811/attr: denied", "runc: write /proc/97/attr: denied"),
         ] {
-            let told = steady(one.to_owned());
-            assert_eq!(told, steady(other.to_owned()));
-            assert_eq!(told, steady(told.clone()), "said again");
+            let told = normalize(one.to_owned());
+            assert_eq!(told, normalize(other.to_owned()));
+            assert_eq!(told, normalize(told.clone()), "said again");
         }
     }
 
@@ -156,7 +156,7 @@ mod tests {
             "/proc/cpuinfo and /snapshots/daily",
             "retry-after: ",
         ] {
-            assert_eq!(steady(message.to_owned()), message);
+            assert_eq!(normalize(message.to_owned()), message);
         }
     }
 }

@@ -1,0 +1,5 @@
+//! Text helpers that know nothing of renew.
+
+pub(crate) mod normalize;
+pub(crate) mod sanitize;
+pub(crate) mod suggest;
