@@ -12,15 +12,15 @@ mod event;
 pub(crate) mod fuzz;
 mod history;
 mod line;
-mod news;
 mod stream;
+mod transitions;
 
 pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
 pub use condition::Lasting;
 pub use event::{Event, RunDetails, RunEvent};
 pub use line::{EventLevel, EventLine, EventName};
-pub use news::Novelty;
 pub use stream::{open_problems, publish, read_after, subscribe, totals};
+pub use transitions::Novelty;
 
 #[cfg(test)]
 mod tests;

@@ -10,7 +10,7 @@ use chrono::{DateTime, Utc};
 use super::event::Event;
 use super::history::{HistoryUpdate, store_pass};
 use super::line::{EventLevel, EventLine, EventName};
-use super::news::{News, Novelty, Occasion};
+use super::transitions::{News, Novelty, Occasion};
 use crate::config::{Config, Retention};
 use crate::decide::outcome::Outcome;
 use crate::problem::Problem;
