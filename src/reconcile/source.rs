@@ -1,7 +1,7 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
 pub mod clean_tree;
-pub mod news;
+pub mod fetch;
 pub mod open;
 pub mod path_owners;
 pub mod pushed;

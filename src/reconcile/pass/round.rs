@@ -20,7 +20,7 @@ use crate::reconcile::clients::sharing::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
 use crate::reconcile::run::Run;
-use crate::reconcile::source::news::Fetched;
+use crate::reconcile::source::fetch::Fetched;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;

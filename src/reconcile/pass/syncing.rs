@@ -13,7 +13,7 @@ use crate::reconcile::clients::sharing::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
-use crate::reconcile::source::news;
+use crate::reconcile::source::fetch;
 use crate::reconcile::source::open::open_or_clone;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
@@ -151,10 +151,10 @@ impl Pass {
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         let state = StateDir::at(&request.config.state_dir);
         self.known.get_or_insert_with(|| known_services::stamp(&state));
-        news::await_pending(clients, &request.config.repo)?;
+        fetch::await_pending(clients, &request.config.repo)?;
         let git = open_or_clone(clients, request.config, git_deadline(request))?;
         state.prepare()?;
-        news::await_answer(clients, request.config, &git)?;
+        fetch::await_answer(clients, request.config, &git)?;
         self.fetch(clients, request, git.recorded_at(state.running_git()), LockWait::default())
     }
 

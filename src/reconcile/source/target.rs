@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::clean_tree;
-use super::news::{self, Fetched};
+use super::fetch::{self, Fetched};
 use super::open::open;
 use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
@@ -81,8 +81,8 @@ pub fn fetch_and_choose(
         && (pushed::has_upstream(config, &position)
             || pushed::follows_branch(config, repository.git)?);
     let fetched = match fetches {
-        true => news::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
-        false => news::without_remote(clients),
+        true => fetch::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
+        false => fetch::without_remote(clients),
     };
     if clients.cancel.is_set() {
         return Err(Problem::interrupted());

@@ -1,4 +1,4 @@
-//! Brings the news of the remote into the repository. The passes of a daemon share its answers; any
+//! Fetches the branch from the remote. The passes of a daemon share its answers; any
 //! other pass asks for itself. Chooses no commit.
 
 use std::time::Duration;
