@@ -13,7 +13,7 @@ use crate::git::Git;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::turns::Turn;
+use crate::reconcile::preflight::handover_order::Turn;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::subject::{Outset, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};

@@ -13,8 +13,8 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::order::blocked_by_unhealthy;
 use crate::reconcile::preflight::accepted::refuses;
 use crate::reconcile::preflight::exposure::not_accepted;
+use crate::reconcile::preflight::handover_order::{self, Turn};
 use crate::reconcile::preflight::obstacles::Obstacles;
-use crate::reconcile::preflight::turns::{self, Turn};
 use crate::reconcile::preflight::{Blocked, Preflight, values};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -66,16 +66,20 @@ impl Checks {
         }
 
         let declared: &[Stack] = if scope.is_rollback { &[] } else { &target.stacks.list };
-        let turns =
-            turns::turns(&target.effective_stacks().list, declared, observation, &remaining);
+        let turns = handover_order::turns(
+            &target.effective_stacks().list,
+            declared,
+            observation,
+            &remaining,
+        );
         let (later, now): (Vec<Turn>, Vec<Turn>) =
             turns.iter().cloned().partition(|turn| turn.taker_waits);
         let waiting_takers = later.iter().map(|turn| turn.taker.clone()).collect();
-        delayed.extend(turns::unready(&later, &waiting_takers));
+        delayed.extend(handover_order::unready(&later, &waiting_takers));
         // A rollback restores each side of a handover even if the other side is blocked.
         if !scope.is_rollback {
             blocked.extend(delayed.keys().cloned());
-            impossible.extend(turns::unready(&now, &blocked));
+            impossible.extend(handover_order::unready(&now, &blocked));
         }
 
         report.notes.extend(backoff::notes(scope, record, &plan.not_requested, &delayed));

@@ -14,7 +14,7 @@ use crate::decide::rollback::{ChangedServices, kept, tied_to, with_bound};
 use crate::docker::engine::State;
 use crate::problem::{Blame, Cause, Problem};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::turns::{Turn, bound_to};
+use crate::reconcile::preflight::handover_order::{Turn, bound_to};
 use crate::state::Record;
 
 /// A change that was cut off this often counts as failed.

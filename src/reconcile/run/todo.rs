@@ -12,9 +12,9 @@ use super::scripts::Scripts;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::handover_order::Turn;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 
