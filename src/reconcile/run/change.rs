@@ -8,7 +8,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{evidence, release, slot, ties};
+use super::{evidence, lease, release, ties};
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
@@ -173,7 +173,7 @@ fn store_attempt(
     }
     begun.images.retained.extend(outgoing.clone());
     let stored =
-        slot::cover(scope, plan, record, &todo.actions).and_then(|()| record.replace(begun));
+        lease::cover(scope, plan, record, &todo.actions).and_then(|()| record.replace(begun));
     if let Err(problem) = stored.and_then(|()| release::archive(scope, plan, record, &todo.actions))
     {
         todo.actions.retain(Action::starts_again);

@@ -5,7 +5,7 @@ use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{backoff, checks, slot};
+use super::{backoff, checks, lease};
 use crate::decide::plan::{Action, Fetch};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
@@ -65,10 +65,10 @@ impl Pulling {
         }
         checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?;
         if let Some(refusal) = &applied.lease_refusal {
-            slot::only_heal(scope, plan, record, &applied.tried, refusal)?;
+            lease::only_heal(scope, plan, record, &applied.tried, refusal)?;
             return Ok(());
         }
-        slot::take(scope, plan, record, applied, report)?;
+        lease::take(scope, plan, record, applied, report)?;
         if applied.lease_refusal.is_some() && plan.actions.iter().any(|action| action.pull) {
             *self = Pulling::default();
             return self.advance(scope, plan, record, applied, report);
@@ -128,7 +128,7 @@ fn early_starts(
     let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
     if scope.service.lease.is_some() {
-        early.retain(|action| !slot::concerns_fleet(plan, record, action));
+        early.retain(|action| !lease::concerns_fleet(plan, record, action));
     }
     let impossible = checks::impossible(scope, plan, &early, &[])?;
     let blocked = impossible.into_keys().collect();

@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{own_url, slot, todo};
+use super::{lease, own_url, todo};
 use crate::decide::plan::{Registry, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::preflight::exposure::Exposure;
@@ -63,7 +63,7 @@ pub(super) fn finish(
             log::warn!("{}: {note}", scope.name());
             report.notes.push(note);
         }
-        slot::settle(scope, plan, applied, report);
+        lease::settle(scope, plan, applied, report);
     }
     if let Err(problem) = result.clone() {
         if scope.is_rollback || applied.tried.is_empty() {
