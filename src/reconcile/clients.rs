@@ -1,11 +1,11 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
 pub mod engine_look;
+pub mod freshness;
 mod lookup_failure;
 pub mod process_cache;
 mod registries;
 pub mod remote;
-pub mod sharing;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,9 +33,9 @@ use crate::sys::doorbell::Doorbell;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::overlap::overlap;
 use crate::sys::stop::Stop;
+use freshness::{Freshness, Sharing};
 use process_cache::ProcessCache;
 use remote::RemoteRequests;
-use sharing::{Freshness, Sharing};
 
 pub use lookup_failure::LookupFailure;
 

@@ -14,7 +14,7 @@ use crate::docker::compose::Compose;
 use crate::git::{Commit, Git};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::sharing::Freshness;
+use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::report::{Commits, Report};
 use crate::reconcile::resolve::{Resolver, ResolverMemory, Revision};
 use crate::reconcile::source::worktree::{TreeMemory, Worktree};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 pub use crate::decide::scheduler::{WaitReason, Wakeup};
 use crate::problem::Problem;
-use crate::reconcile::clients::sharing::Freshness;
+use crate::reconcile::clients::freshness::Freshness;
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
 

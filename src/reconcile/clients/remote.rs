@@ -6,7 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use super::sharing::NoPrograms;
+use super::freshness::NoPrograms;
 use crate::config::Repo;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};

@@ -16,7 +16,7 @@ use crate::git::Git;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::engine_look::LatestEngineLook;
-use crate::reconcile::clients::sharing::{Freshness, NoPrograms};
+use crate::reconcile::clients::freshness::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
 use crate::reconcile::run::Run;

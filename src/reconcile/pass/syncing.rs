@@ -9,7 +9,7 @@ use crate::docker::compose::Compose;
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::sharing::NoPrograms;
+use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;

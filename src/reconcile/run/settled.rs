@@ -7,7 +7,7 @@ use super::scope::RunScope;
 use super::target::Target;
 use crate::decide::plan::Step;
 use crate::problem::Problem;
-use crate::reconcile::clients::sharing::Freshness;
+use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::wait::{Halt, Resumable};

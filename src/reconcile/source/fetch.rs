@@ -9,8 +9,8 @@ use crate::config::{Config, Repo};
 use crate::git::{self, Commit, FetchOutcome, Git};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::clients::remote::RemoteAnswer;
-use crate::reconcile::clients::sharing::Freshness;
 use crate::reconcile::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
 use crate::sys::lock::Lock;
 
