@@ -1,6 +1,6 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
-pub mod engine_look;
+pub mod engine_snapshot;
 pub mod freshness;
 mod lookup_failure;
 pub mod process_cache;
@@ -188,30 +188,30 @@ impl<'a> Clients<'a> {
     /// Fails if the engine cannot be reached. The first result is kept for the whole pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
         let engine = self.engine.get_or_init(|| match self.round.engine_look() {
-            Some(look) => look.engine(|| self.connect_engine()),
+            Some(snapshot) => snapshot.engine(|| self.connect_engine()),
             None => self.connect_engine(),
         });
         engine.as_ref().map_err(Problem::clone)
     }
 
-    /// The containers of a project, from the round's look while the run uses that.
+    /// The containers of a project, from the round's snapshot while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_containers(&self, project: &str) -> Result<Vec<Container>, Problem> {
         match self.round.engine_look() {
-            Some(look) => look.containers(self.engine()?, project),
+            Some(snapshot) => snapshot.containers(self.engine()?, project),
             None => Ok(self.engine()?.containers(project)?),
         }
     }
 
-    /// The local image of a reference, from the round's look while the run uses that.
+    /// The local image of a reference, from the round's snapshot while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_image(&self, reference: &Reference) -> Result<Option<Image>, Problem> {
         match self.round.engine_look() {
-            Some(look) => look.image(self.engine()?, reference),
+            Some(snapshot) => snapshot.image(self.engine()?, reference),
             None => Ok(self.engine()?.image(reference)?),
         }
     }
@@ -236,7 +236,7 @@ impl<'a> Clients<'a> {
     pub fn info(&self) -> Option<&Info> {
         let ask = || self.engine().ok()?.info().ok();
         let info = self.info.get_or_init(|| match self.round.engine_look() {
-            Some(look) => look.info.get_or_init(ask).clone(),
+            Some(snapshot) => snapshot.info.get_or_init(ask).clone(),
             None => ask(),
         });
         info.as_ref()

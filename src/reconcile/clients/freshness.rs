@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::engine_look::{EngineLook, LatestEngineLook};
+use super::engine_snapshot::{EngineSnapshot, LatestEngineSnapshot};
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 
-/// The longest time for which the services of one `renew sync` share a look at the engine.
+/// The longest time for which the services of one `renew sync` share a snapshot of the engine.
 const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The time by which a file may be newer than its timestamp says.
@@ -20,7 +20,7 @@ const FILE_TIME_LAG: TimeDelta = TimeDelta::seconds(1);
 /// The origin of what a pass knows about the repository.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Freshness {
-    /// Another pass of the round has looked. This one can only find its service settled.
+    /// Another pass of the round has read it. This one can only find its service settled.
     Shared,
     /// The pass reads the repository, and reuses a recent answer of the remote. It may resolve
     /// stacks, but changes no container and no file of a service.
@@ -35,40 +35,41 @@ pub enum Freshness {
 pub struct Sharing {
     /// The origin of its facts about the repository.
     pub freshness: Cell<Freshness>,
-    /// The age up to which it uses the looks of others.
+    /// The age up to which it uses the snapshots of others.
     pub age_max: Cell<Duration>,
     /// Stands in for git and compose in a [`Freshness::Shared`] pass.
     pub no_programs: NoPrograms,
     needed: Cell<Option<Freshness>>,
-    latest: RefCell<Option<Arc<LatestEngineLook>>>,
-    current: RefCell<Option<Arc<EngineLook>>>,
+    latest: RefCell<Option<Arc<LatestEngineSnapshot>>>,
+    current: RefCell<Option<Arc<EngineSnapshot>>>,
     is_in_pass: Cell<bool>,
 }
 
 impl Sharing {
-    /// Shares looks at the engine with the other passes of a daemon.
-    pub fn join(&self, latest: &Arc<LatestEngineLook>, age_max: Duration) {
+    /// Shares snapshots of the engine with the other passes of a daemon.
+    pub fn join(&self, latest: &Arc<LatestEngineSnapshot>, age_max: Duration) {
         self.latest.replace(Some(Arc::clone(latest)));
         self.age_max.set(age_max);
     }
 
-    /// Shares looks at the engine among the services of this pass.
+    /// Shares snapshots of the engine among the services of this pass.
     pub fn within_pass(&self) {
         self.join(&Arc::default(), IN_PASS_AGE_MAX);
         self.is_in_pass.set(true);
     }
 
-    /// Chooses the look at the engine for a run whose state was last `written` at this time. A look
+    /// Chooses the snapshot of the engine for a run whose state was last `written` at this time. A snapshot
     /// that is older would take back what a later run has found.
     pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
         let latest = self.latest.borrow();
-        let mut look = latest.as_ref().map(|latest| latest.get(self.age_max.get(), clock));
-        look.take_if(|look| written.is_none_or(|at| at >= look.began_at - FILE_TIME_LAG));
-        self.current.replace(look);
+        let mut snapshot = latest.as_ref().map(|latest| latest.get(self.age_max.get(), clock));
+        snapshot
+            .take_if(|snapshot| written.is_none_or(|at| at >= snapshot.began_at - FILE_TIME_LAG));
+        self.current.replace(snapshot);
     }
 
-    /// The shared look at the engine, while the present run uses one.
-    pub fn engine_look(&self) -> Option<Arc<EngineLook>> {
+    /// The shared snapshot of the engine, while the present run uses one.
+    pub fn engine_look(&self) -> Option<Arc<EngineSnapshot>> {
         self.current.borrow().clone()
     }
 
@@ -77,7 +78,7 @@ impl Sharing {
         self.current.take();
     }
 
-    /// Keeps the later runs of this pass from using a look that was taken before now.
+    /// Keeps the later runs of this pass from using a snapshot that was taken before now.
     pub fn expect_change(&self) {
         self.latest.replace(self.is_in_pass.get().then(Arc::default));
     }

@@ -46,7 +46,9 @@ impl Clients<'_> {
             shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
         let answer = match (known, self.round.engine_look()) {
             (Some(digest), _) => Ok(digest),
-            (None, Some(look)) => look.digest(image, here, || self.ask_for_digest(image, here)),
+            (None, Some(snapshot)) => {
+                snapshot.digest(image, here, || self.ask_for_digest(image, here))
+            }
             (None, None) => self.ask_for_digest(image, here),
         };
         if let Err(unknown) = &answer {

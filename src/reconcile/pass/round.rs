@@ -1,6 +1,6 @@
-//! The looks that the passes of a daemon share. The first pass of a round looks at the repository;
+//! The snapshots that the passes of a daemon share. The first pass of a round reads the repository;
 //! the others reuse what it saw, at a cost that does not depend on the number of services. A pass
-//! that reuses a look starts neither git nor compose.
+//! that reuses a snapshot starts neither git nor compose.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use crate::docker::compose::Compose;
 use crate::git::Git;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::engine_look::LatestEngineLook;
+use crate::reconcile::clients::engine_snapshot::LatestEngineSnapshot;
 use crate::reconcile::clients::freshness::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
@@ -27,11 +27,11 @@ use crate::reconcile::source::worktree::Worktree;
 use crate::state::{StateDir, commits};
 use crate::sys::mutex::{Turnstile, locked};
 
-/// A service uses a look up to this fraction of its period.
+/// A service uses a snapshot up to this fraction of its period.
 const PERIOD_PARTS: u32 = 5;
-/// No service uses an older look.
+/// No service uses an older snapshot.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// The longest wait for the look of another pass. After it a pass waits for the repository lock,
+/// The longest wait for the snapshot of another pass. After it a pass waits for the repository lock,
 /// which has its own timeout and can be cancelled.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -43,7 +43,7 @@ const TURN_MAX: Duration = Duration::from_millis(10);
 pub struct CurrentRound(Mutex<Option<(Arc<Config>, Arc<Round>)>>);
 
 impl CurrentRound {
-    /// Returns the round of a configuration; `None` if it has only one service. Looks do not
+    /// Returns the round of a configuration; `None` if it has only one service. Snapshots do not
     /// outlast a reload, which may name another repository or engine, or other rules.
     pub fn of(&self, config: &Arc<Config>) -> Option<Arc<Round>> {
         let mut current = locked(&self.0);
@@ -54,30 +54,30 @@ impl CurrentRound {
     }
 }
 
-/// The latest looks of the passes with one configuration.
+/// The latest snapshots of the passes with one configuration.
 #[derive(Default)]
 pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
-    engine: Arc<LatestEngineLook>,
-    /// Runs on shared looks only compute. Side by side they would contend for the allocator's one
+    engine: Arc<LatestEngineSnapshot>,
+    /// Runs on shared snapshots only compute. Side by side they would contend for the allocator's one
     /// lock, which costs a quarter more processor time.
     turnstile: Turnstile,
 }
 
 #[derive(Default)]
 struct Latest {
-    look: Option<Arc<RepositoryLook>>,
-    /// The monotonic time until which passes wait for a look that is being taken.
+    snapshot: Option<Arc<RepositorySnapshot>>,
+    /// The monotonic time until which passes wait for a snapshot that is being taken.
     expected_until: Duration,
 }
 
 /// The repository as a pass left it before its runs.
-struct RepositoryLook {
+struct RepositorySnapshot {
     /// The monotonic time at which the remote answered, or failed to.
     answered: Duration,
     fetch_error: Option<Problem>,
-    /// The stored target. A push or a `renew sync` that chooses another one outdates this look.
+    /// The stored target. A push or a `renew sync` that chooses another one outdates this snapshot.
     stored_head: Option<(String, String)>,
     git: Git<'static>,
     compose: Compose<'static>,
@@ -87,7 +87,7 @@ struct RepositoryLook {
 }
 
 impl Round {
-    /// Runs a service with the looks of the round. Returns `None` if the pass has to look at the
+    /// Runs a service with the snapshots of the round. Returns `None` if the pass has to read the
     /// repository itself; `clients` then know how closely.
     pub(super) fn try_run(
         &self,
@@ -104,46 +104,50 @@ impl Round {
         let sharing = &clients.round;
         sharing.join(&self.engine, age_max(&service.schedule, clients.clock.now()));
         sharing.freshness.set(Freshness::Local);
-        let look =
-            self.recent_look(clients).filter(|look| look.stored_head == commits::head(&state))?;
+        let snapshot = self
+            .recent_snapshot(clients)
+            .filter(|snapshot| snapshot.stored_head == commits::head(&state))?;
         sharing.freshness.set(Freshness::Shared);
 
         let _turn = self.turnstile.enter(TURN_MAX);
-        let git = look.git.with_exec(&sharing.no_programs);
-        let compose = look.compose.with_exec(&sharing.no_programs);
-        let ownership = look.ownership.narrowed_to(name);
-        let worktree = Worktree::read_only(clients, config, &state, &git, &look.choice, ownership);
+        let git = snapshot.git.with_exec(&sharing.no_programs);
+        let compose = snapshot.compose.with_exec(&sharing.no_programs);
+        let ownership = snapshot.ownership.narrowed_to(name);
+        let worktree =
+            Worktree::read_only(clients, config, &state, &git, &snapshot.choice, ownership);
         let cx = Context::new(worktree, &compose);
-        cx.directories.get_or_init(|| Arc::clone(&look.directories));
-        let mut report = cx.report(look.fetch_error.clone());
+        cx.directories.get_or_init(|| Arc::clone(&snapshot.directories));
+        let mut report = cx.report(snapshot.fetch_error.clone());
         // A run that has no work does not wait.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
         (!sharing.begin_repeat()).then_some(report)
     }
 
-    /// Returns a look that is recent enough, and waits for one that is being taken. After `None`,
-    /// other passes wait for the look of the caller.
-    fn recent_look(&self, clients: &Clients<'_>) -> Option<Arc<RepositoryLook>> {
+    /// Returns a snapshot that is recent enough, and waits for one that is being taken. After `None`,
+    /// other passes wait for the snapshot of the caller.
+    fn recent_snapshot(&self, clients: &Clients<'_>) -> Option<Arc<RepositorySnapshot>> {
         let now = clients.clock.monotonic();
         let oldest = now.saturating_sub(clients.round.age_max.get());
-        let recent = |latest: &Latest| latest.look.clone().filter(|look| look.answered >= oldest);
+        let recent = |latest: &Latest| {
+            latest.snapshot.clone().filter(|snapshot| snapshot.answered >= oldest)
+        };
         let latest = locked(&self.repository);
         let patience = latest.expected_until.saturating_sub(now);
         let waited = self.published.wait_timeout_while(latest, patience, |latest| {
             recent(latest).is_none() && !latest.expected_until.is_zero()
         });
         let (mut latest, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let look = recent(&latest);
-        if look.is_none() && patience.is_zero() {
+        let snapshot = recent(&latest);
+        if snapshot.is_none() && patience.is_zero() {
             latest.expected_until = now + WAIT_MAX;
         }
-        look
+        snapshot
     }
 
-    /// Shares the look of a pass. The caller holds the repository lock, which keeps looks in order.
+    /// Shares the snapshot of a pass. The caller holds the repository lock, which keeps snapshots in order.
     pub(super) fn publish(&self, cx: &Context<'_>, compose: &Compose<'_>, fetched: &Fetched) {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
-        self.replace(Some(RepositoryLook {
+        self.replace(Some(RepositorySnapshot {
             answered: fetched.answered,
             fetch_error: fetched.outcome.clone().err(),
             stored_head: commits::head(&cx.state),
@@ -155,24 +159,25 @@ impl Round {
         }));
     }
 
-    /// Frees the workers that wait for a look, because the pass that takes it is parked.
-    pub(super) fn expect_no_look(&self) {
+    /// Frees the workers that wait for a snapshot, because the pass that takes it is parked.
+    pub(super) fn expect_no_snapshot(&self) {
         locked(&self.repository).expected_until = Duration::ZERO;
         self.published.notify_all();
     }
 
-    /// Has every pass look for itself, because one has met a problem or a new configuration.
+    /// Has every pass read the repository itself, because one has met a problem or a new configuration.
     pub(super) fn withdraw(&self) {
         self.replace(None);
     }
 
-    fn replace(&self, look: Option<RepositoryLook>) {
-        *locked(&self.repository) = Latest { look: look.map(Arc::new), ..Latest::default() };
+    fn replace(&self, snapshot: Option<RepositorySnapshot>) {
+        *locked(&self.repository) =
+            Latest { snapshot: snapshot.map(Arc::new), ..Latest::default() };
         self.published.notify_all();
     }
 }
 
-/// The age up to which a service with this schedule uses the look of another.
+/// The age up to which a service with this schedule uses the snapshot of another.
 fn age_max(schedule: &Schedule, now: DateTime<Utc>) -> Duration {
     // Ticks need not be evenly spaced, so the shortest gap around now counts as the period.
     let mut period = AGE_MAX * PERIOD_PARTS;
@@ -192,7 +197,7 @@ mod tests {
     use super::{Schedule, age_max};
 
     #[test]
-    fn a_look_lasts_a_fifth_of_the_period_and_at_most_30_s() {
+    fn a_snapshot_lasts_a_fifth_of_the_period_and_at_most_30_s() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000) + TimeDelta::seconds(61);
         for (schedule, expected_ms) in [
             ("@every 1s", 200),

@@ -16,17 +16,19 @@ use crate::problem::Problem;
 use crate::sys::clock::Clock;
 use crate::sys::mutex::locked;
 
-/// The newest look at one engine.
+/// The newest snapshot of one engine.
 #[derive(Default)]
-pub struct LatestEngineLook(Mutex<Option<Arc<EngineLook>>>);
+pub struct LatestEngineSnapshot(Mutex<Option<Arc<EngineSnapshot>>>);
 
-impl LatestEngineLook {
-    /// Returns the look, or begins a new one if it is older than `age_max` or a request has failed.
-    pub fn get(&self, age_max: Duration, clock: &dyn Clock) -> Arc<EngineLook> {
+impl LatestEngineSnapshot {
+    /// Returns the snapshot, or begins a new one if it is older than `age_max` or a request has failed.
+    pub fn get(&self, age_max: Duration, clock: &dyn Clock) -> Arc<EngineSnapshot> {
         let mut latest = locked(&self.0);
         let began = clock.monotonic();
-        latest.take_if(|look| look.began + age_max < began || look.failed.load(Ordering::SeqCst));
-        let begin = || EngineLook { began, began_at: clock.now(), ..EngineLook::default() };
+        latest.take_if(|snapshot| {
+            snapshot.began + age_max < began || snapshot.failed.load(Ordering::SeqCst)
+        });
+        let begin = || EngineSnapshot { began, began_at: clock.now(), ..EngineSnapshot::default() };
         Arc::clone(latest.get_or_insert_with(|| Arc::new(begin())))
     }
 }
@@ -34,9 +36,9 @@ impl LatestEngineLook {
 /// Answers by question. A run that has the same question as another waits for that answer.
 type Answers<Q, A> = Mutex<BTreeMap<Q, Arc<OnceLock<A>>>>;
 
-/// One look at the engine and the registries.
+/// One snapshot of the engine and the registries.
 #[derive(Default)]
-pub struct EngineLook {
+pub struct EngineSnapshot {
     /// The wall time at which it began. No answer is older.
     pub began_at: DateTime<Utc>,
     /// The engine's description of itself.
@@ -49,7 +51,7 @@ pub struct EngineLook {
     digests: Answers<(Named, Option<String>), Result<Digest, LookupFailure>>,
 }
 
-impl EngineLook {
+impl EngineSnapshot {
     /// Returns the connection to the engine.
     ///
     /// # Errors
@@ -96,7 +98,7 @@ impl EngineLook {
         answer.get_or_init(ask).clone()
     }
 
-    /// Ends the look after a failure, so that only the runs which waited for the answer share it.
+    /// Ends the snapshot after a failure, so that only the runs which waited for the answer share it.
     fn checked<'a, T>(&self, answer: &'a Result<T, Problem>) -> Result<&'a T, Problem> {
         self.failed.fetch_or(answer.is_err(), Ordering::SeqCst);
         answer.as_ref().map_err(Problem::clone)
