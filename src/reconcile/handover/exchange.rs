@@ -11,14 +11,14 @@ use crate::reconcile::stack::{Stack, declared};
 
 /// The predicted run of a service in this pass.
 #[derive(Default)]
-pub struct Outlook {
+pub struct PredictedRun {
     /// The planned actions, including blocked ones.
     pub actions: Vec<Action>,
     /// The stacks from which the run creates containers.
     pub made: Vec<Stack>,
 }
 
-impl Outlook {
+impl PredictedRun {
     /// Returns true if the run releases a claim of one of its own containers.
     #[must_use]
     pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {

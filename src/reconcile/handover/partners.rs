@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::exchange::{
-    Exchange, Outlook, OwnedContainer, Transfer, UnresolvedTaker, is_named, wanted,
+    Exchange, OwnedContainer, PredictedRun, Transfer, UnresolvedTaker, is_named, wanted,
 };
 use crate::config::Service;
 use crate::config::value::choice::Mode;
@@ -19,7 +19,7 @@ use crate::reconcile::stack::{Stack, Stacks};
 
 /// Returns the handovers between the service `own` and the others.
 ///
-/// `outlook` is the planned run of `own`, and `target` its stacks in git. Other services are
+/// `prediction` is the planned run of `own`, and `target` its stacks in git. Other services are
 /// previewed only if a claim is released or wanted. `blocked` receives the containers that may
 /// release a claim, and returns the compose services that cannot be created even then.
 ///
@@ -28,9 +28,9 @@ use crate::reconcile::stack::{Stack, Stacks};
 pub fn exchange(
     cx: &Context<'_>,
     own: &str,
-    outlook: Outlook,
+    prediction: PredictedRun,
     target: &[Stack],
-    outlook_of: impl Fn(&Service) -> Outlook,
+    predict_run: impl Fn(&Service) -> PredictedRun,
     blocked: impl FnOnce(&[ContainerId]) -> Result<Blocked, Problem>,
 ) -> Result<Exchange, Problem> {
     let containers = cx.clients.engine()?.all_compose_containers()?;
@@ -39,28 +39,29 @@ pub fn exchange(
     for container in &containers {
         let Some(owner) = owner(cx, own, container) else { continue };
         if owner == own {
-            let released =
-                claims_of(container).into_iter().filter(|claim| outlook.gives_up(container, claim));
+            let released = claims_of(container)
+                .into_iter()
+                .filter(|claim| prediction.gives_up(container, claim));
             given.extend(released.map(|claim| (container, claim)));
         }
         owned.push((owner, container));
     }
     let mut transfers = wanted(own, target, &owned);
     transfers
-        .retain(|Transfer { handover, .. }| outlook.takes(&handover.taker.key, &handover.thing));
+        .retain(|Transfer { handover, .. }| prediction.takes(&handover.taker.key, &handover.thing));
     if given.is_empty() && transfers.is_empty() {
         return Ok(Exchange::default());
     }
     let unresolved = add_wanted_by_others(cx, own, &given, &owned, &mut transfers);
-    let mut outlooks = partner_outlooks(cx, own, outlook_of, &transfers);
-    outlooks.insert(own.to_owned(), outlook);
+    let mut predictions = partner_predictions(cx, own, predict_run, &transfers);
+    predictions.insert(own.to_owned(), prediction);
     transfers.retain(|transfer| {
         let taker = &transfer.handover.taker;
-        outlooks.get(&taker.service).is_some_and(|outlook| outlook.is_awaited(&taker.key))
+        predictions.get(&taker.service).is_some_and(|prediction| prediction.is_awaited(&taker.key))
     });
     for Transfer { container: id, handover } in &mut transfers {
         if !cx.queue.has_run(&handover.giver.service)
-            && let Some(giver) = outlooks.get(&handover.giver.service)
+            && let Some(giver) = predictions.get(&handover.giver.service)
             && let Some(container) = containers.iter().find(|container| container.id == *id)
         {
             handover.is_given = giver.gives_up(container, &handover.thing);
@@ -73,12 +74,12 @@ pub fn exchange(
     }
     let given = transfers.iter().filter(|transfer| transfer.handover.is_given);
     let blocked = blocked(&given.map(|transfer| transfer.container.clone()).collect::<Vec<_>>())?;
-    let mut able = able_sides(cx, &outlooks, &transfers);
+    let mut able = able_sides(cx, &predictions, &transfers);
     able.retain(|side| side.service != own || !blocked.contains_key(&side.key));
     let all: Vec<HandOver<Claim>> =
         transfers.iter().map(|transfer| transfer.handover.clone()).collect();
-    outlooks.retain(|_, outlook| outlook.actions.iter().any(|action| action.pull));
-    let pulling = outlooks.into_keys().collect();
+    predictions.retain(|_, prediction| prediction.actions.iter().any(|action| action.pull));
+    let pulling = predictions.into_keys().collect();
     Ok(Exchange { transfers, agreed: agree(&all, able), pulling, unresolved })
 }
 
@@ -111,7 +112,7 @@ fn add_wanted_by_others(
 /// Returns the givers and takers that can do their part if all others do theirs.
 fn able_sides(
     cx: &Context<'_>,
-    outlooks: &BTreeMap<String, Outlook>,
+    predictions: &BTreeMap<String, PredictedRun>,
     transfers: &[Transfer],
 ) -> BTreeSet<Side> {
     let mut able = BTreeSet::new();
@@ -122,8 +123,8 @@ fn able_sides(
         }
         let taker = &handover.taker;
         if !cx.queue.has_run(&taker.service)
-            && let Some(outlook) = outlooks.get(&taker.service)
-            && outlook.takes(&taker.key, &handover.thing)
+            && let Some(prediction) = predictions.get(&taker.service)
+            && prediction.takes(&taker.key, &handover.thing)
         {
             able.insert(taker.clone());
         } else {
@@ -191,17 +192,17 @@ fn text_of(cx: &Context<'_>, other: &Service) -> String {
 }
 
 /// Predicts the run of every giver and taker but `own`, assuming that all others do their part.
-fn partner_outlooks(
+fn partner_predictions(
     cx: &Context<'_>,
     own: &str,
-    outlook_of: impl Fn(&Service) -> Outlook,
+    predict_run: impl Fn(&Service) -> PredictedRun,
     transfers: &[Transfer],
-) -> BTreeMap<String, Outlook> {
+) -> BTreeMap<String, PredictedRun> {
     let sides = transfers.iter().flat_map(|t| [&t.handover.giver, &t.handover.taker]);
     let names: BTreeSet<&str> = sides.map(|side| side.service.as_str()).collect();
     let partners = others(cx, own).filter(|other| names.contains(other.name.as_str()));
     cx.previews_partner.set(true);
-    let all = partners.map(|other| (other.name.to_string(), outlook_of(other))).collect();
+    let all = partners.map(|other| (other.name.to_string(), predict_run(other))).collect();
     cx.previews_partner.set(false);
     all
 }

@@ -10,7 +10,7 @@ use crate::config::Service;
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
-use crate::reconcile::handover::exchange::{Exchange, Outlook};
+use crate::reconcile::handover::exchange::{Exchange, PredictedRun};
 use crate::reconcile::handover::partners;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::{Blocked, Preflight};
@@ -23,7 +23,7 @@ pub(super) const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
 const TAKER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Previews the run of another service. It is a parameter because a preview uses this module.
-type OutlookOf = fn(&Context<'_>, &Service) -> Outlook;
+type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
 
 /// Lets another service of the pass go first if it creates something that this plan needs, or if
 /// its run is under way and the two could disturb each other.
@@ -86,7 +86,7 @@ pub(super) fn negotiate(
     plan: &Plan,
     tried: &[Action],
     wait: &mut TakerWait,
-    outlook_of: OutlookOf,
+    predict_run: PredictRun,
 ) -> Resumable<Blocked> {
     // Finding the handovers is costly, so it is repeated only when the wait is over.
     if let Some(taker) = wait.taker.take() {
@@ -94,7 +94,7 @@ pub(super) fn negotiate(
     }
     let (name, queue) = (scope.name(), &scope.cx.queue);
     let remaining = plan.remaining(tried);
-    let exchange = exchange(scope, plan, &remaining, outlook_of)?;
+    let exchange = exchange(scope, plan, &remaining, predict_run)?;
     // A giver goes before its taker, but a taker that has to pull does that first.
     let first = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
     let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
@@ -129,7 +129,7 @@ pub(super) fn negotiate(
 pub(super) fn predict(
     scope: RunScope<'_>,
     plan: &Plan,
-    outlook_of: OutlookOf,
+    predict_run: PredictRun,
 ) -> Result<Blocked, Problem> {
     let name = scope.name();
     if scope.cx.previews_partner.get() {
@@ -140,7 +140,7 @@ pub(super) fn predict(
             &partners::containers_of_others(scope.cx, name)?,
         );
     }
-    let exchange = exchange(scope, plan, &plan.actions, outlook_of)?;
+    let exchange = exchange(scope, plan, &plan.actions, predict_run)?;
     let mut impossible = checks::impossible(scope, plan, &plan.actions, &exchange.given_to(name))?;
     impossible.extend(exchange.blocked_givers(name));
     Ok(impossible)
@@ -151,21 +151,23 @@ fn exchange(
     scope: RunScope<'_>,
     plan: &Plan,
     actions: &[Action],
-    outlook_of: OutlookOf,
+    predict_run: PredictRun,
 ) -> Result<Exchange, Problem> {
     let (cx, name) = (scope.cx, scope.name());
     let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
     if !changes || scope.is_rollback || !partners::has_other_services(cx, name) {
         return Ok(Exchange::default());
     }
-    let own =
-        Outlook { actions: actions.to_vec(), made: plan.target.effective_stacks().list.clone() };
+    let own = PredictedRun {
+        actions: actions.to_vec(),
+        made: plan.target.effective_stacks().list.clone(),
+    };
     partners::exchange(
         cx,
         name,
         own,
         &plan.target.stacks.list,
-        |other| outlook_of(cx, other),
+        |other| predict_run(cx, other),
         |leaving| checks::impossible(scope, plan, actions, leaving),
     )
 }

@@ -10,7 +10,7 @@ use crate::config::Service;
 use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
-use crate::reconcile::handover::exchange::Outlook;
+use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::images::disk_space::failing_pulls;
 use crate::reconcile::images::images_to_pull;
 use crate::reconcile::preflight::quorum_gate::stops;
@@ -34,12 +34,12 @@ pub fn preview(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<Strin
 }
 
 /// Predicts the run of a service for a partner in a handover.
-pub(super) fn outlook(cx: &Context<'_>, service: &Service) -> Outlook {
+pub(super) fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
     match try_preview(RunScope::preview(cx, service)) {
-        Ok((report, made)) => Outlook { actions: report.actions, made },
+        Ok((report, made)) => PredictedRun { actions: report.actions, made },
         Err(problem) => {
             log::debug!("{}: {problem}", service.name.as_str());
-            Outlook::default()
+            PredictedRun::default()
         }
     }
 }
@@ -73,7 +73,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;
     plan.actions.retain(|action| for_partner || cx.shared_projects.is_first_to_remove(action));
 
-    let impossible = handover::predict(scope, &plan, outlook)?;
+    let impossible = handover::predict(scope, &plan, predict_run)?;
     let checks = Checks::new(scope, &plan, &record, &[], impossible, &mut report);
     let unmoved = checks.expected_unmoved(scope, &plan.target)?;
     let blocked = todo::find_blocked(&plan, &checks.obstacles(&plan, &unmoved), &[]);

@@ -77,7 +77,7 @@ impl Locks {
     ) -> Resumable<Blocked> {
         handover::await_provider(scope, plan, &mut self.provider)?;
         files::await_repository(scope, &plan.target, &mut self.repository)?;
-        handover::negotiate(scope, plan, tried, &mut self.taker, preview::outlook)
+        handover::negotiate(scope, plan, tried, &mut self.taker, preview::predict_run)
     }
 }
 
