@@ -3,7 +3,7 @@
 pub mod disk_space;
 pub mod prune;
 pub mod pull;
-mod pull_slots;
+mod pull_permits;
 pub mod retain;
 
 use std::collections::{BTreeMap, BTreeSet};

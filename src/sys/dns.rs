@@ -60,12 +60,12 @@ type Lookup = dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync;
 #[derive(Clone)]
 pub struct BoundedResolver {
     lookup: Arc<Lookup>,
-    slots: Arc<Slots>,
+    permits: Arc<Permits>,
 }
 
 impl fmt::Debug for BoundedResolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "names, {} of {} slots free", self.slots.free(), self.slots.most)
+        write!(f, "names, {} of {} slots free", self.permits.free(), self.permits.most)
     }
 }
 
@@ -73,8 +73,9 @@ impl BoundedResolver {
     /// The system's resolver. All values of this process share one limit.
     #[must_use]
     pub fn system() -> BoundedResolver {
-        static SLOTS: LazyLock<Arc<Slots>> = LazyLock::new(|| Arc::new(Slots::new(LOOKUPS_MAX)));
-        BoundedResolver { lookup: Arc::new(ask_system), slots: SLOTS.clone() }
+        static PERMITS: LazyLock<Arc<Permits>> =
+            LazyLock::new(|| Arc::new(Permits::new(LOOKUPS_MAX)));
+        BoundedResolver { lookup: Arc::new(ask_system), permits: PERMITS.clone() }
     }
 
     /// Another resolver, with at most `most` look-ups in flight.
@@ -83,7 +84,7 @@ impl BoundedResolver {
         lookup: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static,
         most: usize,
     ) -> BoundedResolver {
-        BoundedResolver { lookup: Arc::new(lookup), slots: Arc::new(Slots::new(most)) }
+        BoundedResolver { lookup: Arc::new(lookup), permits: Arc::new(Permits::new(most)) }
     }
 }
 
@@ -93,11 +94,12 @@ impl NameResolver for BoundedResolver {
             return Ok(vec![address]);
         }
         let end = now() + limit;
-        let slot = Slots::take(&self.slots, limit).ok_or(NameError::Busy(self.slots.most))?;
+        let permit =
+            Permits::take(&self.permits, limit).ok_or(NameError::Busy(self.permits.most))?;
         let (found, answer) = sync_channel(1);
         let (lookup, name) = (self.lookup.clone(), host.to_owned());
         let work = move || {
-            let _slot = slot;
+            let _permit = permit;
             // Nobody listens any more if it took too long.
             let _ = found.send(lookup(&name));
         };
@@ -124,15 +126,15 @@ fn ask_system(host: &str) -> io::Result<Vec<IpAddr>> {
 }
 
 /// A number of permits.
-struct Slots {
+struct Permits {
     most: usize,
     free: Mutex<usize>,
     freed: Condvar,
 }
 
-impl Slots {
-    fn new(most: usize) -> Slots {
-        Slots { most, free: Mutex::new(most), freed: Condvar::new() }
+impl Permits {
+    fn new(most: usize) -> Permits {
+        Permits { most, free: Mutex::new(most), freed: Condvar::new() }
     }
 
     fn free(&self) -> MutexGuard<'_, usize> {
@@ -140,18 +142,18 @@ impl Slots {
     }
 
     /// Takes one, waiting at most `limit`.
-    fn take(slots: &Arc<Slots>, limit: Duration) -> Option<Slot> {
-        let waited = slots.freed.wait_timeout_while(slots.free(), limit, |free| *free == 0);
+    fn take(permits: &Arc<Permits>, limit: Duration) -> Option<Permit> {
+        let waited = permits.freed.wait_timeout_while(permits.free(), limit, |free| *free == 0);
         let (mut free, _) = waited.unwrap_or_else(PoisonError::into_inner);
         *free = free.checked_sub(1)?;
-        Some(Slot(slots.clone()))
+        Some(Permit(permits.clone()))
     }
 }
 
 /// A permit; dropped, it is free again.
-struct Slot(Arc<Slots>);
+struct Permit(Arc<Permits>);
 
-impl Drop for Slot {
+impl Drop for Permit {
     fn drop(&mut self) {
         *self.0.free() += 1;
         self.0.freed.notify_one();

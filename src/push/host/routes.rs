@@ -80,7 +80,7 @@ pub fn route(
 fn push(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
     let pack = PackHeaders::parse(request.head).map_err(malformed)?;
     let run = new_run(host, request.head, PushOrder::Deploy(pack.commit.clone()))?;
-    if let Some(slot) = host.admit(&run)? {
+    if let Some(permit) = host.admit(&run)? {
         let (name, commit) = (operator.name(), short(&pack.commit));
         with_pack(host, request, &pack, |intake, file| {
             let accepted = intake.accept(name, &run.id, &pack.commit, file);
@@ -94,7 +94,7 @@ fn push(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_,
         if let Err(problem) = pushed::save_run(&host.state(), &run) {
             log::warn!("{problem}");
         }
-        slot.start().map_err(refuse)?;
+        permit.start().map_err(refuse)?;
     }
     host.answer(&run.id, preferred_wait(request.head))
 }
@@ -102,7 +102,7 @@ fn push(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_,
 fn plan(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
     let pack = PackHeaders::parse(request.head).map_err(malformed)?;
     let run = new_run(host, request.head, PushOrder::Deploy(pack.commit.clone()))?;
-    let _slot = host.admit(&run)?.ok_or_else(|| malformed("Renew-Run is the id of a push"))?;
+    let _permit = host.admit(&run)?.ok_or_else(|| malformed("Renew-Run is the id of a push"))?;
     let report = with_pack(host, request, &pack, |intake, file| {
         intake.plan(operator.name(), &pack.commit, file)
     })?;
@@ -183,13 +183,13 @@ fn rollback(
     let (config, state) = (host.config(), host.state());
     check_service(&config, &service)?;
     let run = new_run(host, request.head, PushOrder::Rollback(service.clone()))?;
-    if let Some(slot) = host.admit(&run)? {
+    if let Some(permit) = host.admit(&run)? {
         // The record comes first: after a crash, a repeated request must not go back twice.
         pushed::save_run(&state, &run).map_err(refuse)?;
         wait_until_idle(host, &service)?;
         let release = reconcile::rollback(&config, &service, to, run.since).map_err(refuse)?;
         host.audit(operator, &run, &format!("to release {}", release.id));
-        slot.start().map_err(refuse)?;
+        permit.start().map_err(refuse)?;
     }
     host.answer(&run.id, preferred_wait(request.head))
 }
@@ -199,12 +199,12 @@ fn follow(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'
     let config = host.config();
     check_service(&config, &service)?;
     let run = new_run(host, request.head, PushOrder::Follow(service.clone()))?;
-    if let Some(slot) = host.admit(&run)? {
+    if let Some(permit) = host.admit(&run)? {
         wait_until_idle(host, &service)?;
         // Ending a hold twice does no harm, so this run is recorded only with its answer.
         let hold = reconcile::follow(&config, &service).map_err(refuse)?;
         host.audit(operator, &run, if hold.is_some() { "the hold has ended" } else { "no hold" });
-        slot.start().map_err(refuse)?;
+        permit.start().map_err(refuse)?;
     }
     host.answer(&run.id, preferred_wait(request.head))
 }

@@ -32,12 +32,12 @@ pub struct PushHost {
     pub(super) passes: Box<dyn PushPasses>,
     config: Mutex<Arc<Config>>,
     runs: Mutex<Runs>,
-    slot_freed: Condvar,
+    permit_freed: Condvar,
 }
 
 #[derive(Default)]
 struct Runs {
-    /// The run that has the slot.
+    /// The run that has the permit.
     active: Option<PushRun>,
     /// True once that run has its thread.
     is_started: bool,
@@ -57,7 +57,7 @@ impl PushHost {
             passes,
             config: Mutex::new(config),
             runs: Mutex::default(),
-            slot_freed: Condvar::new(),
+            permit_freed: Condvar::new(),
         })
     }
 
@@ -97,12 +97,12 @@ impl PushHost {
         StateDir::at(&self.config().state_dir)
     }
 
-    /// Gives a new run the slot. Returns `None` if the run is known, so that a repeated request has
+    /// Gives a new run the permit. Returns `None` if the run is known, so that a repeated request has
     /// no second effect.
     pub(super) fn admit(
         self: &Arc<Self>,
         run: &PushRun,
-    ) -> Result<Option<PushSlot>, ServerResponse> {
+    ) -> Result<Option<PushPermit>, ServerResponse> {
         let mut runs = locked(&self.runs);
         match self.find(&runs, &run.id).map_err(refuse)? {
             Some(known) if known.order == run.order => Ok(None),
@@ -122,7 +122,7 @@ impl PushHost {
     /// Answers with the result of a run, or with its progress if it does not end within `patience`.
     pub(super) fn answer(self: &Arc<Self>, id: &str, patience: Duration) -> Routed {
         self.resume(id)?;
-        drop(self.slot_freed.wait_timeout_while(locked(&self.runs), patience, |runs| {
+        drop(self.permit_freed.wait_timeout_while(locked(&self.runs), patience, |runs| {
             runs.active.as_ref().is_some_and(|active| active.id == id)
         }));
         let Some(run) = self.find(&locked(&self.runs), id).map_err(refuse)? else {
@@ -141,10 +141,10 @@ impl PushHost {
             && let Some(run) = self.find(&runs, id).map_err(refuse)?
             && run.answer.is_none()
         {
-            let slot = self.occupy(&mut runs, &run)?;
+            let permit = self.occupy(&mut runs, &run)?;
             drop(runs);
             log::info!("continuing the interrupted run {id}");
-            slot.start().map_err(refuse)?;
+            permit.start().map_err(refuse)?;
         }
         Ok(())
     }
@@ -153,7 +153,7 @@ impl PushHost {
         self: &Arc<Self>,
         runs: &mut Runs,
         run: &PushRun,
-    ) -> Result<PushSlot, ServerResponse> {
+    ) -> Result<PushPermit, ServerResponse> {
         if self.stop.is_asked() {
             let resolution = "try again after its next start";
             return Err(refuse(Problem::setup(Cause::Stopping, "renew is stopping", resolution)));
@@ -164,7 +164,7 @@ impl PushHost {
             return Err(refuse_with(problem, json!({ "result": "busy", "run": id })));
         }
         runs.active = Some(run.clone());
-        Ok(PushSlot { host: Arc::clone(self), run: run.clone() })
+        Ok(PushPermit { host: Arc::clone(self), run: run.clone() })
     }
 
     fn find(&self, runs: &Runs, id: &str) -> Result<Option<PushRun>, Problem> {
@@ -204,12 +204,12 @@ impl PushHost {
 }
 
 /// The right to work on a push. Dropping it lets the next one in.
-pub struct PushSlot {
+pub struct PushPermit {
     host: Arc<PushHost>,
     run: PushRun,
 }
 
-impl PushSlot {
+impl PushPermit {
     /// Carries the run out in the background.
     pub fn start(self) -> Result<(), Problem> {
         locked(&self.host.runs).is_started = true;
@@ -221,7 +221,7 @@ impl PushSlot {
     }
 
     fn work(&self) {
-        let PushSlot { host, run } = self;
+        let PushPermit { host, run } = self;
         let (config, state) = (host.config(), host.state());
         let PushHost { passes, clock, stop, .. } = host.as_ref();
         let setting =
@@ -241,10 +241,10 @@ impl PushSlot {
     }
 }
 
-impl Drop for PushSlot {
+impl Drop for PushPermit {
     fn drop(&mut self) {
         let mut runs = locked(&self.host.runs);
         (runs.active, runs.is_started) = (None, false);
-        self.host.slot_freed.notify_all();
+        self.host.permit_freed.notify_all();
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::disk_space::{add_disk_details, check_room, size_and_spare};
-use super::pull_slots::{PullSlot, count_download};
+use super::pull_permits::{PullPermit, count_download};
 use super::{UnavailableImages, images_to_pull};
 use crate::decide::plan::Action;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
@@ -28,7 +28,7 @@ pub struct Pulls {
 /// The state of one pull. Times are monotonic.
 enum PullState {
     NotBegun,
-    /// Waits for a slot. `local` is the image that had the reference at the beginning.
+    /// Waits for a permit. `local` is the image that had the reference at the beginning.
     Queued {
         began: Duration,
         local: Option<ImageId>,
@@ -42,7 +42,7 @@ struct Running {
     logged_at: Duration,
     /// The count of all downloads at the last poll.
     downloads: u64,
-    _slot: PullSlot,
+    _permit: PullPermit,
 }
 
 impl Pulls {
@@ -77,7 +77,7 @@ impl PullState {
             PullState::NotBegun => clients.clock.monotonic(),
         };
         let (size_bytes, spare_bytes) = size_and_spare(cx, reference);
-        let Some(slot) = PullSlot::take(reference, size_bytes, spare_bytes) else {
+        let Some(permit) = PullPermit::take(reference, size_bytes, spare_bytes) else {
             if matches!(self, PullState::NotBegun) {
                 *self = PullState::Queued { began, local: local_id(clients, reference)? };
             }
@@ -91,7 +91,7 @@ impl PullState {
             return Ok(());
         }
         check_room(cx, reference)?;
-        *self = PullState::Running(Box::new(Running::start(clients, reference, slot)?));
+        *self = PullState::Running(Box::new(Running::start(clients, reference, permit)?));
         self.advance(cx, reference, stall)
     }
 }
@@ -111,7 +111,11 @@ pub fn parse(reference: &str) -> Result<Reference, Problem> {
 }
 
 impl Running {
-    fn start(clients: &Clients<'_>, reference: &str, slot: PullSlot) -> Result<Running, Problem> {
+    fn start(
+        clients: &Clients<'_>,
+        reference: &str,
+        permit: PullPermit,
+    ) -> Result<Running, Problem> {
         let parsed = parse(reference)?;
         log::info!("pulling {reference}");
         let Some(image) = parsed.named() else {
@@ -124,7 +128,7 @@ impl Running {
         let auth = clients.pull_auth(image)?;
         let began = clients.clock.monotonic();
         let pull = ImagePull::start(clients.engine()?, image, auth.as_ref(), began)?;
-        Ok(Running { pull, began, logged_at: began, downloads: count_download(0), _slot: slot })
+        Ok(Running { pull, began, logged_at: began, downloads: count_download(0), _permit: permit })
     }
 
     fn poll(&mut self, clients: &Clients<'_>, reference: &str, stall: Duration) -> Resumable<()> {

@@ -50,7 +50,7 @@ fn what_the_resolver_says_is_handed_on() {
         let Err(NameError::Unknown(said)) = names.addresses(name, LONG) else { panic!("{name}") };
         assert!(said.contains(why), "{name}: {said}");
     }
-    assert_eq!(names.addresses("a", LONG), Ok(address("192.0.2.1")), "every slot came back");
+    assert_eq!(names.addresses("a", LONG), Ok(address("192.0.2.1")), "every permit came back");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_resolver_that_never_answers_costs_a_bounded_number_of_threads() {
     }
     assert!(asked.try_recv().is_err(), "the third was not asked for");
     drop(release);
-    assert_eq!(names.addresses("slow", LONG), Ok(address("192.0.2.9")), "slots are freed");
+    assert_eq!(names.addresses("slow", LONG), Ok(address("192.0.2.9")), "permits are freed");
 }
 
 #[test]

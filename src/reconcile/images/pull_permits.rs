@@ -13,13 +13,13 @@ const PULLS_MAX: usize = 8;
 static PULLING: Mutex<Vec<(String, u64)>> = Mutex::new(Vec::new());
 static DOWNLOADS: AtomicU64 = AtomicU64::new(0);
 
-/// The permission to pull one image. Dropping it frees the slot.
-pub(super) struct PullSlot(String);
+/// The permission to pull one image. Dropping it frees the permit.
+pub(super) struct PullPermit(String);
 
-impl PullSlot {
-    /// Takes a slot, unless all are taken, the image is being pulled already, or the pulls together
+impl PullPermit {
+    /// Takes a permit, unless all are taken, the image is being pulled already, or the pulls together
     /// would need more than `spare_bytes`.
-    pub fn take(image: &str, size_bytes: u64, spare_bytes: u64) -> Option<PullSlot> {
+    pub fn take(image: &str, size_bytes: u64, spare_bytes: u64) -> Option<PullPermit> {
         let mut pulling = locked(&PULLING);
         let together = pulling.iter().map(|pull| pull.1).fold(size_bytes, u64::saturating_add);
         let fits = pulling.is_empty() || together <= spare_bytes;
@@ -27,11 +27,11 @@ impl PullSlot {
             return None;
         }
         pulling.push((image.to_owned(), size_bytes));
-        Some(PullSlot(image.to_owned()))
+        Some(PullPermit(image.to_owned()))
     }
 }
 
-impl Drop for PullSlot {
+impl Drop for PullPermit {
     fn drop(&mut self) {
         locked(&PULLING).retain(|(image, _)| *image != self.0);
     }
@@ -44,16 +44,17 @@ pub(super) fn count_download(bytes: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{PULLS_MAX, PullSlot};
+    use super::{PULLS_MAX, PullPermit};
 
     #[test]
     fn pulls_are_limited_in_number_and_size() {
-        let first = PullSlot::take("a", 60, 50).expect("alone, it has its own check");
-        assert!(PullSlot::take("a", 0, 100).is_none(), "the same image");
-        assert!(PullSlot::take("b", 41, 100).is_none(), "too large together");
-        assert!(PullSlot::take("b", 40, 100).is_some());
+        let first = PullPermit::take("a", 60, 50).expect("alone, it has its own check");
+        assert!(PullPermit::take("a", 0, 100).is_none(), "the same image");
+        assert!(PullPermit::take("b", 41, 100).is_none(), "too large together");
+        assert!(PullPermit::take("b", 40, 100).is_some());
         drop(first);
-        let all: Vec<_> = (0..99).filter_map(|n| PullSlot::take(&n.to_string(), 1, 100)).collect();
+        let all: Vec<_> =
+            (0..99).filter_map(|n| PullPermit::take(&n.to_string(), 1, 100)).collect();
         assert_eq!(all.len(), PULLS_MAX);
     }
 }
