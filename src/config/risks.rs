@@ -21,8 +21,8 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
         && config.repo.url.as_deref().is_some_and(is_unprotected)
     {
         let message = "the remote is reached without encryption: anyone on the network path can decide what runs here";
-        let way_out = "use an https or ssh address, or set repo.allowed_signers";
-        risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, way_out)));
+        let resolution = "use an https or ssh address, or set repo.allowed_signers";
+        risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, resolution)));
     }
     let env_files: BTreeSet<&PathBuf> =
         config.here().filter_map(|service| service.env_file.as_ref()).collect();
@@ -37,8 +37,8 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
         if listen.page && !listen.address.ip().is_loopback() {
             let message = "the page has no login: anyone who reaches listen.address sees the \
                            status and the output of failed containers";
-            let way_out = "listen on 127.0.0.1, behind an ssh tunnel or a proxy with a login";
-            risks.push(("listen.page", Problem::setup(Cause::Listen, message, way_out)));
+            let resolution = "listen on 127.0.0.1, behind an ssh tunnel or a proxy with a login";
+            risks.push(("listen.page", Problem::setup(Cause::Listen, message, resolution)));
         }
     }
     risks
@@ -51,7 +51,7 @@ fn is_unprotected(url: &str) -> bool {
 
 fn open_env_file(path: &Path) -> Option<Problem> {
     let (shown, mode) = (path.display(), path.metadata().ok()?.mode());
-    let (why, way_out) = match trust::check(path, Owners::Root) {
+    let (why, resolution) = match trust::check(path, Owners::Root) {
         Err(distrust) => (distrust.why.clone(), distrust.way_out()),
         Ok(()) if mode & 0o002 != 0 => {
             ("can be written by everybody".to_owned(), format!("run `chmod go-w {shown}`"))
@@ -59,7 +59,7 @@ fn open_env_file(path: &Path) -> Option<Problem> {
         Ok(()) => return None,
     };
     let message = format!("the env file {shown} {why}: its values can choose images and mounts");
-    Some(Problem::setup(Cause::EnvFileOpen, message, way_out))
+    Some(Problem::setup(Cause::EnvFileOpen, message, resolution))
 }
 
 /// The directories whose content renew obeys: git's, and its own state.

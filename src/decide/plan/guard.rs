@@ -39,7 +39,7 @@ pub fn guard(
             open.iter().filter(|danger| danger.is_caused_by(action)).collect();
         if !caused.is_empty() {
             let up_again = started_as_it_was(action, desired, memory, observed);
-            refuse(action, &describe(&caused), &way_out(&caused, &desired.service));
+            refuse(action, &describe(&caused), &resolution(&caused, &desired.service));
             if let Some(start) = up_again {
                 let detail = format!("{}; refused: {}", start.detail, action.detail);
                 *action = Action { detail, ..start };
@@ -114,8 +114,8 @@ pub fn withholds(
     })
 }
 
-fn refuse(action: &mut Action, why: &str, way_out: &str) {
-    action.detail = format!("{why}; {}{way_out}", action.wanted());
+fn refuse(action: &mut Action, why: &str, resolution: &str) {
+    action.detail = format!("{why}; {}{resolution}", action.wanted());
     action.cancel(Reason::Refused);
 }
 
@@ -136,7 +136,7 @@ fn describe(dangers: &[&Danger]) -> String {
     text
 }
 
-fn way_out(dangers: &[&Danger], service: &str) -> String {
+fn resolution(dangers: &[&Danger], service: &str) -> String {
     let mut ways: Vec<&str> = dangers.iter().map(|danger| danger.way_out.as_str()).collect();
     ways.dedup();
     let ways = ways.join("; ");

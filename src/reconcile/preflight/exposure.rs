@@ -107,8 +107,8 @@ pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) 
             .iter()
             .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;
         let message = format!("{} is refused: {}", key.service, danger.description);
-        let way_out = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
-        let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, way_out);
+        let resolution = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
+        let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, resolution);
         (!record.accepted.contains(&danger.fingerprint)).then_some(problem)
     })
 }

@@ -168,7 +168,7 @@ fn what_another_service_lends_is_its_own_matter() {
 }
 
 #[test]
-fn the_words_name_the_path_and_the_way_out() {
+fn a_refusal_names_the_path_and_the_resolution() {
     let mut world = world();
     world.service().definition = "e".into();
     has(&mut world, volume("p_a"));
