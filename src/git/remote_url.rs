@@ -2,6 +2,7 @@
 
 use super::redact;
 use crate::problem::{Cause, Problem};
+use crate::text::url::UrlParts;
 
 /// The transport by which git reaches a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,9 +27,7 @@ pub(super) fn transport_of(url: &str) -> Transport {
         (false, false) => return Transport::Other,
     };
     let rest = &url[protocol.len() + 3..];
-    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    Transport::Http { protocol, host: host.to_owned() }
+    Transport::Http { protocol, host: UrlParts::after_scheme(protocol, rest).place.to_owned() }
 }
 
 /// Returns the part of a URL before the `@` of its host: `user` or `user:password`.

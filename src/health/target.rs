@@ -5,6 +5,8 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::text::url::UrlParts;
+
 /// A health URL that the caller has validated. An invalid one is never healthy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HealthUrl {
@@ -20,13 +22,8 @@ impl HealthUrl {
     #[must_use]
     pub fn new(url: &str) -> HealthUrl {
         let url = url.split('#').next().unwrap_or_default();
-        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let end = rest.find(['/', '?']).unwrap_or(rest.len());
-        let (authority, tail) = rest.split_at(end);
-        let (user, place) = match authority.rsplit_once('@') {
-            Some((user, place)) => (Some(user), place),
-            None => (None, authority),
-        };
+        let UrlParts { scheme, user, place, tail } =
+            UrlParts::split(url).unwrap_or_else(|| UrlParts::after_scheme("http", url));
         let shown = match tail.split_once('?') {
             Some((path, _)) => format!("{scheme}://{place}{path}?…"),
             None => format!("{scheme}://{place}{tail}"),

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::config::value::{ValueError, plain};
+use crate::text::url::UrlParts;
 
 /// A checked `http://` or `https://` address.
 #[derive(Clone, PartialEq, Eq)]
@@ -24,13 +25,9 @@ impl HttpUrl {
         if text.chars().any(char::is_whitespace) {
             return Err(ValueError::new("holds a blank", forms));
         }
-        let rest = match text.split_once("://") {
-            Some(("http" | "https", rest)) => rest,
-            _ => return Err(ValueError::new("is not an http or https address", forms)),
+        let Some(UrlParts { scheme: "http" | "https", place, .. }) = UrlParts::split(text) else {
+            return Err(ValueError::new("is not an http or https address", forms));
         };
-        let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-        let authority = &rest[..end];
-        let place = authority.rsplit_once('@').map_or(authority, |(_, place)| place);
         let (host, port, is_host) = match place.strip_prefix('[').and_then(|v6| v6.split_once(']'))
         {
             Some((host, after)) => {

@@ -13,6 +13,7 @@ use crate::sys::fs::read_bounded;
 use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, TlsTrust, Via};
 use crate::sys::mutex::locked;
 use crate::sys::trust::{self, Owners};
+use crate::text::url::UrlParts;
 
 /// No bundle of certificate authorities comes near this.
 const CERTIFICATES_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -65,19 +66,19 @@ impl Site {
 
 /// Splits a URL into its site and the rest, which begins with a slash. User names are refused.
 pub(super) fn split_url(url: &str) -> Option<(Site, String)> {
-    let (scheme, rest) = match url.split_once("://")? {
-        ("https", rest) => (Scheme::Https, rest),
-        ("http", rest) => (Scheme::Http, rest),
+    let UrlParts { scheme, user, place: authority, tail } = UrlParts::split(url)?;
+    let scheme = match scheme {
+        "https" => Scheme::Https,
+        "http" => Scheme::Http,
         _ => return None,
     };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (authority, path) = rest.split_at(end);
-    if authority.is_empty()
+    if user.is_some()
+        || authority.is_empty()
         || !authority.bytes().all(|b: u8| b.is_ascii_alphanumeric() || b".-:[]_".contains(&b))
     {
         return None;
     }
-    let path = path.split('#').next().unwrap_or_default();
+    let path = tail.split('#').next().unwrap_or_default();
     let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
     Some((Site { authority: authority.to_owned(), scheme: Some(scheme) }, path))
 }

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use super::cidr::Cidr;
+use crate::text::url::UrlParts;
 
 /// The proxy for a request to `url`, or none. `var` reads the environment.
 pub(super) fn proxy_for(url: &str, var: impl Fn(&str) -> Option<String>) -> Option<String> {
@@ -23,11 +24,10 @@ pub(super) fn proxy_for(url: &str, var: impl Fn(&str) -> Option<String>) -> Opti
 }
 
 fn scheme_and_host(url: &str) -> Option<(&str, &str)> {
-    let (scheme, rest) = url.split_once("://")?;
-    let authority = rest.split(['/', '?', '#']).next()?.rsplit('@').next()?;
-    let host = match authority.strip_prefix('[') {
+    let UrlParts { scheme, place, .. } = UrlParts::split(url)?;
+    let host = match place.strip_prefix('[') {
         Some(v6) => v6.split(']').next()?,
-        None => authority.split(':').next()?,
+        None => place.split(':').next()?,
     };
     Some((scheme, host))
 }

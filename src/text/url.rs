@@ -1,0 +1,50 @@
+//! Splits a URL at the ends of its authority (RFC 3986, section 3.2). Checks and decodes nothing:
+//! each caller has its own rules for schemes, hosts and ports.
+
+/// The parts of `scheme://user@place/tail`.
+#[derive(Clone, Copy)]
+pub(crate) struct UrlParts<'a> {
+    pub scheme: &'a str,
+    /// The text before the last `@` of the authority. It may hold a password.
+    pub user: Option<&'a str>,
+    /// The host with its port, if it has one.
+    pub place: &'a str,
+    /// Path, query and fragment.
+    pub tail: &'a str,
+}
+
+impl<'a> UrlParts<'a> {
+    /// Splits a URL. Returns `None` if it has no `://`.
+    pub fn split(url: &'a str) -> Option<UrlParts<'a>> {
+        let (scheme, rest) = url.split_once("://")?;
+        Some(UrlParts::after_scheme(scheme, rest))
+    }
+
+    /// Splits the text that follows `scheme://`.
+    pub fn after_scheme(scheme: &'a str, rest: &'a str) -> UrlParts<'a> {
+        let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        match authority.rsplit_once('@') {
+            Some((user, place)) => UrlParts { scheme, user: Some(user), place, tail },
+            None => UrlParts { scheme, user: None, place: authority, tail },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::UrlParts;
+
+    #[test]
+    fn the_place_follows_the_last_at_sign_of_the_authority() {
+        for (url, expected) in [
+            ("https://host", Some(("https", None, "host", ""))),
+            ("http://a:b@c@[::1]:80/x@y", Some(("http", Some("a:b@c"), "[::1]:80", "/x@y"))),
+            ("http://host?a@b", Some(("http", None, "host", "?a@b"))),
+            ("http://host#@other/", Some(("http", None, "host", "#@other/"))),
+            ("git@host:path", None),
+        ] {
+            let parts = UrlParts::split(url).map(|it| (it.scheme, it.user, it.place, it.tail));
+            assert_eq!(parts, expected, "{url}");
+        }
+    }
+}
