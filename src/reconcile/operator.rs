@@ -4,7 +4,6 @@
 pub mod accept;
 pub mod by_hand;
 pub mod inspect;
-mod kept_failures;
 pub mod leave;
 pub mod push;
 
@@ -20,8 +19,8 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
 use crate::reconcile::stack::upgrade::{PresentService, complete};
 use crate::state::{
-    Attempt, Delays, History, Hold, Projects, Record, Release, ServiceLock, ServiceRecord,
-    StateDir, releases,
+    Attempt, DelayKey, Delays, History, Hold, Projects, Quarantine, Record, Release, ServiceLock,
+    ServiceRecord, StateDir, releases,
 };
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
@@ -143,7 +142,7 @@ pub fn rollback(
             config.service(service).map(|known| known.for_compose_service(name).planner.files);
         matches!(action, Some(FilesAction::Signal(_)))
     };
-    kept_failures::quarantine(&mut record, &History::read(&state, service)?);
+    quarantine_kept_failures(&mut record, &History::read(&state, service)?);
     let top = tree_top(&config.repo.dir);
     let rolled_back = Record {
         projects: restored_projects(&record.projects, &release.projects, &top, signals),
@@ -263,6 +262,37 @@ fn choose<'r>(releases: &'r [Release], record: &Record, to: Option<u64>) -> Opti
         Some(id) => releases.iter().find(|release| release.id == id),
         None => releases.iter().rev().find(|release| release.id < record.release),
     }
+}
+
+/// Quarantines the goal of each attempt whose containers ran, failed and were left in place
+/// (`on_failure: keep`). Otherwise `renew follow` would deploy them again after a rollback.
+fn quarantine_kept_failures(record: &mut Record, history: &History) {
+    for (project, attempts) in record.attempts.clone() {
+        for (name, attempt) in attempts {
+            let key = ServiceKey::new(&project, &name);
+            if attempt.ended
+                && let Some(entry) = kept_failure(record, history, &key, attempt.goal)
+            {
+                record.quarantine(&key, entry);
+            }
+        }
+    }
+}
+
+fn kept_failure(
+    record: &Record,
+    history: &History,
+    key: &ServiceKey,
+    goal: ServiceRecord,
+) -> Option<Quarantine> {
+    let problem = &record.delays.find(DelayKey::Service(key))?.failure;
+    // An attempt is stored before its container exists, so only the history has the image.
+    let (run, action) = *history.actions_on(&key.project, &key.service).first()?;
+    let target = ServiceRecord { image_id: action.image.now.clone()?, ..goal };
+    let is_change = record.service(key).is_none_or(|known| !target.runs_as(known));
+    let cause = Cause::from_key(&problem.reason);
+    (is_change && cause.speaks_against_target())
+        .then(|| Quarantine::new(target, &run.commit, run.at, &cause, &problem.message))
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
 //! from stored state and the free space: no request, no lock, no write.
 
-mod disks;
 pub mod leases;
 mod left_down;
 mod live;
@@ -14,17 +13,20 @@ mod runner;
 mod self_update;
 mod service;
 pub mod time;
-mod unheard;
+
+use std::os::unix::fs::MetadataExt;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::config::{Config, risks};
-use crate::problem::Problem;
+use crate::events::{self, Concern, OpenProblem};
+use crate::problem::{Cause, Problem, free_space};
 use crate::state::history::ProblemSince;
 use crate::state::last_run::LastRun;
 use crate::state::slot_dir::SlotDir;
 use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems, skipped};
+use crate::sys::fs::is_full;
 use crate::sys::{marks, zone};
 
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
@@ -91,7 +93,7 @@ impl HostStatus {
             status.needs_human.push(Attention::new(None, "time_zone", message, resolution));
         }
         status.needs_human.extend(live.iter().flat_map(needs_human::of_daemon));
-        status.needs_human.extend(disks::full(config));
+        status.needs_human.extend(full_disks(config));
         status.live = live;
         status.warnings.extend(risks::list(config).into_iter().map(|(_, risk)| risk.into()));
         let state = StateDir::at(&config.state_dir);
@@ -99,7 +101,7 @@ impl HostStatus {
             status.problems.push(problem);
             return status;
         }
-        status.warnings.extend(unheard::warnings(config, &state));
+        status.warnings.extend(delivery_warnings(config, &state));
         match pass_problems::load(&state) {
             Ok(stored) => status.add_stored(None, stored),
             Err(problem) => status.problems.push(problem),
@@ -228,4 +230,39 @@ impl HostStatus {
             errors: self.problems.iter().map(|error| ProblemSince::new(error, self.at)).collect(),
         }
     }
+}
+
+/// Describes the disks of the state directory and of the clone that are full, each once. The
+/// status has to look by itself, since a run cannot record anything on a full disk.
+fn full_disks(config: &Config) -> Vec<Attention> {
+    let mut dirs = vec![
+        (&config.state_dir, "no run can record anything, so this status may be out of date"),
+        (&config.repo.dir, "no commit can be fetched"),
+    ];
+    dirs.retain(|(dir, _)| is_full(dir));
+    dirs.dedup_by_key(|(dir, _)| dir.metadata().map(|meta| meta.dev()).ok());
+    let mut parts = Vec::new();
+    for (dir, consequence) in dirs {
+        let message = format!("the disk of {} is full: {consequence}", dir.display());
+        parts.push(Attention::new(None, Cause::DiskFull.key(), message, free_space(dir)));
+    }
+    parts
+}
+
+/// Lists the receivers whose last notice was lost, and a heartbeat that fails.
+fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
+    let mut warnings = Vec::new();
+    for OpenProblem { concern, problem, .. } in events::open_problems(state) {
+        let is_heartbeat = Cause::from_key(&problem.reason) == Cause::Heartbeat;
+        let advice = if matches!(concern, Concern::Receiver(index) if index < config.notify.len()) {
+            "check that receiver; the next notice that reaches it ends this warning"
+        } else if is_heartbeat && config.heartbeat.is_some() {
+            "check heartbeat.url"
+        } else {
+            continue;
+        };
+        let warning = Attention::new(None, &problem.reason, problem.message, advice);
+        warnings.push(Attention { since: Some(problem.since), ..warning });
+    }
+    warnings
 }
