@@ -94,7 +94,6 @@ const COMMANDS: &[Command] = &[
 const EXIT_CANNOT_RUN: u8 = 126;
 
 /// Runs the command that the process was started with.
-#[must_use]
 pub fn main() -> ExitCode {
     launcher::launch(COMMANDS);
     if let Err(cause) = sys::exec::helper::take_over(std::env::args_os().skip(1)) {

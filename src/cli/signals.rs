@@ -27,7 +27,6 @@ pub struct Signals {
 
 impl Signals {
     /// Installs the handlers. If that fails, signals keep their default effect.
-    #[must_use]
     pub fn listen() -> Signals {
         let signals = Signals::default();
         let (shared, mut asked) = (signals.clone(), false);
@@ -87,7 +86,6 @@ impl Signals {
     }
 
     /// 128 plus the number of the signal, as a shell reports it; `None` if no signal came.
-    #[must_use]
     pub fn exit_code(&self) -> Option<u8> {
         if !self.stop.is_asked() {
             return None;

@@ -16,7 +16,6 @@ pub struct Table {
 
 impl Table {
     /// A table with these headings.
-    #[must_use]
     pub fn new(head: &[&str]) -> Table {
         Table { head: head.iter().map(|&text| text.to_owned()).collect(), rows: Vec::new() }
     }
@@ -31,20 +30,17 @@ impl Table {
     }
 
     /// Returns true if the table has no rows.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
     /// The table as lines of at most `width` characters, unless that would squeeze a column to
     /// nothing. No line ends with a blank.
-    #[must_use]
     pub fn render(&self, width: usize) -> String {
         self.blocks(width).concat()
     }
 
     /// The lines of the headings, then those of each row, as [`Table::render`] has them.
-    #[must_use]
     pub fn blocks(&self, width: usize) -> Vec<String> {
         let widths = self.widths(width);
         let mut blocks = Vec::new();
@@ -89,7 +85,6 @@ impl Table {
 
 /// Breaks text into lines of at most `width` characters, at blanks where there are any, else behind
 /// a `_`, `/` or `-`. Every newline stays one.
-#[must_use]
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let width = width.max(1);
     let mut lines = Vec::new();

@@ -4,7 +4,6 @@ use crate::secrets;
 use crate::text::sanitize;
 
 /// Returns the text as one line, with secrets hidden and control characters escaped.
-#[must_use]
 pub fn one_line(text: &str) -> String {
     sanitize::one_line(&secrets::hide(text))
 }

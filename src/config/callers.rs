@@ -7,7 +7,6 @@ use crate::sys::fs::real;
 use crate::sys::shell_text::{calls, code, with_scripts, words};
 
 /// Returns true if a command, or a script that it names, runs `renew sync` with `config`.
-#[must_use]
 pub fn syncs(command: &str, config: &Path) -> bool {
     let mut before = String::new();
     for line in code(&with_scripts(command).replace("\\\n", " ")) {
@@ -21,7 +20,6 @@ pub fn syncs(command: &str, config: &Path) -> bool {
 
 /// Returns true if the call of renew in `line` reads `config`. Its working directory is taken to be
 /// any folder that the line, or the text `before` it, names.
-#[must_use]
 pub fn selects(before: &str, line: &str, config: &Path) -> bool {
     let args = words(line).skip_while(|word| !word.ends_with("renew"));
     let named = args.skip_while(|word| !["--config", "-c"].contains(word)).nth(1);

@@ -41,7 +41,6 @@ pub enum Extent {
 
 impl Diagnostic {
     /// A finding about the file as a whole.
-    #[must_use]
     pub fn of_file(file: &Path, problem: ValueError) -> Diagnostic {
         Diagnostic {
             file: file.to_path_buf(),
@@ -55,7 +54,6 @@ impl Diagnostic {
     }
 
     /// A finding about the file or setting that the text refers to at `place`.
-    #[must_use]
     pub fn of_place(file: &Path, place: &Place, problem: ValueError) -> Diagnostic {
         Diagnostic {
             line: place.line,
@@ -67,7 +65,6 @@ impl Diagnostic {
     }
 
     /// All but the hint, in one line.
-    #[must_use]
     pub fn headline(&self) -> String {
         let mut text = self.file.display().to_string();
         if self.extent == Extent::Place {
@@ -136,14 +133,12 @@ impl Sink {
     }
 
     /// Returns true if further errors would be dropped.
-    #[must_use]
     pub fn is_full(&self) -> bool {
         self.errors.len() >= FINDINGS_MAX
     }
 
     /// Returns errors and warnings in the order of the file. Duplicates are dropped: a value under
     /// `defaults` is read again for every service.
-    #[must_use]
     pub fn finish(self, file: &Path, source: &str) -> (Vec<Diagnostic>, Vec<Diagnostic>) {
         (place(self.errors, file, source), place(self.warnings, file, source))
     }
@@ -172,7 +167,6 @@ pub struct Lines<'a> {
 
 impl<'a> Lines<'a> {
     /// Starts at the first character.
-    #[must_use]
     pub fn new(source: &'a str) -> Lines<'a> {
         Lines { source, offset: 0, line: 1, column: 1 }
     }

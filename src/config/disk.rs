@@ -35,7 +35,6 @@ pub struct Checked {
 
 /// Checks the files of a configuration, in the order of its text. `file` is the configuration as
 /// the caller named it.
-#[must_use]
 pub fn check(loaded: &Loaded, file: &Path) -> Checked {
     let mut found = Findings { file, errors: Vec::new(), warnings: Vec::new() };
     let config = &loaded.config;

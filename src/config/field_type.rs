@@ -86,13 +86,11 @@ pub enum Preset {
 
 impl FieldType {
     /// A duration of at least `min_s` seconds.
-    #[must_use]
     pub const fn duration(min_s: u64) -> FieldType {
         Self::Duration(Duration::from_secs(min_s))
     }
 
     /// Names the expected JSON value, for messages.
-    #[must_use]
     pub fn noun(&self) -> &'static str {
         match self {
             Self::Bool => "true or false",
@@ -106,7 +104,6 @@ impl FieldType {
     }
 
     /// Names the type, for the documentation.
-    #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
             Self::Text | Self::Name | Self::Project | Self::Remote | Self::Branch => "text",
@@ -128,7 +125,6 @@ impl FieldType {
     }
 
     /// The JSON Schema of a value, without its default.
-    #[must_use]
     pub fn schema(&self) -> Json {
         let text = |pattern: &str| json!({"type": "string", "pattern": pattern});
         match self {
@@ -172,7 +168,6 @@ impl FieldType {
     }
 
     /// A default as JSON.
-    #[must_use]
     pub fn preset_json(&self, text: &str) -> Json {
         match self {
             Self::Bool | Self::Count(..) | Self::List(_) | Self::ComposeFiles | Self::Objects => {
@@ -183,7 +178,6 @@ impl FieldType {
     }
 
     /// Returns true if `node` equals the default `text`.
-    #[must_use]
     pub fn is_preset(&self, node: &Node, text: &str) -> bool {
         match (self, &node.value) {
             (Self::Bool, Value::Bool(written)) => written.to_string() == text,

@@ -265,7 +265,6 @@ static TABLE: &[ConfigField] = &[
 ];
 
 /// Finds a field by its path; a path under `defaults` is that of the services' field.
-#[must_use]
 pub fn find(path: &str) -> Option<&'static ConfigField> {
     static BY_PATH: LazyLock<HashMap<&str, &ConfigField>> =
         LazyLock::new(|| FIELDS.iter().map(|field| (field.path, field)).collect());

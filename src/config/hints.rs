@@ -21,7 +21,6 @@ pub fn with_config(text: &str) -> String {
 }
 
 /// Adds `--config path` to each command of renew in backquotes, for a reader in any directory.
-#[must_use]
 pub fn with_path(text: &str, path: &Path) -> String {
     with_option(text, &option(&path.to_string_lossy()))
 }

@@ -69,13 +69,11 @@ impl From<SyntaxError> for ValueError {
 
 impl<'a> Node<'a> {
     /// The value of `key`, if this is an object that has it.
-    #[must_use]
     pub fn get(&self, key: &str) -> Option<&Node<'a>> {
         self.members().iter().find(|member| member.key == key).map(|member| &member.node)
     }
 
     /// The members, none if this is no object.
-    #[must_use]
     pub fn members(&self) -> &[Member<'a>] {
         match &self.value {
             Value::Object(members) => members,
@@ -84,7 +82,6 @@ impl<'a> Node<'a> {
     }
 
     /// The items, none if this is no list.
-    #[must_use]
     pub fn items(&self) -> &[Node<'a>] {
         match &self.value {
             Value::List(items) => items,
@@ -93,7 +90,6 @@ impl<'a> Node<'a> {
     }
 
     /// The text, if this is one.
-    #[must_use]
     pub fn text(&self) -> Option<&str> {
         match &self.value {
             Value::Text(text) => Some(text),
@@ -102,7 +98,6 @@ impl<'a> Node<'a> {
     }
 
     /// Names the type of the value, for messages.
-    #[must_use]
     pub fn noun(&self) -> &'static str {
         match &self.value {
             Value::Null => "null",

@@ -44,7 +44,6 @@ pub fn store(state_dir: &Path, path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// The stored copy, if there is one that this version can read.
-#[must_use]
 pub fn load(state_dir: &Path) -> Option<LastGood> {
     // Escapes can make the stored text longer than the text: at most six bytes for one.
     let content =
@@ -55,7 +54,6 @@ pub fn load(state_dir: &Path) -> Option<LastGood> {
 
 /// Guesses the state directory of a configuration that does not load, likeliest first: from
 /// `state_dir` and `repo.dir` in the broken text, then the default beside the file.
-#[must_use]
 pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
     let text = String::from_utf8_lossy(text);
     let dir = config_path.parent().unwrap_or(Path::new("/"));
@@ -69,7 +67,6 @@ pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
 
 /// Finds the state directory of a configuration file by a search of its text, which works whatever
 /// else the file holds.
-#[must_use]
 pub fn find_state_dir(config_path: &Path) -> PathBuf {
     let text = fs::read_bounded(config_path, FILE_BYTES_MAX).unwrap_or_default();
     let path = normal(&std::path::absolute(config_path).unwrap_or_default());

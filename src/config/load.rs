@@ -64,7 +64,6 @@ pub struct ConfigFile {
 impl ConfigFile {
     /// A file named on the command line. It may belong to the user who typed `sudo`, who vouches
     /// for it.
-    #[must_use]
     pub fn named(path: impl Into<PathBuf>) -> ConfigFile {
         ConfigFile {
             path: path.into(),
@@ -74,7 +73,6 @@ impl ConfigFile {
     }
 
     /// The file that a search from `dir` looks for first, whether or not it exists.
-    #[must_use]
     pub fn in_folder(dir: &Path) -> ConfigFile {
         ConfigFile { path: dir.join(FILE_NAME), is_named: false, owners: Owners::Root }
     }
@@ -89,7 +87,6 @@ impl ConfigFile {
 
     /// Searches for renew.json from a directory upwards, then in `/etc/renew`. Nobody vouches for
     /// that file, so root reads it only if root owns it.
-    #[must_use]
     pub fn find(start_dir: &Path) -> Option<ConfigFile> {
         let upwards = start_dir.ancestors().map(|dir| dir.join(FILE_NAME));
         let path = upwards.chain([PathBuf::from(SYSTEM_FILE)]).find(|path| path.is_file())?;
@@ -98,7 +95,6 @@ impl ConfigFile {
 }
 
 /// The packaged unit that reads the configuration at `path`, if there is one.
-#[must_use]
 pub fn unit_of(path: &Path) -> Option<String> {
     let name = path.file_name()?.to_str()?.strip_suffix(".json")?;
     let unit = if name == "renew" { name.to_owned() } else { format!("renew@{name}") };
@@ -115,7 +111,6 @@ pub fn load(file: &ConfigFile) -> Result<Loaded, LoadError> {
 
 /// Loads a configuration file, or the copy that last loaded from the same path. Never writes: the
 /// caller stores a good configuration with [`last_good::store`].
-#[must_use]
 pub fn load_or_last_good(file: &ConfigFile) -> LoadResult {
     let (path, text) = (&file.path, read(file));
     let errors = match text.as_deref().map_err(Clone::clone).and_then(|text| parse(text, path)) {

@@ -13,7 +13,6 @@ const NAMES_MAX: usize = 8;
 
 impl Config {
     /// The service of this name.
-    #[must_use]
     pub fn service(&self, name: &str) -> Option<&Service> {
         self.services.iter().find(|service| service.name.as_str() == name)
     }
@@ -26,7 +25,6 @@ impl Config {
 
     /// The lease of a service, or that of self-updates for [`SELF_LEASE`]: one slot at the server of
     /// the first service that has a lease.
-    #[must_use]
     pub fn lease_of(&self, name: &str) -> Option<Lease> {
         if name != SELF_LEASE {
             return self.service(name)?.lease.clone();
@@ -36,7 +34,6 @@ impl Config {
     }
 
     /// Lists name and compose files of the services of this host, relative to the working tree.
-    #[must_use]
     pub fn files_here(&self) -> BTreeMap<String, BTreeSet<String>> {
         let (top, dir) = (tree_top(&self.repo.dir), self.repo.dir.canonicalize());
         let dir = dir.unwrap_or_else(|_| self.repo.dir.clone());
@@ -61,7 +58,6 @@ impl Config {
     }
 
     /// Returns the problem to report if no service has this name.
-    #[must_use]
     pub fn unknown(&self, name: &str) -> Option<Problem> {
         if self.service(name).is_some() {
             return None;
@@ -85,7 +81,6 @@ fn not_for_this_host(name: &str) -> Problem {
 }
 
 /// Returns the real path of the working tree; `repo.dir` may be a directory inside it.
-#[must_use]
 pub fn tree_top(repo_dir: &Path) -> PathBuf {
     let dir = repo_dir.canonicalize().unwrap_or_else(|_| repo_dir.to_path_buf());
     let top = dir.ancestors().find(|dir| dir.join(".git").exists()).map(Path::to_path_buf);

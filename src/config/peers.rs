@@ -7,7 +7,6 @@ use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Health, Loaded, PlaceKind};
 
 /// Warns about every service whose `peers_required` its peer list can never reach.
-#[must_use]
 pub fn unreachable_peers(loaded: &Loaded, file: &Path, own_names: &[String]) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
     for place in loaded.places.iter().filter(|place| place.subject == PlaceKind::Health) {

@@ -50,26 +50,22 @@ impl<'a, 's> Reader<'a, 's> {
     }
 
     /// The key path of the object itself.
-    #[must_use]
     pub fn path(&self) -> &str {
         &self.shown
     }
 
     /// The byte offset of the object itself.
-    #[must_use]
     pub fn offset(&self) -> usize {
         self.own.offset
     }
 
     /// The value of a key: the object's own, else that of `defaults`.
-    #[must_use]
     pub fn find(&self, key: &str) -> Option<Found<'a>> {
         let own = dig(self.own, &self.shown, key);
         own.or_else(|| self.defaults.and_then(|node| dig(node, "defaults", key)))
     }
 
     /// The objects a key may hold, the object's own first, each with its path: for maps that merge.
-    #[must_use]
     pub fn find_both(&self, key: &str) -> Vec<Found<'a>> {
         let own = dig(self.own, &self.shown, key);
         let other = self.defaults.and_then(|node| dig(node, "defaults", key));
@@ -257,7 +253,6 @@ impl<'a, 's> Reader<'a, 's> {
     }
 
     /// The default of a field as the table writes it; empty if there is none.
-    #[must_use]
     pub fn preset(&self, key: &str) -> &'static str {
         let path = format!("{}{key}", self.prefix);
         match fields::find(&path).map(|field| field.preset) {

@@ -14,7 +14,6 @@ use crate::sys::trust::{self, Owners};
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
 
 /// Lists the risks of a configuration, each with the field that it is about.
-#[must_use]
 pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
     let mut risks = Vec::new();
     if config.repo.allowed_signers.is_none()
@@ -73,7 +72,6 @@ pub struct Sensitive {
 
 impl Sensitive {
     /// Collects the state directory of `config` and the given git directories.
-    #[must_use]
     pub fn new(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
         let mut directories = BTreeSet::from([("state", real(&config.state_dir))]);
         directories.extend(git_dirs.into_iter().map(|dir| ("git", real(&dir))));
@@ -81,7 +79,6 @@ impl Sensitive {
     }
 
     /// Names the directories that a mount of the real path `place` reaches in whole or in part.
-    #[must_use]
     pub fn reached_by(&self, place: &Path) -> Vec<String> {
         let place = normal(place);
         let mut reached = Vec::new();

@@ -8,7 +8,6 @@ use super::unknown_keys::{self, Shape};
 use crate::config::fields::Status;
 
 /// The whole schema as text, with a newline at its end.
-#[must_use]
 pub fn text() -> String {
     let mut schema = object(unknown_keys::document());
     if let Json::Object(map) = &mut schema {

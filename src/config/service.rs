@@ -109,33 +109,28 @@ pub struct Timeouts {
 
 impl Service {
     /// Returns true if the service exists on a host known by any of these names.
-    #[must_use]
     pub fn runs_on(&self, hostnames: &[String]) -> bool {
         self.hosts.is_empty()
             || self.hosts.iter().any(|glob| hostnames.iter().any(|name| glob.matches(name)))
     }
 
     /// Returns the longest of its timeouts.
-    #[must_use]
     pub fn longest_wait(&self) -> Duration {
         let Timeouts { git, pull, up, script } = self.timeouts;
         [git, pull, up, script, self.verify.timeout].into_iter().max().unwrap_or_default()
     }
 
     /// Returns true if scripts of the commit may run on the host.
-    #[must_use]
     pub fn may_run_scripts(&self) -> bool {
         self.contained.as_ref().is_none_or(|allow| allow.contains(&Ask::All(Whole::Scripts)))
     }
 
     /// Returns the policy of one of its compose services.
-    #[must_use]
     pub fn for_compose_service(&self, name: &str) -> EffectivePolicy {
         self.per_service.get(name).unwrap_or(&self.policy).clone()
     }
 
     /// Returns true if the service and all its compose services are in `observe` mode.
-    #[must_use]
     pub fn is_observed(&self) -> bool {
         self.per_service.values().chain([&self.policy]).all(|policy| policy.mode == Mode::Observe)
     }

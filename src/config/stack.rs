@@ -24,7 +24,6 @@ pub struct Mark {
 
 /// Groups entries into stacks: entries in the same directory form one, merged in order;
 /// directories come in the order of first appearance; an inner list is one stack as it stands.
-#[must_use]
 pub fn group(entries: Vec<Entry>) -> Vec<Vec<PathBuf>> {
     let mut stacks: Vec<Vec<PathBuf>> = Vec::new();
     // The index of the stack of each directory.

@@ -29,7 +29,6 @@ pub struct Shape {
 pub const OWN_ONLY: &[&str] = &["name", "compose_files"];
 
 /// The whole document.
-#[must_use]
 pub fn document() -> &'static Shape {
     static SHAPE: LazyLock<Shape> = LazyLock::new(|| {
         let mut root = Shape::default();
@@ -46,7 +45,6 @@ pub fn document() -> &'static Shape {
 }
 
 /// Returns true for a key that is accepted everywhere and ignored.
-#[must_use]
 pub fn is_foreign(key: &str) -> bool {
     key == "$schema" || key.starts_with("x-")
 }
@@ -145,7 +143,6 @@ fn shown(key: &str) -> Cow<'_, str> {
 }
 
 /// The key path of `key` inside `path`; a key that would read ambiguously is quoted.
-#[must_use]
 pub fn join(path: &str, key: &str) -> String {
     let key = &*shown(key);
     let plain = !key.is_empty() && !key.contains(['.', '[', ']', '"']);

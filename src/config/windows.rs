@@ -9,7 +9,6 @@ use crate::config::{Diagnostic, Loaded, PlaceKind};
 use crate::decide::window::is_reached;
 
 /// Warns about every service whose schedule never fires while one of its windows is open.
-#[must_use]
 pub fn missed_windows<Z: TimeZone>(
     loaded: &Loaded,
     file: &Path,

@@ -82,7 +82,6 @@ fn silent(path: &Path, why: &str) -> Problem {
 }
 
 /// Asks the daemon at `path` for `/health`, and returns its version if it is healthy.
-#[must_use]
 pub fn healthy_version(path: &Path) -> Option<String> {
     let request = Request::new(Method::Get, "http://renew/health", TIMEOUT);
     let Response { head, body } = send(path, &request).ok()??;

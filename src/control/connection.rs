@@ -75,7 +75,6 @@ impl Connection {
     }
 
     /// Gives the same bounds to a socket that renew has connected itself.
-    #[must_use]
     pub fn dialled(socket: OwnedFd, timeout: Duration) -> Connection {
         Connection::new(SharedSocket::new(socket), timeout)
     }
@@ -110,7 +109,6 @@ impl Connection {
     }
 
     /// The address of the caller; `None` on a Unix socket.
-    #[must_use]
     pub fn peer(&self) -> Option<SocketAddr> {
         net::getpeername(self).ok()??.try_into().ok()
     }

@@ -99,14 +99,12 @@ fn parse(bytes: &[u8]) -> Result<Option<RequestHead>, RequestError> {
 
 impl RequestHead {
     /// All values of a field.
-    #[must_use]
     pub fn headers(&self, name: &str) -> Vec<&str> {
         let named = self.fields.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
         named.map(|(_, value)| value.as_str()).collect()
     }
 
     /// The value of a field; `None` if it is absent or repeated.
-    #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         match self.headers(name)[..] {
             [value] => Some(value),
@@ -115,7 +113,6 @@ impl RequestHead {
     }
 
     /// The first value of a query parameter, as it was sent.
-    #[must_use]
     pub fn query(&self, name: &str) -> Option<&str> {
         self.query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
     }
@@ -196,13 +193,11 @@ pub struct ServerResponse {
 
 impl ServerResponse {
     /// A response with a body of the given type.
-    #[must_use]
     pub fn new(status: u16, content_type: &str, body: String) -> ServerResponse {
         ServerResponse { status, body, fields: String::new() }.with("Content-Type", content_type)
     }
 
     /// A response with a JSON document, ended with a line feed.
-    #[must_use]
     pub fn json(status: u16, document: &impl Serialize) -> ServerResponse {
         let body = serde_json::to_string(document).unwrap_or_default() + "\n";
         ServerResponse::new(status, "application/json", body)

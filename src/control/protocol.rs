@@ -37,7 +37,6 @@ pub enum ServiceCommand {
 
 impl ServiceCommand {
     /// The name of the command, and its arguments in words.
-    #[must_use]
     pub fn words(&self) -> (&'static str, Vec<String>) {
         match self {
             Self::Sync => ("sync", Vec::new()),
@@ -80,7 +79,6 @@ pub enum ServiceOrder {
 
 impl ServiceOrder {
     /// The name of the command.
-    #[must_use]
     pub fn verb(self) -> &'static str {
         match self {
             Self::Retry => "retry",
@@ -143,7 +141,6 @@ pub enum Refused {
 
 impl Refused {
     /// The reply that refuses a command because of one problem.
-    #[must_use]
     pub fn because(self, problem: Problem) -> Reply {
         Reply::Refused(self, vec![problem])
     }

@@ -54,7 +54,6 @@ pub struct HookProof {
 impl HookProof {
     /// Finds the proof of GitHub, Forgejo, Gitea or GitLab. Returns `None` if there is none that
     /// could be right.
-    #[must_use]
     pub fn find(head: &RequestHead, secret: &[u8]) -> Option<HookProof> {
         let mac = Hmac::<Sha256>::new_from_slice(secret).ok()?;
         for (name, prefix) in SIGNATURE_HEADERS {

@@ -71,7 +71,6 @@ pub struct FileWatch {
 
 impl FileWatch {
     /// Starts from the present content of the file.
-    #[must_use]
     pub fn begin(path: &Path) -> FileWatch {
         let (stamp, hash) = (Stamp::read(path), hash(path));
         FileWatch { path: path.to_owned(), stamp, stamp_reliable: false, hash, unconfirmed: None }

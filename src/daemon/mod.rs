@@ -98,7 +98,6 @@ pub struct Setup<'a> {
 
 impl Setup<'_> {
     /// Creates an inbox.
-    #[must_use]
     pub fn inbox() -> (SyncSender<Message>, Receiver<Message>) {
         sync_channel(INBOX_MAX)
     }

@@ -91,7 +91,6 @@ const QUEUE_MAX: usize = 256;
 
 impl WorkerPool {
     /// A pool without a worker.
-    #[must_use]
     pub fn new(work: Arc<JobRunner>) -> WorkerPool {
         let (jobs, queue) = sync_channel(QUEUE_MAX);
         WorkerPool { jobs, queue: Arc::new(Mutex::new(queue)), work, size: 0 }
@@ -117,7 +116,6 @@ impl WorkerPool {
     }
 
     /// The number of workers.
-    #[must_use]
     pub fn size(&self) -> usize {
         self.size
     }

@@ -25,7 +25,6 @@ pub struct RunTracker {
 
 impl RunTracker {
     /// Creates a tracker whose ids begin with the start time, so they differ between processes.
-    #[must_use]
     pub fn begin(at: DateTime<Utc>) -> RunTracker {
         let start = at.format("%Y%m%dT%H%M%SZ").to_string();
         RunTracker { start, count: 0, services: BTreeMap::new(), requested: BTreeMap::new() }
@@ -120,7 +119,6 @@ impl RunTracker {
     }
 
     /// The live status of a service whose next tick is `next`.
-    #[must_use]
     pub fn live(&self, name: &str, next: Option<DateTime<Utc>>) -> LiveService {
         let runs = self.services.get(name).cloned().unwrap_or_default();
         LiveService { name: name.to_owned(), next, ..runs }

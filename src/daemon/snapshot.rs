@@ -38,7 +38,6 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// The snapshot before the first turn.
-    #[must_use]
     pub fn initial(config: &Arc<Config>, path: &Path, since: DateTime<Utc>) -> Snapshot {
         let mut live = Live::of_this_process(since);
         live.config.path = path.display().to_string();
@@ -86,7 +85,6 @@ pub struct SharedStatus {
 
 impl SharedStatus {
     /// Starts with a first snapshot and heartbeat.
-    #[must_use]
     pub fn new(clock: Arc<dyn Clock>, components: Components, first: Snapshot) -> SharedStatus {
         let healthy_since = Mutex::new(first.live.since);
         let (latest, beat_at) = (Mutex::new(Arc::new(first)), Mutex::default());
@@ -110,7 +108,6 @@ impl SharedStatus {
     }
 
     /// A copy of the latest snapshot.
-    #[must_use]
     pub fn read(&self) -> Snapshot {
         // The copy is made outside the lock, for which the main thread would wait.
         let latest = Arc::clone(&locked(&self.latest));
@@ -118,19 +115,16 @@ impl SharedStatus {
     }
 
     /// The configuration in use.
-    #[must_use]
     pub fn config(&self) -> Arc<Config> {
         Arc::clone(&locked(&self.latest).config)
     }
 
     /// The live status, including the components.
-    #[must_use]
     pub fn live(&self) -> Live {
         Live { components: self.components(), ..self.read().live }
     }
 
     /// The supervised components, and the workers.
-    #[must_use]
     pub fn components(&self) -> Vec<LiveComponent> {
         let latest = Arc::clone(&locked(&self.latest));
         let mut components = self.components.live();
@@ -139,7 +133,6 @@ impl SharedStatus {
     }
 
     /// The time since which the daemon has been healthy or unhealthy, and the reason if unhealthy.
-    #[must_use]
     pub fn health(&self) -> (DateTime<Utc>, Option<String>) {
         let silence = self.silence();
         if silence > SILENT {
@@ -157,7 +150,6 @@ impl SharedStatus {
     }
 
     /// Returns true if every worker is stuck.
-    #[must_use]
     pub fn all_stuck(&self) -> bool {
         let latest = locked(&self.latest);
         let stuck = latest.jobs.iter().filter(|job| job.is_stuck()).count();

@@ -87,7 +87,6 @@ impl Supervisor {
     }
 
     /// A view of the components for other threads.
-    #[must_use]
     pub fn components(&self) -> Components {
         self.components.clone()
     }
@@ -152,7 +151,6 @@ impl Drop for Supervisor {
 
 impl Components {
     /// The live status of each component.
-    #[must_use]
     pub fn live(&self) -> Vec<LiveComponent> {
         let now = self.clock.monotonic();
         locked(&self.known)

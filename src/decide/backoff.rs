@@ -44,7 +44,6 @@ pub const RESTART: Backoff =
 
 impl Backoff {
     /// The delay after this many consecutive failures.
-    #[must_use]
     pub fn after(&self, failures: u32) -> TimeDelta {
         let Some(doublings) = failures.checked_sub(self.free + 1) else {
             return TimeDelta::zero();

@@ -134,7 +134,6 @@ impl<T> Debounce<T> {
     }
 
     /// The time at which the next fault is due.
-    #[must_use]
     pub fn next_due(&self) -> Option<Duration> {
         self.faults.values().map(|fault| fault.due).min()
     }

@@ -70,7 +70,6 @@ pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
 }
 
 /// `number` (digits with at most one point) times `unit`, rounded down; overflow saturates.
-#[must_use]
 pub fn scaled(number: &str, unit: u128) -> Option<u128> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {

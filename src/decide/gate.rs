@@ -155,7 +155,6 @@ fn detail(facts: &GateFacts) -> String {
 ///
 /// The service is down if none of the containers works, or if the URL answered before and fails
 /// now. An empty list of containers proves nothing.
-#[must_use]
 pub fn local_condition(stopping: &[Stopping], url: &LocalUrl) -> LocalCondition {
     if let Some(why) = none_works(stopping) {
         return LocalCondition::Down { why };

@@ -28,7 +28,6 @@ pub struct HandOver<T> {
 
 /// The sides among `able` that may act. A taker needs all its givers, and a giver needs a taker for
 /// each resource. Services run one after the other, so sides in a cycle do not act.
-#[must_use]
 pub fn agree<T: PartialEq>(all: &[HandOver<T>], able: BTreeSet<Side>) -> BTreeSet<Side> {
     let mut agreed = able;
     loop {

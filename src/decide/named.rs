@@ -15,7 +15,6 @@ macro_rules! named_enum {
             pub const ALL: &[Self] = &[$(Self::$variant,)+];
 
             /// The public name.
-            #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)+ }
             }

@@ -45,7 +45,6 @@ pub type AllFailed = BTreeMap<ServiceKey, Vec<QuarantinedTarget>>;
 
 impl ServiceTarget {
     /// Returns true if git declares this target now. Without `images` the image is not compared.
-    #[must_use]
     pub fn is(
         &self,
         declared: Option<&DesiredService>,
@@ -75,7 +74,6 @@ impl ServiceTarget {
 }
 
 /// The compose services that wait because their present target has failed.
-#[must_use]
 pub fn waits(
     failed: &AllFailed,
     desired: &Desired,

@@ -11,7 +11,6 @@ const ID_CHARS_MIN: usize = 12;
 
 /// Returns true if a problem that began at `since` is due for another report: after 1, 2, 4, 8 and
 /// 16 hours, then once a day. A clock that was set back does not silence it for longer.
-#[must_use]
 pub fn is_due(since: DateTime<Utc>, reported: DateTime<Utc>, now: DateTime<Utc>) -> bool {
     let pause = (reported - since).clamp(SOONEST, LATEST);
     (now - reported).abs() >= pause
@@ -19,7 +18,6 @@ pub fn is_due(since: DateTime<Utc>, reported: DateTime<Utc>, now: DateTime<Utc>)
 
 /// Returns true if the message `now` is about the same problem as `before`. The message of a
 /// back-off quotes the original failure, so it counts as the same.
-#[must_use]
 pub fn goes_on(before: &str, now: &str) -> bool {
     let is_whole_words = |(start, _): (usize, &str)| {
         !now[..start].ends_with(is_in_name) && !now[start + before.len()..].starts_with(is_in_name)
@@ -28,7 +26,6 @@ pub fn goes_on(before: &str, now: &str) -> bool {
 }
 
 /// A message without the parts that differ on every run: times and container ids.
-#[must_use]
 pub fn gist(message: &str) -> String {
     let words =
         message.split([' ', '/', '\n']).map(|word| if is_volatile(word) { "…" } else { word });

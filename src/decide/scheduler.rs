@@ -114,7 +114,6 @@ pub enum Trigger {
 
 impl Trigger {
     /// Its public name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Trigger::Schedule => "schedule",

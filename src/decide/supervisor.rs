@@ -88,7 +88,6 @@ enum Phase {
 
 impl Supervision {
     /// Begins supervision at the first start.
-    #[must_use]
     pub fn begin(pauses: Pauses, now: Duration) -> Supervision {
         Supervision { pauses, crashes: 0, phase: Phase::Up { since: now } }
     }
@@ -116,7 +115,6 @@ impl Supervision {
     }
 
     /// The state at `now`.
-    #[must_use]
     pub fn state(&self, now: Duration) -> SupervisedState {
         match self.phase {
             Phase::Down { pause } => SupervisedState::Backoff(pause),

@@ -23,7 +23,6 @@ pub type Dependencies = BTreeMap<String, BTreeMap<String, Condition>>;
 /// through others that do not change; except that it joins the wave of one that it is made together
 /// with, if there is nothing else to wait for. Services in a circle, which compose refuses, share a
 /// wave.
-#[must_use]
 pub fn waves(changing: &BTreeSet<String>, depends_on: &Dependencies) -> Vec<BTreeSet<String>> {
     let mut waiting: BTreeMap<&String, BTreeSet<String>> = changing
         .iter()
@@ -85,7 +84,6 @@ fn reachable_by(name: &str, depends_on: &Dependencies, how: Condition) -> BTreeS
 }
 
 /// Everything `name` depends on, at any distance.
-#[must_use]
 pub fn reachable(name: &str, depends_on: &Dependencies) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut open = vec![name.to_owned()];

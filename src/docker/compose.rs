@@ -80,13 +80,11 @@ impl<'a> Compose<'a> {
     }
 
     /// Returns a cache key for the output of this plugin: executable, engine and configuration.
-    #[must_use]
     pub fn identity(&self) -> String {
         format!("{} {} {}", self.executable(), self.host, self.config_dir.key_text())
     }
 
     /// Returns the path and file stamp of the executable, which identify its version.
-    #[must_use]
     pub fn executable(&self) -> String {
         format!("{} {}", self.program.key_text(), self.stamp.key_text())
     }
@@ -221,7 +219,6 @@ impl<'a> Compose<'a> {
     }
 
     /// A call of compose with its usual output, for [`sys::exec::attached`]. It lacks the command.
-    #[must_use]
     pub fn for_terminal(&self, scope: &Scope) -> Job {
         let mut job = self.job(Duration::ZERO).args(scope.args());
         job.cwd = Some(scope.directory.clone());
@@ -251,7 +248,6 @@ impl<'a> Compose<'a> {
 }
 
 /// The folder that `~` and `$HOME` mean in a compose file.
-#[must_use]
 pub fn home() -> PathBuf {
     sys::env::var("HOME").map_or_else(|| "/root".into(), PathBuf::from)
 }

@@ -40,13 +40,11 @@ pub struct ComposeProcess {
 
 impl ComposeProcess {
     /// Lists the commands that run now.
-    #[must_use]
     pub fn all() -> Vec<ComposeProcess> {
         processes::named("docker").iter().filter_map(ComposeProcess::of).collect()
     }
 
     /// Returns true if the command may be working on the project with this name and directory.
-    #[must_use]
     pub fn concerns(&self, project: &str, dir: &Path) -> bool {
         match (&self.project, &self.path) {
             (Some(named), _) => named == project,

@@ -61,7 +61,6 @@ impl RegistryAuth {
     }
 
     /// The value of an `Authorization: Basic` header; an identity token has none.
-    #[must_use]
     pub fn basic(&self) -> Option<String> {
         match self {
             RegistryAuth::Password { user, password } => {
@@ -72,7 +71,6 @@ impl RegistryAuth {
     }
 
     /// The value of the `X-Registry-Auth` header with which the engine pulls from `registry`.
-    #[must_use]
     pub fn engine_header(&self, registry: &str) -> String {
         let server = server_key(registry);
         let value = match self {
@@ -316,7 +314,6 @@ fn host_of(key: &str) -> &str {
 
 /// docker's configuration directory when none is configured: `DOCKER_CONFIG`, or `.docker` below
 /// the home directory.
-#[must_use]
 pub fn default_config_dir(docker_config: Option<&Path>, home: &Path) -> PathBuf {
     docker_config.map_or_else(|| home.join(".docker"), Path::to_owned)
 }

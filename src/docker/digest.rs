@@ -10,26 +10,22 @@ pub struct Digest(String);
 
 impl Digest {
     /// Reads a digest; anything else is `None`.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Digest> {
         let hex = text.strip_prefix("sha256:")?;
         is_hex64(hex).then(|| Digest(text.to_owned()))
     }
 
     /// The digest of some bytes.
-    #[must_use]
     pub fn of(content: &[u8]) -> Digest {
         Digest(format!("sha256:{}", sha256(content)))
     }
 
     /// The digest with its `sha256:` prefix.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
     /// The first 12 hex digits, as docker shows them.
-    #[must_use]
     pub fn short(&self) -> &str {
         self.0.get(7..19).unwrap_or(&self.0)
     }

@@ -13,7 +13,6 @@ pub struct Assignment {
 }
 
 /// Everything that an env file sets, in its order.
-#[must_use]
 pub fn assignments(text: &str) -> Vec<Assignment> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let mut reader = Reader { rest: &text, line: 1 };

@@ -62,13 +62,11 @@ impl Reference {
     }
 
     /// Returns true for a name without a digest, which can come to mean another image.
-    #[must_use]
     pub fn is_moving(&self) -> bool {
         self.named().is_some_and(|named| named.digest.is_none())
     }
 
     /// The name, unless it is an image id.
-    #[must_use]
     pub fn named(&self) -> Option<&Named> {
         match self {
             Reference::Id(_) => None,
@@ -88,25 +86,21 @@ impl fmt::Display for Reference {
 
 impl Named {
     /// The registry, with its port: `docker.io` if none is named. Credentials are kept under it.
-    #[must_use]
     pub fn registry(&self) -> &str {
         &self.registry
     }
 
     /// The name in the registry: `library/nginx` for `nginx`.
-    #[must_use]
     pub fn repository(&self) -> &str {
         &self.repository
     }
 
     /// The digest, if one is written. It wins over the tag.
-    #[must_use]
     pub fn digest(&self) -> Option<&Digest> {
         self.digest.as_ref()
     }
 
     /// The version to request from a registry or an engine: the digest, the tag, or `latest`.
-    #[must_use]
     pub fn target(&self) -> &str {
         match (&self.digest, &self.tag) {
             (Some(digest), _) => digest.as_str(),
@@ -116,7 +110,6 @@ impl Named {
     }
 
     /// The name as people write it and as the engine lists it: no tag, no digest.
-    #[must_use]
     pub fn familiar_name(&self) -> String {
         if self.registry != HUB {
             return format!("{}/{}", self.registry, self.repository);
@@ -128,7 +121,6 @@ impl Named {
     }
 
     /// As the engine lists it in `RepoTags` or `RepoDigests`: with the digest, the tag or `latest`.
-    #[must_use]
     pub fn listed(&self) -> String {
         let mark = if self.digest.is_some() { '@' } else { ':' };
         format!("{}{mark}{}", self.familiar_name(), self.target())

@@ -9,13 +9,11 @@ use crate::problem::{Cause, Problem};
 const STACK_LABEL: &str = "com.docker.stack.namespace";
 
 /// The names of the swarm stacks that any of the containers belong to.
-#[must_use]
 pub fn stacks(containers: &[Container]) -> BTreeSet<&str> {
     containers.iter().filter_map(|one| Some(one.labels.get(STACK_LABEL)?.as_str())).collect()
 }
 
 /// The refusal of a stack that a swarm runs.
-#[must_use]
 pub fn refusal(name: &str) -> Problem {
     Problem::engine(
         Cause::SwarmStack,

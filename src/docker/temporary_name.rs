@@ -4,21 +4,18 @@ use super::engine::Container;
 
 /// Returns true for the name that a replacement has until the old container is gone: twelve hex
 /// digits of the old id, `_`, and the name it will have (docker/compose `recreateContainer`).
-#[must_use]
 pub fn is_temporary(name: &str) -> bool {
     real_name(name).is_some()
 }
 
 /// Returns the name that compose would give to the replacement of `old`. Renaming `old` to it frees
 /// its real name, and lets the cleanup of leftovers find it.
-#[must_use]
 pub fn temporary_name(old: &Container) -> String {
     let id: String = old.id.as_str().chars().take(12).collect();
     format!("{id}_{}", old.name)
 }
 
 /// Returns the name behind the prefix of twelve hex digits, if `name` is a temporary one.
-#[must_use]
 pub fn real_name(name: &str) -> Option<&str> {
     let (prefix, rest) = name.split_once('_')?;
     let is_hex = prefix.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'));

@@ -34,7 +34,6 @@ pub enum Severity {
 
 impl Severity {
     /// The public name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Severity::Ok => "ok",
@@ -67,13 +66,11 @@ impl Finding {
     }
 
     /// A warning.
-    #[must_use]
     pub fn warn(check: &'static str, problem: Problem) -> Finding {
         Finding { severity: Severity::Warn, ..Finding::fail(check, problem) }
     }
 
     /// A failure.
-    #[must_use]
     pub fn fail(check: &'static str, problem: Problem) -> Finding {
         let parts = problem.into_parts();
         let remedy = Some((parts.cause, hide(&parts.resolution)));
@@ -81,7 +78,6 @@ impl Finding {
     }
 
     /// A pass or a failure.
-    #[must_use]
     pub fn of(check: &'static str, result: Result<String, Problem>) -> Finding {
         match result {
             Ok(message) => Finding::ok(check, message),
@@ -90,7 +86,6 @@ impl Finding {
     }
 
     /// A warning for each problem, or a pass with the message `otherwise`.
-    #[must_use]
     pub fn warnings(check: &'static str, problems: Vec<Problem>, otherwise: &str) -> Vec<Finding> {
         if problems.is_empty() {
             return vec![Finding::ok(check, otherwise)];

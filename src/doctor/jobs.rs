@@ -88,7 +88,6 @@ fn property(unit: &str, name: &str) -> String {
 }
 
 /// Returns true if a shell script brings a compose stack up or moves a git working tree.
-#[must_use]
 pub fn deploys(script: &str) -> bool {
     code(&script.replace("\\\n", " ").to_lowercase()).any(|line| {
         calls(line, "compose", &["up"]) || calls(line, "git", &["pull", "reset", "merge"])

@@ -33,7 +33,6 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
 }
 
 /// Finds the updaters among running containers.
-#[must_use]
 pub fn updaters(running: &[Container]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for Container { name, image_ref, compose_service, labels, .. } in running {

@@ -31,7 +31,6 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
 }
 
 /// Names the daemon, unit, timer or cron job that will run this configuration, if there is one.
-#[must_use]
 pub fn runner_of(host: Host<'_>) -> Option<String> {
     for job in jobs::list(host.clients).iter().filter(|job| runs_renew(job, host.config)) {
         match &job.starter {
@@ -53,7 +52,6 @@ pub fn is_restarted(host: Host<'_>) -> bool {
 }
 
 /// Finds the timers and cron jobs that deploy the working tree without renew.
-#[must_use]
 pub fn old_timers(host: Host<'_>) -> Vec<Problem> {
     deploying(&jobs::list(host.clients), host.config)
 }

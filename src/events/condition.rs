@@ -27,14 +27,12 @@ pub struct Lasting {
 
 impl Lasting {
     /// Describes a state that is no [`Problem`].
-    #[must_use]
     pub fn new(name: EventName, reason: &str, message: &str, resolution: &str) -> Lasting {
         let (message, resolution) = (hide(message), hide(resolution));
         Lasting { name, reason: reason.to_owned(), message, resolution, undone: None }
     }
 
     /// Describes the problem of a run or pass that had this result.
-    #[must_use]
     pub fn of(problem: &Problem, result: Outcome) -> Lasting {
         let name = if result == Outcome::RolledBack {
             EventName::RolledBack
@@ -52,13 +50,11 @@ impl Lasting {
     }
 
     /// Returns true if the run was locked out or stopped, and so learned nothing.
-    #[must_use]
     pub fn is_inconclusive(&self) -> bool {
         matches!(Cause::from_key(&self.reason), Cause::Busy | Cause::Interrupted)
     }
 
     /// Returns true if this is still the state that was reported as `known`.
-    #[must_use]
     pub fn continues(&self, known: &ReportedProblem) -> bool {
         // The message names the holder, which changes with each host of a rollout.
         if self.reason == known.reason && Cause::from_key(&self.reason) == Cause::LeaseTaken {
@@ -69,7 +65,6 @@ impl Lasting {
     }
 
     /// The record of its first report.
-    #[must_use]
     pub fn reported(&self, now: DateTime<Utc>) -> ReportedProblem {
         ReportedProblem {
             reason: self.reason.clone(),

@@ -122,7 +122,6 @@ pub struct RunDetails<'a> {
 
 impl<'a> RunEvent<'a> {
     /// A run that `problem` ended before it did anything.
-    #[must_use]
     pub fn stopped(service: &'a str, result: Outcome, problem: &Problem) -> RunEvent<'a> {
         let problem = Some(Lasting::of(problem, result));
         RunEvent {

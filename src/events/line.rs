@@ -59,13 +59,11 @@ pub struct EventLine {
 
 impl EventLine {
     /// Returns true if the line has this type.
-    #[must_use]
     pub fn is(&self, name: EventName) -> bool {
         self.event == StoredKey::Known(name)
     }
 
     /// The values of `notify[].on` that select this line.
-    #[must_use]
     pub fn topics(&self) -> &'static [NotifyOn] {
         match self.event {
             StoredKey::Known(name) => name.topics(),
@@ -124,7 +122,6 @@ named_enum! {
 
 impl EventName {
     /// The values of `notify[].on` that select it. `failed` selects every kind of failure.
-    #[must_use]
     pub fn topics(self) -> &'static [NotifyOn] {
         match self {
             Self::Changed => &[NotifyOn::Changed],
@@ -144,7 +141,6 @@ impl EventName {
     }
 
     /// Its severity.
-    #[must_use]
     pub fn level(self) -> EventLevel {
         match self {
             Self::Failed

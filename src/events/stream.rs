@@ -86,13 +86,11 @@ pub fn read_after(
 }
 
 /// The counters over all events of a state directory. Retention does not lower them.
-#[must_use]
 pub fn totals(state: &StateDir) -> Totals {
     SummaryFile::default().current(state).totals.clone()
 }
 
 /// The problems that were reported and have not ended.
-#[must_use]
 pub fn open_problems(state: &StateDir) -> Vec<OpenProblem> {
     SummaryFile::default().current(state).open.clone()
 }

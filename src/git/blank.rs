@@ -51,7 +51,6 @@ pub fn start_branch(git: &Git<'_>, branch: &str) -> Result<(), Problem> {
 }
 
 /// Returns true if the commit has no files.
-#[must_use]
 pub fn is_blank(commit: &Commit) -> bool {
     EMPTY_TREES.contains(&commit.tree.as_str())
 }

@@ -30,7 +30,6 @@ pub(super) enum LfsFilter {
 const ATTRIBUTES_BYTES_MAX: u64 = 1 << 20;
 
 /// Returns true if `attributes`, or the repository's `info/attributes`, may convert files.
-#[must_use]
 pub fn may_filter(git: &Git<'_>, attributes: &[u8]) -> bool {
     let own = git.files().read(&git.git_dir.join("info/attributes"), ATTRIBUTES_BYTES_MAX);
     let own = own.unwrap_or_default();

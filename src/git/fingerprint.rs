@@ -20,7 +20,6 @@ const INDEX_BYTES_MAX: u64 = 200_000;
 
 /// Lists the tracked files, and their folders with a final slash. Returns `None` for a tree that is
 /// left to git: a large one, one with submodules, and one on a file system with coarse times.
-#[must_use]
 pub fn paths(git: &Git<'_>) -> Option<Vec<String>> {
     let index = git.git_dir.join("index").metadata().ok()?;
     let is_coarse = index.ctime_nsec() == 0 || git.top.metadata().ok()?.ctime_nsec() == 0;
@@ -38,7 +37,6 @@ pub fn paths(git: &Git<'_>) -> Option<Vec<String>> {
 
 /// Hashes the metadata of `paths`, the index, the two branches, git's settings and the files that
 /// may hold `head`.
-#[must_use]
 pub fn take(git: &Git<'_>, remote: &str, branch: &str, head: &Commit, paths: &[String]) -> String {
     let mut bytes = format!("{}\0{remote}\0{branch}\0", git.top.display()).into_bytes();
     let own = own_files(git, remote, branch, head).into_iter().map(|path| (path.metadata(), false));

@@ -137,38 +137,32 @@ impl<'a> Git<'a> {
     }
 
     /// The root of the working tree.
-    #[must_use]
     pub fn top(&self) -> &Path {
         &self.top
     }
 
     /// The path of `repo.dir` in the working tree, empty for the root. Paths of compose files and
     /// scripts are relative to it.
-    #[must_use]
     pub fn base(&self) -> &Path {
         &self.base
     }
 
     /// The git directory of the working tree.
-    #[must_use]
     pub fn git_dir(&self) -> &Path {
         &self.git_dir
     }
 
     /// The user that git runs as, if that is not the user of this process.
-    #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.identity
     }
 
     /// Access to the tree and its git directory, with the rights of the user that git runs as.
-    #[must_use]
     pub fn files(&self) -> Files {
         Files::of(self.identity)
     }
 
     /// The path of `path` inside the working tree, or nothing when it lies outside.
-    #[must_use]
     pub fn inside<'p>(&self, path: &'p Path) -> Option<&'p Path> {
         path.strip_prefix(&self.top).ok()
     }
@@ -197,7 +191,6 @@ impl<'a> Git<'a> {
 
     /// The git directory that linked working trees share; their own names it
     /// (gitrepository-layout(5)).
-    #[must_use]
     pub fn common_dir(&self) -> PathBuf {
         let named = self.files().read(&self.git_dir.join("commondir"), 4096);
         let named = named.ok().and_then(|text| String::from_utf8(text).ok());
@@ -240,7 +233,6 @@ impl<'a> Git<'a> {
 
     /// The reason why nothing may be deployed from this repository, if others could have written
     /// it.
-    #[must_use]
     pub fn distrust(&self) -> Option<&Problem> {
         self.distrust.as_ref()
     }
@@ -254,7 +246,6 @@ impl<'a> Git<'a> {
     }
 
     /// Returns true if submodules are fetched and checked out with the tree.
-    #[must_use]
     pub fn follows_submodules(&self) -> bool {
         self.submodules.is_some()
     }

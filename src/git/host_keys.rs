@@ -30,7 +30,6 @@ pub struct HostKey {
 
 impl SshServer<'_> {
     /// Reads `ssh://user@host:port/path` or `user@host:path`; `None` for other remotes.
-    #[must_use]
     pub fn of(url: &str) -> Option<SshServer<'_>> {
         let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
         let authority = rest.split('/').next()?;

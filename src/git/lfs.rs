@@ -7,7 +7,6 @@ use super::redact;
 use crate::problem::{Cause, Problem};
 
 /// Returns true if `git lfs` is installed and configured as a filter.
-#[must_use]
 pub fn is_available(git: &Git<'_>) -> bool {
     let is_configured = has_output(git, &["config", "--get", "filter.lfs.process"])
         || has_output(git, &["config", "--get", "filter.lfs.smudge"]);

@@ -68,7 +68,6 @@ impl Listing {
     }
 
     /// Returns the entry at `path`.
-    #[must_use]
     pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
         let position = self.starts.binary_search_by(|start| self.path_at(*start).cmp(path)).ok()?;
         self.record(self.starts[position])
@@ -167,7 +166,6 @@ impl Listing {
     }
 
     /// Returns the submodule at or above `path`.
-    #[must_use]
     pub fn submodule_of(&self, path: &str) -> Option<&str> {
         let enclosing = self.submodules.iter().filter(|folder| Path::new(path).starts_with(folder));
         // The commit itself names only the outermost submodule.
@@ -175,13 +173,11 @@ impl Listing {
     }
 
     /// Returns true if every followed submodule is available.
-    #[must_use]
     pub fn is_whole(&self) -> bool {
         self.unavailable.is_empty()
     }
 
     /// Returns the reason why a submodule is not available, if it is known.
-    #[must_use]
     pub fn lacks(&self, submodule: &str) -> Option<&Problem> {
         self.unavailable.get(submodule)
     }

@@ -93,7 +93,6 @@ fn login_of(url: &str, remote: &str) -> Option<(String, Vec<String>)> {
 }
 
 /// Quotes a text as one word of a shell command.
-#[must_use]
 pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }

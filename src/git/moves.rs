@@ -48,21 +48,18 @@ pub struct Move {
 impl Move {
     /// Returns true if the file itself differs from the target. After a rollback only the index
     /// differs, and writing the file again would merely change its inode and time.
-    #[must_use]
     pub fn changes_file(&self) -> bool {
         !self.in_place
     }
 
     /// Returns true if the target or the index has a link here, or a submodule, which may contain
     /// links.
-    #[must_use]
     pub fn may_change_links(&self) -> bool {
         self.to.iter().chain(&self.indexed).any(|blob| blob.mode == LINK || blob.mode == SUBMODULE)
     }
 
     /// Returns this move as it is after a checkout has set the index entry of the staying path.
     /// Returns `None` if that may settle the path: the file may match already, or is a submodule.
-    #[must_use]
     pub fn after_index_update(&self) -> Option<Move> {
         let is_submodule = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
         if self.on_disk.is_some() || is_submodule || self.is_left_out {

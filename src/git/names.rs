@@ -70,7 +70,6 @@ fn is_git_on_ntfs(name: &str) -> bool {
 }
 
 /// Returns true if a path stays inside the repository: it has no root and no `..`.
-#[must_use]
 pub fn is_plain(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(_)))
 }

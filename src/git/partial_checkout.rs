@@ -35,7 +35,6 @@ pub(super) fn mark_started(git: &Git<'_>, target: &Commit) {
 }
 
 /// Returns true if an interrupted checkout awaits recovery, in the tree or in a submodule.
-#[must_use]
 pub fn exists(git: &Git<'_>) -> bool {
     marker_path(git).is_some_and(|marker| marker.exists())
         || connected::open_all(git).iter().any(exists)

@@ -66,7 +66,6 @@ pub fn read(git: &Git<'_>, remote: &str, branch: &str) -> Result<TreePosition, P
 }
 
 /// The time of the commit that is checked out, by its committer's clock.
-#[must_use]
 pub fn committed_at(git: &Git<'_>) -> Option<DateTime<Utc>> {
     let done = git.check(&["show", "--no-patch", "--no-show-signature", "--format=%ct"]).ok()?;
     DateTime::from_timestamp(done.text().trim().parse().ok()?, 0)

@@ -9,7 +9,6 @@ use super::submodules::connected;
 use crate::problem::Problem;
 
 /// Adds to the work that a move saved in the tree what it saved in submodules, as `save_as`.
-#[must_use]
 pub fn with_submodules(git: &Git<'_>, own: Option<SavedWork>, save_as: &str) -> Vec<SavedWork> {
     let (mut all, reference) = (Vec::from_iter(own), format!("{SAVED}/{save_as}"));
     for module in all_submodules(git) {
@@ -20,7 +19,6 @@ pub fn with_submodules(git: &Git<'_>, own: Option<SavedWork>, save_as: &str) -> 
 
 /// Finds the saved work of the tree whose references are not among the `listed`. Starts git only
 /// if there is any, and overlooks references that somebody has packed.
-#[must_use]
 pub fn unlisted(git: &Git<'_>, listed: &[&str]) -> Vec<SavedWork> {
     let mut found = Vec::new();
     for file in fs::read_dir(git.common_dir().join(SAVED)).into_iter().flatten().flatten() {

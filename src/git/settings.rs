@@ -75,7 +75,6 @@ pub(super) fn check_submodule(git: &Git<'_>, store: &Path) -> Result<(), Problem
 
 /// Distrusts a tree that belongs to another user. Signed commits need this: the owner could change
 /// files and objects after their signature was checked.
-#[must_use]
 pub fn require_own_tree(mut git: Git<'_>) -> Git<'_> {
     if let (Some(owner), None) = (git.identity, &git.distrust) {
         let top = git.top.display();

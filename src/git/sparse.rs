@@ -19,7 +19,6 @@ const PATTERNS: &str = "info/sparse-checkout";
 const PATTERNS_BYTES_MAX: u64 = 16 << 20;
 
 /// The stamp of the tree's patterns, if it has any. They stay when they are switched off.
-#[must_use]
 pub fn stamp(git: &Git<'_>) -> Option<Stamp> {
     Some(Stamp::of(&git.git_dir.join(PATTERNS))).filter(|stamp| *stamp != Stamp::Absent)
 }

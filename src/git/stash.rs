@@ -63,7 +63,6 @@ impl SavedWork {
 
 impl LocalWork {
     /// Returns true if there are neither edits nor commits.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.edited.is_empty() && self.commits.is_empty()
     }

@@ -20,7 +20,6 @@ const STATUS: [&str; 8] = [
 
 /// Returns the id of HEAD if `branch` is checked out and the index, the files and the
 /// remote-tracking branch all match it. Returns `None` otherwise, and in any doubt.
-#[must_use]
 pub fn settled_commit(git: &Git<'_>, remote: &str, branch: &str) -> Option<String> {
     if !gitmodules::followed_paths(git).is_empty() || !gitmodules::populated_paths(git).is_empty() {
         return None;

@@ -27,7 +27,6 @@ impl Tracked {
     }
 
     /// Returns true for a tracked path, and for a folder that contains one.
-    #[must_use]
     pub fn has(&self, path: &Path) -> bool {
         let path = path.as_os_str().as_bytes();
         let folder = [path, b"/"].concat();

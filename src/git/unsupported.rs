@@ -18,7 +18,6 @@ pub enum Unsupported {
 
 impl Unsupported {
     /// Builds the problem to report.
-    #[must_use]
     pub fn problem(&self) -> Problem {
         match self {
             Unsupported::Submodule(path) => Problem::setup(
@@ -59,7 +58,6 @@ pub const POINTER_BYTES_MAX: u64 = 1023;
 
 /// Returns true if `content` is a pointer to large file storage (git-lfs, `docs/spec.md`: the
 /// version comes first).
-#[must_use]
 pub fn is_pointer(content: &[u8]) -> bool {
     content.starts_with(b"version https://git-lfs.github.com/spec/v1\n")
 }

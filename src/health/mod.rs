@@ -160,7 +160,6 @@ impl Prober<'_> {
     }
 
     /// Probes one URL once, even if it points to this host.
-    #[must_use]
     pub fn probe(&self, target: &HealthUrl, timeout: Duration) -> Probe {
         let start = self.clock.monotonic();
         match self.names.addresses(target.host(), timeout) {

@@ -46,7 +46,6 @@ impl fmt::Display for Own {
 
 impl HostIdentity {
     /// Reads the current names and addresses, which can change at any time.
-    #[must_use]
     pub fn read() -> HostIdentity {
         let addresses = OwnAddresses::read().map_err(|cause| cause.to_string());
         HostIdentity { names: dns::own_names(), addresses }

@@ -20,7 +20,6 @@ pub struct Peers {
 
 impl Peers {
     /// Counts the healthy peers.
-    #[must_use]
     pub fn healthy(&self) -> usize {
         self.probes.iter().filter(|probe| matches!(probe.verdict, ProbeResult::Healthy(_))).count()
     }

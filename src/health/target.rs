@@ -19,7 +19,6 @@ pub struct HealthUrl {
 
 impl HealthUrl {
     /// Takes an address apart. `user:password@` in it is sent as Basic authorization (RFC 7617).
-    #[must_use]
     pub fn new(url: &str) -> HealthUrl {
         let url = url.split('#').next().unwrap_or_default();
         let UrlParts { scheme, user, place, tail } =
@@ -42,13 +41,11 @@ impl HealthUrl {
     }
 
     /// The address for a request, without credentials.
-    #[must_use]
     pub fn url(&self) -> &str {
         &self.url
     }
 
     /// The host, lower case, without brackets or a last dot.
-    #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
@@ -59,7 +56,6 @@ impl HealthUrl {
     }
 
     /// The value of the `Authorization` header, if there is one to send.
-    #[must_use]
     pub fn authorization(&self) -> Option<&str> {
         self.authorization.as_deref()
     }

@@ -65,7 +65,6 @@ pub(super) struct DraftService {
 impl Draft {
     /// Begins a draft for the engine at `docker_host`. A unit sees neither the shell's
     /// `DOCKER_HOST` nor its docker context, so an unusual address is written down.
-    #[must_use]
     pub fn new(path: &Path, docker_host: &str) -> Draft {
         let mut draft = Draft { path: absolute(path), ..Draft::default() };
         if ![DEFAULT_HOST, ""].contains(&docker_host) {
@@ -88,13 +87,11 @@ impl Draft {
     }
 
     /// The text of the file.
-    #[must_use]
     pub fn text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
     /// One line for each service: its name and its files.
-    #[must_use]
     pub fn summary(&self) -> Vec<String> {
         let lines = self.services.iter().map(|service| {
             format!("{}: {}", service.name, listed(service.compose_files.iter().flatten()))

@@ -43,7 +43,6 @@ struct Queue {
 
 impl Outbox {
     /// Creates an empty outbox. `clock` times the pauses between tries.
-    #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Outbox> {
         Arc::new(Outbox {
             queues: Mutex::default(),

@@ -4,7 +4,6 @@ use crate::config::{Notify, NotifyKind, NotifyOn};
 use crate::events::{EventLevel, EventLine, EventName};
 
 /// Returns true if the receiver gets a notice of this line.
-#[must_use]
 pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
     if matches!(receiver.kind, NotifyKind::Alertmanager | NotifyKind::Pagerduty) {
         return raises(receiver, line) || resolved(receiver, line).is_some();

@@ -63,7 +63,6 @@ macro_rules! causes {
             pub const ALL: &[Cause] = &[$($(Cause::$name,)+)+];
 
             /// Returns the stable key, for output and state only.
-            #[must_use]
             pub fn key(&self) -> &str {
                 match self {
                     $($(Cause::$name => $key,)+)+
@@ -210,32 +209,27 @@ causes! {
 
 impl Cause {
     /// Reads a stored key.
-    #[must_use]
     pub fn from_key(key: &str) -> Cause {
         let known = Cause::ALL.iter().find(|cause| cause.key() == key);
         known.cloned().unwrap_or_else(|| Cause::Unknown(key.into()))
     }
 
     /// Returns the part of the system that the cause belongs to.
-    #[must_use]
     pub fn owner(&self) -> Owner {
         self.consequences().0
     }
 
     /// Returns the weight of the cause against the target.
-    #[must_use]
     pub fn blame(&self) -> Blame {
         self.consequences().1
     }
 
     /// Returns the time of the next attempt.
-    #[must_use]
     pub fn retry(&self) -> Retry {
         self.consequences().2
     }
 
     /// Returns true if the target is at fault, false if the failure may pass by itself.
-    #[must_use]
     pub fn speaks_against_target(&self) -> bool {
         match self.blame() {
             Blame::Change | Blame::Service => true,

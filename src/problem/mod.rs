@@ -80,7 +80,6 @@ impl Problem {
     }
 
     /// Returns the parts by value.
-    #[must_use]
     pub fn into_parts(self) -> Parts {
         *self.0
     }
@@ -104,7 +103,6 @@ impl Problem {
     }
 
     /// The answer to a request to stop.
-    #[must_use]
     pub fn interrupted() -> Problem {
         Problem::new(
             Trouble::Interrupted,

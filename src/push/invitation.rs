@@ -34,13 +34,11 @@ pub struct EnrolProof(Hmac<Sha256>);
 
 impl EnrolProof {
     /// Writes the proof.
-    #[must_use]
     pub fn encode(self) -> String {
         BASE64.encode(self.0.finalize().into_bytes())
     }
 
     /// Compares the proof with a received one, in constant time.
-    #[must_use]
     pub fn matches(self, received: &str) -> bool {
         BASE64.decode(received).is_ok_and(|bytes| self.0.verify_slice(&bytes).is_ok())
     }
@@ -48,7 +46,6 @@ impl EnrolProof {
 
 impl InvitationCode {
     /// Reads a code.
-    #[must_use]
     pub fn parse(text: &str) -> Option<InvitationCode> {
         let [PREFIX, pin, secret] = text.splitn(3, '.').collect::<Vec<_>>()[..] else {
             return None;
@@ -60,14 +57,12 @@ impl InvitationCode {
     }
 
     /// Writes the code, with its secret.
-    #[must_use]
     pub fn reveal(&self) -> String {
         format!("{PREFIX}.{}.{}", BASE64.encode(self.pin), BASE64.encode(self.secret))
     }
 
     /// Computes the proofs. They hold only for this connection, this authority and this name.
     /// Returns `None` before the end of the handshake.
-    #[must_use]
     pub fn proofs<Side>(
         &self,
         tls: &ConnectionCommon<Side>,

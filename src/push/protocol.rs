@@ -49,7 +49,6 @@ impl PackHeaders {
     }
 
     /// Writes the headers, each with its line end.
-    #[must_use]
     pub fn lines(&self) -> String {
         let bases: String = self.bases.iter().map(|id| format!("Renew-Base: {id}\r\n")).collect();
         format!("Renew-Commit: {}\r\n{bases}Content-SHA256: {}\r\n", self.commit, self.sha256)
@@ -70,7 +69,6 @@ pub fn run_id(head: &RequestHead) -> Result<Option<&str>, &'static str> {
 
 /// Reads how long the caller waits for the end of a run (RFC 7240). By default a POST waits, and a
 /// GET does not.
-#[must_use]
 pub fn preferred_wait(head: &RequestHead) -> Duration {
     let mut wait = if head.method == "POST" { WAIT_MAX } else { Duration::ZERO };
     for preference in head.header("prefer").unwrap_or_default().split(',').map(str::trim) {

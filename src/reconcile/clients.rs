@@ -104,7 +104,6 @@ pub struct Urgency {
 
 impl Urgency {
     /// Returns true if the back-offs of earlier runs do not count.
-    #[must_use]
     pub fn skips_backoff(self) -> bool {
         self.asked_at.is_some()
     }
@@ -151,7 +150,6 @@ pub struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     /// Creates the clients without connecting to anything.
-    #[must_use]
     pub fn new(
         exec: Arc<dyn Exec>,
         clock: &'a dyn Clock,
@@ -268,14 +266,12 @@ impl<'a> Clients<'a> {
     }
 
     /// Returns the daemon's requests to the remote, and the monotonic start time of this pass.
-    #[must_use]
     pub fn remote(&self) -> Option<(&Arc<RemoteRequests>, Duration)> {
         self.shared.as_ref().map(|(cache, began)| (&cache.remote, *began))
     }
 
     /// Returns true if an event of the engine woke this pass. A container is down, and healing it
     /// needs no news from the remote or a registry.
-    #[must_use]
     pub fn is_healing(&self) -> bool {
         self.trigger == Trigger::Engine.name()
     }
@@ -292,20 +288,17 @@ impl<'a> Clients<'a> {
     }
 
     /// The engine's address.
-    #[must_use]
     pub fn docker_host(&self) -> &str {
         self.place.host.as_str()
     }
 
     /// Returns the lease slot of a service, which may have left the configuration.
-    #[must_use]
     pub fn slot<'s>(&'s self, config: &'s Config, state: &'s StateDir, name: &'s str) -> Slot<'s> {
         let lease = config.service(name).and_then(|service| service.lease.as_ref());
         Slot { state, name, lease, clock: self.clock, cancel: &self.cancel }
     }
 
     /// The variables that point a docker command at the same engine and configuration.
-    #[must_use]
     pub fn docker_env(&self) -> [(&'static str, OsString); 2] {
         let config_dir = self.place.config_dir.clone().into_os_string();
         [("DOCKER_HOST", self.docker_host().into()), ("DOCKER_CONFIG", config_dir)]

@@ -147,7 +147,6 @@ impl<'a> Context<'a> {
 
     /// Returns the ids of the containers that the services previewed so far would replace.
     /// Empty in a sync, which observes the real containers instead.
-    #[must_use]
     pub fn replaced(&self) -> BTreeSet<String> {
         self.replaced.borrow().clone()
     }
@@ -159,7 +158,6 @@ impl<'a> Context<'a> {
 
     /// Returns true if compose may read the working tree. If commits must be signed, unsigned
     /// local files must not influence a container.
-    #[must_use]
     pub fn trusts_tree(&self) -> bool {
         self.config.repo.allowed_signers.is_none()
     }

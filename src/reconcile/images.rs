@@ -15,7 +15,6 @@ use crate::problem::Problem;
 pub type UnavailableImages = BTreeMap<String, Problem>;
 
 /// The references of the images that the actions pull.
-#[must_use]
 pub fn images_to_pull(actions: &[Action]) -> BTreeSet<&String> {
     let pulls = actions.iter().filter(|action| action.pull);
     pulls.filter_map(|action| action.image.declared.as_ref()).collect()

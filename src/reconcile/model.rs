@@ -42,13 +42,11 @@ pub struct Model<'m>(&'m Value);
 
 impl<'m> Model<'m> {
     /// Wraps what `compose config --format json` printed.
-    #[must_use]
     pub fn new(value: &'m Value) -> Model<'m> {
         Model(value)
     }
 
     /// The compose project that compose chose.
-    #[must_use]
     pub fn project(&self) -> &'m str {
         self.0["name"].as_str().unwrap_or_default()
     }
@@ -64,7 +62,6 @@ impl<'m> Model<'m> {
     }
 
     /// The engine's name of a top-level network (`networks`) or volume (`volumes`).
-    #[must_use]
     pub fn real_name(&self, section: &str, name: &str) -> String {
         let declared = self.0[section][name]["name"].as_str();
         let declared = declared.map(plain);
@@ -72,7 +69,6 @@ impl<'m> Model<'m> {
     }
 
     /// Maps the keys of [`Model::topology`] to the engine's names.
-    #[must_use]
     pub fn real_names(&self) -> BTreeMap<String, String> {
         let mut names = BTreeMap::new();
         for key in self.topology().into_keys() {
@@ -84,26 +80,22 @@ impl<'m> Model<'m> {
     }
 
     /// The engine's names of the networks that a service is in, external ones included.
-    #[must_use]
     pub fn networks_of(&self, service: &str) -> Vec<String> {
         let names = referred(&self.0["services"][service]["networks"]);
         names.into_iter().map(|name| self.real_name("networks", &name)).collect()
     }
 
     /// One active compose service.
-    #[must_use]
     pub fn service(&self, name: &str) -> Option<&'m Value> {
         self.0["services"].get(name)
     }
 
     /// The top-level definition of a network, volume, config or secret.
-    #[must_use]
     pub fn top(&self, section: &str, name: &str) -> &'m Value {
         &self.0[section][name]
     }
 
     /// The engine's names of the external networks or volumes that a service uses.
-    #[must_use]
     pub fn external(&self, section: &str, service: &Value) -> Vec<String> {
         let used = referred(&service[section]).into_iter();
         let external = used.filter(|key| self.0[section][key]["external"] == true);
@@ -111,7 +103,6 @@ impl<'m> Model<'m> {
     }
 
     /// SHA-256 of each top-level network and volume that is not external.
-    #[must_use]
     pub fn topology(&self) -> BTreeMap<String, String> {
         let mut hashes = BTreeMap::new();
         for (section, word) in [("networks", "network"), ("volumes", "volume")] {
@@ -126,7 +117,6 @@ impl<'m> Model<'m> {
 
     /// The dependencies of each service. Compose adds the services that share their namespaces or
     /// volumes, but not those referred to by container name, so these are added here.
-    #[must_use]
     pub fn depends_on(&self) -> Dependencies {
         let mut all = Dependencies::new();
         for (name, service) in self.services() {
@@ -152,7 +142,6 @@ impl<'m> Model<'m> {
     }
 
     /// The profiles of the active services.
-    #[must_use]
     pub fn profiles(&self) -> Vec<String> {
         let named = self.services().flat_map(|(_, service)| service["profiles"].as_array());
         let named = named.flatten().filter_map(Value::as_str).map(str::to_owned);
@@ -160,7 +149,6 @@ impl<'m> Model<'m> {
     }
 
     /// Finds the service of this stack that a container name belongs to.
-    #[must_use]
     pub fn container_owner(&self, container: &str) -> Option<&'m String> {
         let (name, _) = self.services().find(|(name, service)| {
             is_name_of(container, &ServiceKey::new(self.project(), name), container_name(service))
@@ -202,21 +190,18 @@ impl<'m> Model<'m> {
     }
 
     /// The image reference of a service, or compose's own name for one that is built without any.
-    #[must_use]
     pub fn image(&self, name: &str, service: &Value) -> String {
         let declared = service["image"].as_str().map(str::to_owned);
         declared.unwrap_or_else(|| format!("{}-{name}", self.project()))
     }
 
     /// The number of containers that a service declares.
-    #[must_use]
     pub fn replicas(&self, service: &Value) -> u32 {
         let declared = service["deploy"]["replicas"].as_u64().or_else(|| service["scale"].as_u64());
         declared.map_or(1, |count| u32::try_from(count).unwrap_or(u32::MAX))
     }
 
     /// The definition of a service with everything it refers to, keys in order.
-    #[must_use]
     pub fn definition(&self, service: &Value) -> Value {
         let mut own = service.as_object().cloned().unwrap_or_default();
         own.retain(|key, _| !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-"));
@@ -239,19 +224,16 @@ impl<'m> Model<'m> {
     }
 
     /// SHA-256 of [`Model::definition`].
-    #[must_use]
     pub fn definition_hash(&self, service: &Value) -> String {
         sha256(&self.definition(service).to_string())
     }
 
     /// Paths inside the repository that any service mounts, or takes a config or secret from.
-    #[must_use]
     pub fn all_mounted(&self, top: &Path) -> BTreeSet<String> {
         self.services().flat_map(|(_, service)| self.mounted(service, top)).collect()
     }
 
     /// Paths inside the repository that one service mounts, or takes a config or secret from.
-    #[must_use]
     pub fn mounted(&self, service: &Value, top: &Path) -> BTreeSet<String> {
         self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
     }
@@ -279,7 +261,6 @@ impl<'m> Model<'m> {
 
     /// The longest `stop_grace_period` of the named services. The compose specification sets the
     /// default of 10 s.
-    #[must_use]
     pub fn longest_stop(&self, names: &[&str]) -> Duration {
         let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
         named.map(|(_, service)| stop_grace(service)).max().unwrap_or(STOP_GRACE)
@@ -294,7 +275,6 @@ fn stop_grace(service: &Value) -> Duration {
 }
 
 /// Lists the keys that differ between two definitions. Never shows their values.
-#[must_use]
 pub fn difference(before: &Value, after: &Value) -> String {
     let mut keys = BTreeSet::new();
     differing(before, after, &mut Vec::new(), &mut keys);

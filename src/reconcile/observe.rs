@@ -48,7 +48,6 @@ pub struct Observation {
 
 impl Observation {
     /// Returns true if a container of the compose service has lost one of its networks.
-    #[must_use]
     pub fn has_lost_a_network(&self, key: &ServiceKey) -> bool {
         self.facts_of(key).any(|fact| !fact.lost_networks.is_empty())
     }
@@ -64,28 +63,24 @@ impl Observation {
     }
 
     /// Returns true if the compose service has containers and all of them exited with code 0.
-    #[must_use]
     pub fn is_completed(&self, key: &ServiceKey) -> bool {
         let mut facts = self.facts_of(key).peekable();
         facts.peek().is_some() && facts.all(|fact| fact.state == ContainerState::Exited(0))
     }
 
     /// Returns true if a container of the compose service has yet to pass its first health check.
-    #[must_use]
     pub fn is_starting(&self, key: &ServiceKey) -> bool {
         self.containers_of(key)
             .any(|c| c.state == State::Running && StatusText::HealthStarting.is_in(&c.status))
     }
 
     /// Returns true if a container of the compose service is starting or unhealthy.
-    #[must_use]
     pub fn lacks_health(&self, key: &ServiceKey) -> bool {
         self.is_starting(key)
             || self.containers_of(key).any(|c| StatusText::Unhealthy.is_in(&c.status))
     }
 
     /// The container ids of a compose service.
-    #[must_use]
     pub fn ids_of(&self, key: &ServiceKey) -> BTreeSet<String> {
         self.containers_of(key).map(|container| container.id.0.clone()).collect()
     }

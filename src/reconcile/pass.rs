@@ -44,7 +44,6 @@ pub struct PassRequest<'a> {
 
 impl PassRequest<'_> {
     /// A request for all services of this host that does not restart.
-    #[must_use]
     pub fn for_all(config: &Config) -> PassRequest<'_> {
         let services = config.here().collect();
         PassRequest { config, services, restart: Restart::Done, moved: Arc::default(), round: None }

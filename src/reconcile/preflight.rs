@@ -91,7 +91,6 @@ impl Preflight<'_> {
 
     /// Replaces the engine's refusal to start a container by a problem that names the holder of
     /// the port or address, if one is found. After a reboot, another container may have taken it.
-    #[must_use]
     pub fn explain(&self, action: &Action, refused: Problem) -> Problem {
         let Some(candidate) = self.candidate(action) else { return refused };
         let found = match refused.cause {

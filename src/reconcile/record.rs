@@ -46,7 +46,6 @@ pub struct Deployment<'a> {
 }
 
 /// The record after a run. Equal to the old one when nothing happened.
-#[must_use]
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
     let stopped = deployment.observation.record.stopped.clone();
@@ -366,7 +365,6 @@ fn digests(observation: &Observation, id: &str, past: Option<&ServiceRecord>) ->
 }
 
 /// The record that a compose service will have once the action is applied.
-#[must_use]
 pub fn goal(
     stacks: &Stacks,
     desired: &Desired,

@@ -103,7 +103,6 @@ pub struct Remarks {
 
 impl ServiceReport {
     /// An empty report.
-    #[must_use]
     pub fn new(name: &str) -> ServiceReport {
         ServiceReport { name: name.to_owned(), ..ServiceReport::default() }
     }
@@ -114,7 +113,6 @@ impl ServiceReport {
     }
 
     /// A report of a run that could not begin.
-    #[must_use]
     pub fn stopped(name: &str, problem: Problem) -> ServiceReport {
         let result = match problem.trouble {
             Trouble::Busy => Outcome::Skipped,
@@ -125,7 +123,6 @@ impl ServiceReport {
     }
 
     /// The problem that an operator should hear of: the error, or else the refused changes.
-    #[must_use]
     pub fn lasting(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
         if let Some(problem) = &self.error {
@@ -204,7 +201,6 @@ impl Report {
     }
 
     /// The kinds of trouble of all problems and refusals in the report.
-    #[must_use]
     pub fn troubles(&self) -> Vec<Trouble> {
         let errors = self.services.iter().filter_map(|service| service.error.as_ref());
         let troubles = self.problems.iter().chain(errors).map(|problem| problem.trouble);

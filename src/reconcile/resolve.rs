@@ -94,7 +94,6 @@ impl ResolverMemory {
 impl<'a> Resolver<'a> {
     /// Creates a resolver that writes its temporary files below `temp`. With a `repository`, it
     /// repairs damage that it meets during the export.
-    #[must_use]
     pub fn new(
         git: &'a Git<'a>,
         repository: Option<Repository<'a>>,
@@ -108,13 +107,11 @@ impl<'a> Resolver<'a> {
     }
 
     /// The repository.
-    #[must_use]
     pub fn git(&self) -> &'a Git<'a> {
         self.git
     }
 
     /// The folder for temporary files.
-    #[must_use]
     pub fn temp(&self) -> &Path {
         &self.temp
     }
@@ -127,7 +124,6 @@ impl<'a> Resolver<'a> {
     }
 
     /// The cache key of a stack. It is stored, so its text must not change.
-    #[must_use]
     pub fn key(&self, spec: &StackSpec, env: &Env) -> String {
         let parts = [
             FORMAT.to_string(),

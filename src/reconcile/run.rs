@@ -170,7 +170,6 @@ struct Locked {
 
 impl Run {
     /// A run towards a target that was chosen at this time.
-    #[must_use]
     pub fn new(chosen_at: DateTime<Utc>) -> Run {
         Run { chosen_at: Some(chosen_at), ..Run::default() }
     }

@@ -41,7 +41,6 @@ pub struct Stack {
 
 impl Stack {
     /// Creates a stack. Reads and hashes the untracked files that compose read.
-    #[must_use]
     pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
         let inputs = inputs(&resolved, &spec);
         Stack { spec, resolved, recorded: BTreeSet::new(), inputs }
@@ -51,7 +50,6 @@ impl Stack {
     ///
     /// A run can change an untracked input after resolving, for example by checking out a commit
     /// that deletes `.env`. Only then are the files read again; otherwise this costs a `stat` each.
-    #[must_use]
     pub fn inputs_to_record(&self) -> String {
         if self.resolved.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp) {
             return self.inputs.clone();
@@ -65,25 +63,21 @@ impl Stack {
     }
 
     /// The resolved model.
-    #[must_use]
     pub fn model(&self) -> Model<'_> {
         Model::new(&self.resolved.model)
     }
 
     /// The project directory, which is the folder of the first compose file.
-    #[must_use]
     pub fn folder(&self, top: &Path) -> PathBuf {
         self.spec.folder_in(top)
     }
 
     /// The paths of the compose files in the working tree.
-    #[must_use]
     pub fn files(&self, top: &Path) -> Vec<PathBuf> {
         self.spec.files.iter().map(|file| top.join(file)).collect()
     }
 
     /// The compose files as compose lists them in a container's label.
-    #[must_use]
     pub fn files_label(&self, top: &Path) -> String {
         let files = self.files(top);
         let files: Vec<_> = files.iter().map(|file| file.to_string_lossy()).collect();
@@ -91,19 +85,16 @@ impl Stack {
     }
 
     /// The compose project.
-    #[must_use]
     pub fn project(&self) -> &str {
         self.model().project()
     }
 
     /// The unset variables that git's definition of a compose service uses.
-    #[must_use]
     pub fn unset_in(&self, name: &str) -> &[UnsetVariable] {
         self.resolved.unset.get(name).map(Vec::as_slice).unwrap_or_default()
     }
 
     /// The problem of the stack, if it has values that are still encrypted.
-    #[must_use]
     pub fn encrypted(&self) -> Option<Problem> {
         let by_service = Some(&self.resolved.encrypted).filter(|found| !found.is_empty())?;
         let files = by_service.values().flatten().cloned().collect();
@@ -111,7 +102,6 @@ impl Stack {
     }
 
     /// A key of a compose service because of which `config --hash` differs from the hash of `up`.
-    #[must_use]
     pub fn unhashable_key(&self, name: &str) -> Option<&'static str> {
         let service = self.model().service(name)?;
         // Compose 2.40 leaves this key out of the model, but not out of the hash.
@@ -124,7 +114,6 @@ impl Stack {
 }
 
 /// Finds the declaration of a compose service, and the stack that contains it.
-#[must_use]
 pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, &'s Value)> {
     let mut of_project = stacks.iter().filter(|stack| stack.project() == key.project);
     of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))

@@ -248,7 +248,6 @@ fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Probl
 }
 
 /// The problem of a compose service whose `container` keeps restarting and last exited with `code`.
-#[must_use]
 pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
     let code = match code {
         0 => String::new(),

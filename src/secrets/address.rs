@@ -7,7 +7,6 @@ use super::reading::cover;
 use super::setting;
 
 /// Hides the credentials in URLs, and nothing else.
-#[must_use]
 pub fn hide_credentials(text: &str) -> String {
     cover(text, places(text))
 }

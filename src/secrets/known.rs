@@ -111,13 +111,11 @@ pub fn know(secrets: Secrets) {
 }
 
 /// Hides the secrets of this thread's run and of the process, and credentials in URLs.
-#[must_use]
 pub fn hide(text: &str) -> String {
     hide_by(&known().for_this_thread(), text)
 }
 
 /// Hides the secrets of all runs in a log line, since its thread may serve several runs.
-#[must_use]
 pub fn hide_in_log(line: &str) -> String {
     let known = known();
     let runs = known.runs.iter().map(|(_, secrets)| secrets);
@@ -125,7 +123,6 @@ pub fn hide_in_log(line: &str) -> String {
 }
 
 /// Returns the secrets of this run that occur in the strings of a document.
-#[must_use]
 pub fn known_in(document: &Value) -> BTreeSet<String> {
     let mut texts = Vec::new();
     collect(document, &mut texts);

@@ -64,7 +64,6 @@ impl Secrets {
     }
 
     /// Returns true if exactly this value is in the set.
-    #[must_use]
     pub fn has(&self, value: &str) -> bool {
         self.values.contains(value)
     }
@@ -76,14 +75,12 @@ impl Secrets {
     }
 
     /// Hides the values of this set, and credentials in URLs.
-    #[must_use]
     pub fn hide(&self, text: &str) -> String {
         hide_by(&[self], text)
     }
 
     /// Hides every fragment of a value in an error message, even an ordinary word, unless the
     /// fragment occurs in `public`.
-    #[must_use]
     pub fn hide_all_pieces(&self, complaint: &str, public: &str) -> String {
         let places = reading::places(complaint, &to_hide(&[self]), &|piece| public.contains(piece));
         cover(complaint, places.into_iter().chain(address::places(complaint)).collect())

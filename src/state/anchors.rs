@@ -14,7 +14,6 @@ struct Anchor {
 }
 
 /// Loads the anchor of a service, if it was stored for this schedule.
-#[must_use]
 pub fn load(state: &StateDir, service: &str, schedule: &str) -> Option<DateTime<Utc>> {
     let stored: Anchor = file::read_sealed(&state.file_of("anchors", service))?;
     (stored.schedule == schedule).then_some(stored.anchor)

@@ -42,7 +42,6 @@ pub struct Attempt {
 
 impl Attempt {
     /// Counts the interruptions of this change, assuming that the last try was interrupted too.
-    #[must_use]
     pub fn cuts(&self) -> u32 {
         self.cut_off + u32::from(!self.excused)
     }

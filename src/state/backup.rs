@@ -93,7 +93,6 @@ impl<'a> StateBackup<'a> {
     }
 
     /// Names a file that the version before the trial could not read any more.
-    #[must_use]
     pub fn find_unreadable(&self) -> Option<String> {
         self.names().find(|name| self.is_unreadable(name))
     }

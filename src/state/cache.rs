@@ -101,7 +101,6 @@ pub struct UnsetVariable {
 impl Resolved {
     /// Returns true if the key and all files read are unchanged, and the model has not expired. A
     /// model from the future, after the clock stepped back, counts as expired.
-    #[must_use]
     pub fn is_valid(&self, key: &str, now: DateTime<Utc>) -> bool {
         let age = now - self.made_at;
         self.key == key

@@ -9,7 +9,6 @@ const AFTER: &[u8] = b"\",";
 const HASH_BYTES: usize = 64;
 
 /// Adds the checksum to an object. An empty object, or any other text, is returned unchanged.
-#[must_use]
 pub fn seal(text: Vec<u8>) -> Vec<u8> {
     match text.strip_prefix(b"{") {
         Some(rest) if !rest.trim_ascii_start().starts_with(b"}") => {
@@ -20,7 +19,6 @@ pub fn seal(text: Vec<u8>) -> Vec<u8> {
 }
 
 /// Returns true if the checksum matches, or is absent as in files of an older renew or a person.
-#[must_use]
 pub fn is_intact(text: &[u8]) -> bool {
     let Some(sealed) = text.strip_prefix(BEFORE) else { return true };
     let Some((hex, rest)) = sealed.split_at_checked(HASH_BYTES) else { return false };

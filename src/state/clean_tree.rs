@@ -22,7 +22,6 @@ pub struct CleanTree {
 }
 
 /// Loads the entry, if it is intact and belongs to `commit`.
-#[must_use]
 pub fn load(state: &StateDir, commit: &str) -> Option<CleanTree> {
     let text = read_cache::read(&state.root().join(NAME)).ok()?;
     let clean: CleanTree = serde_json::from_slice(&text).ok()?;

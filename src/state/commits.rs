@@ -15,7 +15,6 @@ const ACCEPTED: &str = "accepted";
 
 /// Returns the commit that was last checked out, and its tree id. The pair may be lost, but is
 /// never wrong.
-#[must_use]
 pub fn head(state: &StateDir) -> Option<(String, String)> {
     let line = read_line(&state.root().join(HEAD))?;
     let (commit, tree) = line.split_once(' ')?;
@@ -25,7 +24,6 @@ pub fn head(state: &StateDir) -> Option<(String, String)> {
 
 /// Returns the commit that was checked out when renew first ran. Containers without a record may
 /// have been created from it.
-#[must_use]
 pub fn first_head(state: &StateDir) -> Option<String> {
     read_line(&state.root().join(FIRST_HEAD)).filter(|id| id.len() >= 40)
 }
@@ -52,7 +50,6 @@ pub fn save_head(
 
 /// Returns the last commit that passed `repo.allowed_signers` and `repo.fast_forward_only`. The
 /// checkout proves nothing: a person or a new clone may have made it.
-#[must_use]
 pub fn accepted(state: &StateDir) -> Option<String> {
     read_line(&state.root().join(ACCEPTED)).filter(|id| id.len() >= 40)
 }

@@ -70,13 +70,11 @@ pub struct Delays(pub Vec<Delay>);
 
 impl Delays {
     /// Returns true if there is no back-off.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Finds the back-off of a compose service or image.
-    #[must_use]
     pub fn find(&self, key: DelayKey<'_>) -> Option<&Delay> {
         let (project, name) = key.stored();
         self.0.iter().find(|known| known.project == project && known.name == name)
@@ -90,7 +88,6 @@ impl Delays {
 
 impl Delay {
     /// Builds the back-off after a failure at `now`. It continues `known` if the target is equal.
-    #[must_use]
     pub fn after(
         known: Option<&Delay>,
         key: DelayKey<'_>,
@@ -117,7 +114,6 @@ impl Delay {
     }
 
     /// Returns true if the targets are equal, or either is unknown.
-    #[must_use]
     pub fn has_target(&self, target: &str) -> bool {
         self.target == target || self.target.is_empty() || target.is_empty()
     }
@@ -128,7 +124,6 @@ impl Delay {
     }
 
     /// Returns the stored failure while the back-off for this target lasts.
-    #[must_use]
     pub fn problem(&self, target: &str, now: DateTime<Utc>) -> Option<Problem> {
         if !self.has_target(target) || !self.lasts(now) {
             return None;
@@ -139,7 +134,6 @@ impl Delay {
     }
 
     /// Describes the time of the next try, and the command that tries now.
-    #[must_use]
     pub fn note(&self, service: &str) -> String {
         let (what, until) = (&self.name, self.until.format("%Y-%m-%d %H:%M:%S UTC"));
         format!("{what} is tried again from {until} on; `renew retry {service}` tries it now")

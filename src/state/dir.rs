@@ -43,7 +43,6 @@ pub struct StateDir {
 
 impl StateDir {
     /// The state directory at `root`, which need not exist yet.
-    #[must_use]
     pub fn at(root: &Path) -> StateDir {
         StateDir { root: root.to_path_buf(), former_names: BTreeMap::new() }
     }
@@ -55,14 +54,12 @@ impl StateDir {
     }
 
     /// The path of the directory.
-    #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
 
     /// Returns true if `path` is inside one of the state folders, where renew may remove files, or
     /// leads there through links.
-    #[must_use]
     pub fn keeps(&self, path: &Path) -> bool {
         let forms = [(path.to_path_buf(), self.root.clone()), (real(path), real(&self.root))];
         forms.iter().any(|(path, root)| FOLDERS.iter().any(|one| path.starts_with(root.join(one))))
@@ -138,37 +135,31 @@ impl StateDir {
     }
 
     /// The file that records the child process of a run of `service`.
-    #[must_use]
     pub fn running(&self, service: &str) -> PathBuf {
         self.root.join("running").join(service)
     }
 
     /// The file that records the running git process. No service can have its name.
-    #[must_use]
     pub fn running_git(&self) -> PathBuf {
         self.root.join("running").join("git~")
     }
 
     /// The file with the applied model of one stack.
-    #[must_use]
     pub fn model(&self, service: &str, stack: usize) -> PathBuf {
         self.models().join(format!("{service}.{stack}.json"))
     }
 
     /// The folder of applied models. Containers created from them have its path in their labels.
-    #[must_use]
     pub fn models(&self) -> PathBuf {
         self.root.join("models")
     }
 
     /// The folder for temporary files of runs.
-    #[must_use]
     pub fn temp(&self) -> PathBuf {
         self.root.join("tmp")
     }
 
     /// The services that have a record, also those that left the configuration.
-    #[must_use]
     pub fn recorded(&self) -> Vec<String> {
         let files = fs::read_dir(self.root.join("services")).into_iter().flatten().flatten();
         files.filter_map(|file| service_name(&file)).collect()

@@ -64,7 +64,6 @@ pub struct EventLog<'a> {
 
 impl<'a> EventLog<'a> {
     /// Finds the end of the stream. If that fails, every append reports the error.
-    #[must_use]
     pub fn open(state: &'a StateDir, _lock: &'a Lock, limits: LogLimits) -> EventLog<'a> {
         let dir = state.root();
         let text = whole_lines(&dir.join(LIVE));
@@ -75,7 +74,6 @@ impl<'a> EventLog<'a> {
     }
 
     /// The number of the last stored line; 0 if there is none.
-    #[must_use]
     pub fn last_seq(&self) -> u64 {
         self.last_seq
     }

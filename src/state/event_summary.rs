@@ -74,7 +74,6 @@ pub enum Concern {
 
 impl Concern {
     /// The service that it belongs to.
-    #[must_use]
     pub fn service(&self) -> Option<&str> {
         match self {
             Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => Some(name),

@@ -128,13 +128,11 @@ pub struct ProblemSince {
 
 impl ProblemSince {
     /// Stores a problem that first occurred at `since`.
-    #[must_use]
     pub fn new(problem: &Problem, since: DateTime<Utc>) -> ProblemSince {
         ProblemSince { problem: StoredProblem::from(problem), since }
     }
 
     /// Stores a problem that occurs at `now`. If it is among `earlier`, it keeps its first time.
-    #[must_use]
     pub fn continuing(
         earlier: &[ProblemSince],
         problem: &Problem,
@@ -246,13 +244,11 @@ pub struct ImageChange {
 
 impl HistoryEntry {
     /// The commit that `author` and `subject` describe.
-    #[must_use]
     pub fn cause_commit(&self) -> &str {
         self.caused_by.as_ref().unwrap_or(&self.commit)
     }
 
     /// Lists the causes of the change. The commit is among them only if it asked for it.
-    #[must_use]
     pub fn all_causes(&self) -> Vec<String> {
         let commit = self.author.as_ref().zip(self.subject.as_ref()).filter(|_| !self.beside_git);
         let commit = commit.map(|(author, subject)| format!("commit by {author}: {subject}"));
@@ -329,7 +325,6 @@ impl History {
     }
 
     /// Lists the actions on one compose service with their entries, the newest first.
-    #[must_use]
     pub fn actions_on(&self, project: &str, name: &str) -> Vec<(&HistoryEntry, &PastAction)> {
         let mut found = Vec::new();
         for entry in self.entries.iter().rev() {

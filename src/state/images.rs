@@ -56,7 +56,6 @@ impl LastPull {
 
 impl Images {
     /// Returns true if an image that is pulled once every `period` may be pulled again.
-    #[must_use]
     pub fn is_due(&self, image: &str, period: Duration, now: DateTime<Utc>) -> bool {
         let period = TimeDelta::from_std(period).unwrap_or(TimeDelta::MAX);
         self.fetched.get(image).is_none_or(|last| last.is_past(period, now))
@@ -64,7 +63,6 @@ impl Images {
 
     /// Returns true during the back-off after the registry announced the digest `meant` and
     /// delivered the image `here`, as a lagging cache does.
-    #[must_use]
     pub fn is_withheld(&self, image: &str, meant: &str, here: &str, now: DateTime<Utc>) -> bool {
         self.fetched.get(image).is_some_and(|last| {
             let same = last.id == here && last.withheld.as_deref() == Some(meant);
@@ -89,7 +87,6 @@ impl Images {
     }
 
     /// Returns true if no image is recorded.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pulled.is_empty()
             && self.previous.is_empty()

@@ -43,7 +43,6 @@ pub struct FormerServices {
 
 /// Compares the `entries` of the configuration at `path` with its stored names. A new service with
 /// the compose files of a removed one counts as renamed. An unreadable file names none.
-#[must_use]
 pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) -> FormerServices {
     let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
     let known = configs.remove(path).unwrap_or_default();
@@ -69,7 +68,6 @@ pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) ->
 }
 
 /// Returns a value that changes whenever names are stored.
-#[must_use]
 pub fn stamp(state: &StateDir) -> Stamp {
     Stamp::of(&state.root().join(NAME))
 }

@@ -54,7 +54,6 @@ pub fn note(state_dir: &Path, service: &str, run: LastRun) {
 }
 
 /// Loads the last run of a service by each runner, the newest last.
-#[must_use]
 pub fn load(state_dir: &Path, service: &str) -> Vec<LastRun> {
     let Ok(marks) = Marks::open() else { return Vec::new() };
     let key = key(state_dir, service);

@@ -65,7 +65,6 @@ pub struct SlotEntry {
 impl SlotEntry {
     /// Returns true if both have the same group and id. Their addresses may differ and still lead
     /// to one server.
-    #[must_use]
     pub fn has_holder_of(&self, other: &SlotEntry) -> bool {
         self.group == other.group && self.id == other.id
     }
@@ -73,7 +72,6 @@ impl SlotEntry {
 
 impl Journal {
     /// Returns true if no slot can be held.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.slots.is_empty() && !self.is_damaged
     }
@@ -91,7 +89,6 @@ impl StateFile for Journal {
 }
 
 /// The journal file of a service.
-#[must_use]
 pub fn path(state: &StateDir, name: &str) -> PathBuf {
     state.file_of(FOLDER, name)
 }
@@ -114,7 +111,6 @@ pub fn save(state: &StateDir, name: &str, journal: &Journal) -> Result<(), Probl
 }
 
 /// Lists the services that have a journal, also those that left the configuration.
-#[must_use]
 pub fn names(state: &StateDir) -> BTreeSet<String> {
     let files = fs::read_dir(state.root().join(FOLDER)).into_iter().flatten().flatten();
     files.filter_map(|file| service_name(&file)).collect()

@@ -45,7 +45,6 @@ pub struct SavedWorkEntry {
 
 impl SavedWorkEntry {
     /// The command that shows it.
-    #[must_use]
     pub fn show_command(&self) -> String {
         let (tree, name) = (self.tree.display(), &self.reference);
         match self.edited.is_empty() {
@@ -56,7 +55,6 @@ impl SavedWorkEntry {
     }
 
     /// Returns true if the reference still exists. Operators delete it when they are done with it.
-    #[must_use]
     pub fn exists(&self) -> bool {
         // A reftable is binary and is not searched.
         if self.repository.join(&self.reference).exists()
@@ -86,7 +84,6 @@ impl StateFile for File {
 }
 
 /// Loads the list, oldest first; empty if the file cannot be read.
-#[must_use]
 pub fn load(state: &StateDir) -> Vec<SavedWorkEntry> {
     File::load_or_default(&state.root().join(NAME)).put_aside
 }

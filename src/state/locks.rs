@@ -19,13 +19,11 @@ pub struct ServiceLock {
 
 impl ServiceLock {
     /// The service it locks.
-    #[must_use]
     pub fn service(&self) -> &str {
         &self.service
     }
 
     /// Its file.
-    #[must_use]
     pub fn path(&self) -> &Path {
         self.lock.path()
     }

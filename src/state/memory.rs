@@ -6,7 +6,6 @@ use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory};
 
 impl Record {
     /// Returns the part of the record that the planner needs.
-    #[must_use]
     pub fn memory(&self) -> Memory {
         Memory {
             projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).collect(),

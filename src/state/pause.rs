@@ -40,7 +40,6 @@ pub struct Pause {
 
 impl Pause {
     /// A pause that begins now.
-    #[must_use]
     pub fn new(
         since: DateTime<Utc>,
         until: Option<DateTime<Utc>>,
@@ -50,7 +49,6 @@ impl Pause {
     }
 
     /// Returns true if the pause has not expired.
-    #[must_use]
     pub fn is_active(&self, now: DateTime<Utc>) -> bool {
         self.until.is_none_or(|until| now < until)
     }

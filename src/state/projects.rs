@@ -105,7 +105,6 @@ impl ServiceRecord {
     }
 
     /// Returns true if definition, image, files and env file are equal.
-    #[must_use]
     pub fn runs_as(&self, other: &ServiceRecord) -> bool {
         self.definition_sha256 == other.definition_sha256
             && self.image_id == other.image_id
@@ -114,19 +113,16 @@ impl ServiceRecord {
     }
 
     /// The hash of the definition that git is compared with.
-    #[must_use]
     pub fn compared_sha256(&self) -> &str {
         self.unlike.as_ref().map_or(&self.definition_sha256, |unlike| &unlike.declared_sha256)
     }
 
     /// Returns true if the containers differed from git at the takeover, and git now matches them.
-    #[must_use]
     pub fn runs_as_declared(&self, declared_sha256: &str) -> bool {
         self.unlike.is_some() && self.is_known() && self.definition_sha256 == declared_sha256
     }
 
     /// Returns true if the definition of the containers is known, so they can be recreated.
-    #[must_use]
     pub fn is_known(&self) -> bool {
         self.unlike.as_ref().is_none_or(|unlike| unlike.declared_sha256 != self.definition_sha256)
     }

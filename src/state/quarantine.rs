@@ -122,7 +122,6 @@ impl Quarantine {
     }
 
     /// Returns true if the failed target differs from `good` in the image behind its tag alone.
-    #[must_use]
     pub fn is_moved_tag(&self, good: &ServiceRecord) -> bool {
         let bad = &self.target;
         let with_good_image = ServiceRecord { image_id: good.image_id.clone(), ..bad.clone() };

@@ -125,13 +125,11 @@ impl Record {
     }
 
     /// The bytes of the file.
-    #[must_use]
     pub fn render(&self) -> Vec<u8> {
         file::render(self)
     }
 
     /// Finds a compose service of the current release.
-    #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
@@ -152,7 +150,6 @@ impl Record {
     }
 
     /// The unfinished attempt to change one compose service.
-    #[must_use]
     pub fn attempt(&self, key: &ServiceKey) -> Option<&Attempt> {
         self.attempts.get(&key.project)?.get(&key.service)
     }
@@ -182,7 +179,6 @@ impl Record {
     }
 
     /// Hides the secrets of this record in `text`.
-    #[must_use]
     pub fn hide_secrets(&self, text: &str) -> String {
         self.secrets.secrets().hide(text)
     }

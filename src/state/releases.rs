@@ -58,7 +58,6 @@ impl StateFile for File {
 }
 
 /// Loads the earlier releases of a service, newest last; empty if the file is unreadable or too new.
-#[must_use]
 pub fn load(state: &StateDir, service: &str) -> Vec<Release> {
     let file = File::load_or_default(&state.file_of("releases", service));
     if file.format <= File::FORMAT { file.releases } else { Vec::new() }

@@ -50,7 +50,6 @@ impl StateFile for File {
 }
 
 /// Loads the reported problems. If the file cannot be read, they are reported again.
-#[must_use]
 pub fn load(state: &StateDir) -> ReportedProblems {
     File::load_or_default(&state.root().join(NAME)).problems
 }

@@ -27,7 +27,6 @@ impl fmt::Debug for RecordSecrets {
 
 impl RecordSecrets {
     /// Returns true if there are no secrets.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

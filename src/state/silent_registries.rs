@@ -64,7 +64,6 @@ impl StateFile for File {
 }
 
 /// Loads the back-offs; none if the file cannot be read.
-#[must_use]
 pub fn load(state: &StateDir) -> Silences {
     Silences(File::load_or_default(&state.root().join(NAME)).registries)
 }

@@ -17,7 +17,6 @@ use crate::sys::fs::{read_bounded, replace};
 const BYTES_MAX: u64 = 4096;
 
 /// Records a skipped run. Returns `busy`, or an error once runs were skipped for over `limit`.
-#[must_use]
 pub fn record(
     state: &StateDir,
     service: &str,
@@ -42,7 +41,6 @@ pub fn clear(state: &StateDir, lock: &ServiceLock) {
 }
 
 /// Returns the error to show if runs of a service have been skipped for longer than `limit`.
-#[must_use]
 pub fn overdue(
     state: &StateDir,
     service: &str,

@@ -35,13 +35,11 @@ pub struct SlotDir {
 
 impl SlotDir {
     /// The folder in the state directory at `state_dir`.
-    #[must_use]
     pub fn at(state_dir: &Path) -> SlotDir {
         SlotDir { state: StateDir::at(state_dir), path: state_dir.join("self") }
     }
 
     /// Returns true if the folder exists and only this user can have filled it.
-    #[must_use]
     pub fn is_trusted(&self) -> bool {
         let meta = self.path.symlink_metadata();
         meta.is_ok_and(|meta| meta.uid() == env::effective_uid() && meta.mode() & 0o022 == 0)
@@ -62,7 +60,6 @@ impl SlotDir {
     }
 
     /// Describes a damaged `slots.json`, also after it was set aside.
-    #[must_use]
     pub fn damage(&self) -> Option<Problem> {
         let path = if self.is_damaged() { self.file() } else { self.set_aside() };
         let message = format!("{} is damaged, so renew went back to its package", path.display());
@@ -99,7 +96,6 @@ impl SlotDir {
     }
 
     /// The path of the binary in a slot.
-    #[must_use]
     pub fn binary(&self, slot: SlotName) -> PathBuf {
         self.path.join(slot.name()).join("renew")
     }

@@ -66,7 +66,6 @@ pub enum SlotName {
 
 impl SlotName {
     /// The name of the folder.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             SlotName::A => "a",
@@ -116,7 +115,6 @@ pub struct Trial {
 
 impl Trial {
     /// Starts the books of a trial.
-    #[must_use]
     pub fn new(binary: Installed, config: PathBuf, since: DateTime<Utc>) -> Trial {
         Trial {
             binary,
@@ -147,13 +145,11 @@ pub struct BadVersion {
 
 impl BadVersion {
     /// Returns true if this is the entry of a binary, whatever its slot.
-    #[must_use]
     pub fn is_for(&self, binary: &Installed) -> bool {
         self.binary.version == binary.version && self.binary.sha256 == binary.sha256
     }
 
     /// Words the entry for an operator.
-    #[must_use]
     pub fn problem(&self) -> Problem {
         Problem::setup(
             Cause::UpdateBad,
@@ -185,7 +181,6 @@ pub struct UpdateSearch {
 
 impl Slots {
     /// The slot for the next binary: never that of the current version.
-    #[must_use]
     pub fn free_slot(&self) -> SlotName {
         match self.current.as_ref().map(|current| current.slot) {
             Some(SlotName::A) => SlotName::B,
@@ -199,13 +194,11 @@ impl Slots {
     }
 
     /// Finds the entry that forbids a version.
-    #[must_use]
     pub fn find_bad(&self, version: &Version) -> Option<&BadVersion> {
         self.bad.iter().find(|bad| bad.binary.version == *version)
     }
 
     /// The problem that needs an operator, if a version has failed.
-    #[must_use]
     pub fn setback(&self) -> Option<Problem> {
         if self.halted {
             return Some(Problem::setup(

@@ -33,14 +33,12 @@ impl StateDir {
     }
 
     /// Returns true if a service has a record.
-    #[must_use]
     pub fn has_record(&self, service: &str) -> bool {
         self.record_path(service).exists()
     }
 
     /// Returns the time at which a run last wrote the record or the history of a service; `None` if
     /// either is missing.
-    #[must_use]
     pub fn last_written(&self, service: &str) -> Option<DateTime<Utc>> {
         let written = |folder| match Stamp::of(&self.file_of(folder, service)) {
             Stamp::Present { changed_ns, .. } => Some(changed_ns),
@@ -69,13 +67,11 @@ impl StateDir {
     }
 
     /// Loads the cached model of the stack at index `stack`, if it is intact.
-    #[must_use]
     pub fn cached(&self, service: &str, stack: usize) -> Option<Resolved> {
         file::read_sealed(&self.cache_path(service, stack))
     }
 
     /// Finds the cached model of a stack by its `spec`, at whichever index the stack had then.
-    #[must_use]
     pub fn last_resolved(&self, service: &str, spec: &str) -> Option<Resolved> {
         let mut kept = (0..STACKS_MAX).filter_map(|stack| self.cached(service, stack));
         kept.find(|kept| kept.spec == spec)

@@ -25,7 +25,6 @@ pub struct SlotStatus {
 }
 
 /// Lists the slots, each with its description for the operator.
-#[must_use]
 pub fn read(state: &StateDir) -> Vec<(SlotStatus, Attention)> {
     let mut slots = Vec::new();
     for name in leases::names(state) {

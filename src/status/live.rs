@@ -32,7 +32,6 @@ pub struct Live {
 
 impl Live {
     /// This process, in which nothing has happened yet.
-    #[must_use]
     pub fn of_this_process(since: DateTime<Utc>) -> Live {
         let version = env!("CARGO_PKG_VERSION").to_owned();
         Live { version, pid: std::process::id(), since, ..Live::default() }
@@ -74,7 +73,6 @@ pub struct LiveComponent {
 
 impl LiveComponent {
     /// Its last error, unless it has been restarted since and works.
-    #[must_use]
     pub fn present_error(&self) -> Option<&ProblemSince> {
         use SupervisedState::{Degraded, Running};
         let error = self.error.as_ref()?;

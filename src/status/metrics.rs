@@ -68,7 +68,6 @@ const PER_SERVICE: &[ServiceMetric] = &[
 ];
 
 /// Renders the metrics of the stored state, and those of a daemon's live status.
-#[must_use]
 pub fn text(config: &Config, status: &HostStatus) -> String {
     let mut out = Exposition::default();
     host(&mut out, config, status);

@@ -83,7 +83,6 @@ pub struct Document<'s> {
 
 impl HostStatus {
     /// Reads the stored status of the services of `config`, and adds the daemon's `live` status.
-    #[must_use]
     pub fn read(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
         let mut status =
             HostStatus { at: now, booted_at: marks::booted_at(now), ..HostStatus::default() };
@@ -177,7 +176,6 @@ impl HostStatus {
     }
 
     /// The last run of any service since the boot.
-    #[must_use]
     pub fn last_run(&self) -> Option<LastRun> {
         self.services.iter().filter_map(|service| service.last_run).max_by_key(|run| run.at)
     }
@@ -201,19 +199,16 @@ impl HostStatus {
     }
 
     /// Finds the daemon's status of a service.
-    #[must_use]
     pub fn live_of(&self, name: &str) -> Option<&LiveService> {
         self.live.as_ref()?.services.iter().find(|live| live.name == name)
     }
 
     /// Returns the next tick of a service. Only a daemon follows the schedule.
-    #[must_use]
     pub fn next_of(&self, stored: &ServiceStatus) -> Option<DateTime<Utc>> {
         self.live_of(&stored.name)?.next
     }
 
     /// Returns the JSON form.
-    #[must_use]
     pub fn document(&self) -> Document<'_> {
         let services = self.services.iter().map(|stored| stored.part(self.next_of(stored)));
         Document {

@@ -32,7 +32,6 @@ pub struct Attention {
 
 impl Attention {
     /// Describes a condition whose start is unknown.
-    #[must_use]
     pub fn new(
         service: Option<&str>,
         reason: &str,
@@ -55,7 +54,6 @@ impl Attention {
     }
 
     /// Describes a stored problem of a service, or of renew as a whole.
-    #[must_use]
     pub fn from_stored(service: Option<&str>, stored: ProblemSince) -> Attention {
         let ProblemSince { problem, since } = stored;
         let part = Attention::new(service, &problem.reason, problem.message, problem.resolution);
@@ -107,7 +105,6 @@ pub fn of_removed(name: &str, record: &Record) -> Option<Attention> {
 }
 
 /// Lists the conditions of one service.
-#[must_use]
 pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> {
     let name = status.name.as_str();
     let mut parts = Vec::new();

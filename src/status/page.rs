@@ -23,7 +23,6 @@ pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 const TEMPLATE: &str = include_str!("page/page.html");
 
 /// The content security policy, which allows exactly the style and the script of the template.
-#[must_use]
 pub fn security_policy() -> String {
     let [style, script] = ["style", "script"].map(|tag| {
         let (_, rest) = TEMPLATE.split_once(&format!("<{tag}>")).unwrap_or_default();
@@ -38,7 +37,6 @@ pub fn security_policy() -> String {
 }
 
 /// Renders the page.
-#[must_use]
 pub fn html(config: &Config, status: &HostStatus) -> String {
     let unreadable: Vec<Attention> = status.problems.iter().cloned().map(Attention::from).collect();
     let (later, urgent): (Vec<_>, Vec<_>) =

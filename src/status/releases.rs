@@ -32,7 +32,6 @@ pub struct KeptImage {
 
 impl KeptRelease {
     /// Lists the releases of a service, the oldest first.
-    #[must_use]
     pub fn list(
         state: &StateDir,
         name: &str,

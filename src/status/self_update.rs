@@ -67,7 +67,6 @@ impl UpdateStatus {
     }
 
     /// Describes the status in sentences.
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.trial.as_ref().map(TrialStatus::line));
         let role = if self.trial.is_some() { "The way back is" } else { "renew runs from" };

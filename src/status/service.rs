@@ -144,7 +144,6 @@ impl ServiceStatus {
     }
 
     /// Returns `paused`, `never_run`, or the result of the last run.
-    #[must_use]
     pub fn state(&self) -> String {
         match (&self.paused, &self.history.last) {
             (Some(_), _) => Outcome::Paused.to_string(),
@@ -154,14 +153,12 @@ impl ServiceStatus {
     }
 
     /// Returns the time at which the service entered that state.
-    #[must_use]
     pub fn since(&self) -> Option<DateTime<Utc>> {
         let paused = self.paused.as_ref().map(|pause| pause.since);
         paused.or_else(|| self.history.last.as_ref().map(|last| last.since))
     }
 
     /// Returns the problem of the last run, unless the service is paused.
-    #[must_use]
     pub fn error(&self) -> Option<&StoredProblem> {
         self.history.last.as_ref().filter(|_| self.paused.is_none())?.error.as_ref()
     }
@@ -175,14 +172,12 @@ impl ServiceStatus {
     }
 
     /// Its last change.
-    #[must_use]
     pub fn last_change(&self) -> Option<&HistoryEntry> {
         self.history.entries.back()
     }
 
     /// Lists the images of the current release, or of the containers that a failed change left in
     /// its place.
-    #[must_use]
     pub fn images(&self) -> Vec<ImagePart<'_>> {
         let mut images = Vec::new();
         for (project, past) in &self.record.projects {
@@ -224,7 +219,6 @@ impl ServiceStatus {
     }
 
     /// Returns the JSON form, with the time of the `next` tick.
-    #[must_use]
     pub fn part(&self, next: Option<DateTime<Utc>>) -> ServicePart<'_> {
         let inactive = self.history.inactive.iter();
         let inactive = inactive

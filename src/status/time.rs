@@ -3,20 +3,17 @@
 use chrono::{DateTime, Local, NaiveDateTime, TimeDelta, Utc};
 
 /// Formats a local time to the minute, with its offset from UTC.
-#[must_use]
 pub fn minute(at: DateTime<Utc>) -> String {
     at.with_timezone(&Local).format("%Y-%m-%d %H:%M %:z").to_string()
 }
 
 /// Formats a local date.
-#[must_use]
 pub fn day(at: DateTime<Utc>) -> String {
     at.with_timezone(&Local).date_naive().to_string()
 }
 
 /// Rewrites the times in a stored message, which are in UTC or in the zone of the run that wrote
 /// it, so that one screen has one time zone.
-#[must_use]
 pub fn localize(text: &str) -> String {
     let (mut done, mut rest) = (String::new(), text);
     while let Some(first) = rest.chars().next() {
@@ -47,7 +44,6 @@ fn leading_time(text: &str) -> Option<(String, &str)> {
 }
 
 /// Formats a past time, as in `3 min ago`.
-#[must_use]
 pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
     match now - at {
         // The clock was set back, so any span would be wrong.
@@ -57,13 +53,11 @@ pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
 }
 
 /// Formats a future time, as in `in 3 min`.
-#[must_use]
 pub fn ahead(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
     format!("in {}", rounded((at - now).max(TimeDelta::zero())))
 }
 
 /// Formats a duration, with tenths below ten seconds.
-#[must_use]
 pub fn took(ms: u64) -> String {
     match ms {
         0..=9_999 => format!("{}.{} s", ms / 1_000, ms % 1_000 / 100),
@@ -72,7 +66,6 @@ pub fn took(ms: u64) -> String {
 }
 
 /// Formats a span in the largest unit of which it has at least two.
-#[must_use]
 pub fn rounded(span: TimeDelta) -> String {
     match span.num_seconds() {
         seconds @ ..=119 => format!("{seconds} s"),

@@ -61,14 +61,12 @@ impl Cancel {
     }
 
     /// Returns true if cancellation was requested, and notes the time of this check.
-    #[must_use]
     pub fn is_set(&self) -> bool {
         self.0.checked_ms.store(self.age_ms(), Ordering::Relaxed);
         self.0.set.load(Ordering::SeqCst) || self.0.interrupted.load(Ordering::SeqCst)
     }
 
     /// Returns the time since the last check.
-    #[must_use]
     pub fn unseen_for(&self) -> Duration {
         let checked = self.0.checked_ms.load(Ordering::Relaxed);
         Duration::from_millis(self.age_ms().saturating_sub(checked))

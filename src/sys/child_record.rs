@@ -33,7 +33,6 @@ const TICKS_PER_SECOND: u64 = 100;
 
 impl ChildRecord {
     /// The record of a running child.
-    #[must_use]
     pub fn of(pgid: Pid) -> ChildRecord {
         ChildRecord {
             pgid: pgid.as_raw_nonzero().get(),
@@ -43,19 +42,16 @@ impl ChildRecord {
     }
 
     /// The record of this process. It stays the same across execve(2).
-    #[must_use]
     pub fn own() -> ChildRecord {
         ChildRecord::of(rustix::process::getpid())
     }
 
     /// Returns true if the process still runs. A zombie does not.
-    #[must_use]
     pub fn is_alive(&self) -> bool {
         self.is_same_process() && stat_field(self.pgid, 3).is_some_and(|state| state != "Z")
     }
 
     /// The time since its start, or since the boot if that came later. Setting the clock has no effect.
-    #[must_use]
     pub fn age(&self) -> Duration {
         let ticks = self.start_ticks.filter(|_| self.boot == boot_id()).unwrap_or_default();
         let start = Duration::from_secs(ticks.div_ceil(TICKS_PER_SECOND));
@@ -86,7 +82,6 @@ impl ChildRecord {
     }
 
     /// Returns the modification time of the record at `path` in seconds since 1970, if it exists.
-    #[must_use]
     pub fn made_at(path: &Path) -> Option<i64> {
         fs::symlink_metadata(path).ok().map(|meta| meta.mtime())
     }

@@ -44,7 +44,6 @@ impl Clock for SystemClock {
 }
 
 /// The local time of day for a log line, with its offset.
-#[must_use]
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the clock")]
 pub fn local_time() -> String {
     chrono::Local::now().format("%Y-%m-%dT%H:%M:%S%:z").to_string()

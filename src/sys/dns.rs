@@ -71,7 +71,6 @@ impl fmt::Debug for BoundedResolver {
 
 impl BoundedResolver {
     /// The system's resolver. All values of this process share one limit.
-    #[must_use]
     pub fn system() -> BoundedResolver {
         static PERMITS: LazyLock<Arc<Permits>> =
             LazyLock::new(|| Arc::new(Permits::new(LOOKUPS_MAX)));
@@ -79,7 +78,6 @@ impl BoundedResolver {
     }
 
     /// Another resolver, with at most `most` look-ups in flight.
-    #[must_use]
     pub fn new(
         lookup: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static,
         most: usize,
@@ -167,7 +165,6 @@ fn now() -> Instant {
 
 /// The names of this host, lower case: its host name, the first label of it, and its full name as
 /// `hostname -f` would find it in `/etc/hosts` or make it with the domain of `/etc/resolv.conf`.
-#[must_use]
 pub fn own_names() -> Vec<String> {
     names_of(&env::hostname(), &read_or_empty("/etc/hosts"), &read_or_empty("/etc/resolv.conf"))
 }

@@ -9,39 +9,33 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The value of an environment variable; unset and empty are the same.
-#[must_use]
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the environment")]
 pub fn var(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
 /// Like [`var`], as text; a value that is not UTF-8 counts as unset.
-#[must_use]
 pub fn text(name: &str) -> Option<String> {
     var(name).and_then(|value| value.into_string().ok())
 }
 
 /// The whole environment, for a child that works for the person who started renew.
-#[must_use]
 pub fn all() -> Vec<(OsString, OsString)> {
     std::env::vars_os().collect()
 }
 
 /// The short name of this host, as `uname -n` gives it.
-#[must_use]
 pub fn hostname() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// The effective user id of this process.
-#[must_use]
 pub fn effective_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
 /// Returns true if the kernel has a QEMU emulator registered for `architecture`, which is named as
 /// in image manifests.
-#[must_use]
 pub fn emulates(architecture: &str) -> bool {
     let machine = match architecture {
         "amd64" => "x86_64",
@@ -55,7 +49,6 @@ pub fn emulates(architecture: &str) -> bool {
 }
 
 /// The directories in which commands are looked up: `PATH`, or the usual system ones.
-#[must_use]
 pub fn search_path() -> OsString {
     var("PATH").unwrap_or_else(|| {
         OsString::from("/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
@@ -64,7 +57,6 @@ pub fn search_path() -> OsString {
 
 /// Checks if `program` is in the `PATH` of this host's docker engine. Returns `None` if that cannot
 /// be read; only root and the engine's user may read it.
-#[must_use]
 pub fn engine_finds(program: &str) -> Option<bool> {
     let mut known = None;
     for process in fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path()) {
@@ -87,7 +79,6 @@ pub fn engine_finds(program: &str) -> Option<bool> {
 }
 
 /// Looks a command up in [`search_path`]. Only regular files count.
-#[must_use]
 pub fn find_program(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&search_path()).map(|dir| dir.join(name)).find(|path| path.is_file())
 }
@@ -102,7 +93,6 @@ pub struct Account {
 }
 
 /// The account of a user id in `/etc/passwd`; a static binary has no other name service.
-#[must_use]
 pub fn account(uid: u32) -> Option<Account> {
     let text = std::fs::read_to_string("/etc/passwd").ok()?;
     text.lines().find_map(|line| {
@@ -114,19 +104,16 @@ pub fn account(uid: u32) -> Option<Account> {
 }
 
 /// The current directory, or `/` if it was deleted.
-#[must_use]
 pub fn current_dir() -> PathBuf {
     std::env::current_dir().unwrap_or_else(|_| PathBuf::from("/"))
 }
 
 /// The user who started this process with sudo, as sudo(8) tells it.
-#[must_use]
 pub fn sudo_user() -> Option<u32> {
     text("SUDO_UID")?.parse().ok()
 }
 
 /// The name of the process whose folder in `/proc` this is; empty once it has ended.
-#[must_use]
 pub fn process_name(process: &Path) -> String {
     fs::read_to_string(process.join("comm")).unwrap_or_default().trim_end().to_owned()
 }
@@ -144,21 +131,18 @@ fn parent_of(process: &Path) -> Option<PathBuf> {
 }
 
 /// The systemd service that this process belongs to, by its control group (cgroups(7)).
-#[must_use]
 pub fn service_unit() -> Option<String> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     groups.rsplit(['/', '\n']).find(|name| name.ends_with(".service")).map(str::to_owned)
 }
 
 /// Time since the boot of this host, in whole seconds.
-#[must_use]
 pub fn uptime() -> Option<Duration> {
     let text = fs::read_to_string("/proc/uptime").ok()?;
     Some(Duration::from_secs(text.split('.').next()?.parse().ok()?))
 }
 
 /// The columns and rows of the terminal on standard output; each is 0 if nobody has set it.
-#[must_use]
 pub fn terminal_size() -> Option<(usize, usize)> {
     let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
     Some((size.ws_col.into(), size.ws_row.into()))

@@ -50,19 +50,16 @@ pub struct Done {
 
 impl Done {
     /// Returns true for exit code 0.
-    #[must_use]
     pub fn ok(&self) -> bool {
         self.exit == Exit::Code(0)
     }
 
     /// Standard output as text, broken UTF-8 replaced.
-    #[must_use]
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
     /// Standard error as text without surrounding blank space.
-    #[must_use]
     pub fn complaint(&self) -> String {
         text_of(&self.stderr)
     }
@@ -127,7 +124,6 @@ pub struct SystemExec {
 
 impl SystemExec {
     /// Runs children until `cancel` is set.
-    #[must_use]
     pub fn until(cancel: Cancel) -> SystemExec {
         SystemExec { cancel, helper: None }
     }
@@ -205,7 +201,6 @@ fn spawn(job: &Job, helper: &Path) -> io::Result<Child> {
 }
 
 /// Finds the executable of a job. A bare name is looked up in the job's own `PATH`.
-#[must_use]
 pub fn whole_path(job: &Job) -> Option<PathBuf> {
     if job.program.components().count() > 1 || job.program.is_absolute() {
         return Some(job.program.clone());

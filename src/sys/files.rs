@@ -55,7 +55,6 @@ impl Files {
     pub const OWN: Files = Files(None);
 
     /// With the rights of `owner`, or renew's own if there is no other.
-    #[must_use]
     pub fn of(owner: Option<Identity>) -> Files {
         Files(owner)
     }

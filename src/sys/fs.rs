@@ -59,7 +59,6 @@ pub fn read_bounded(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Like [`read_bounded`], as lossy UTF-8. Returns an empty text on any error.
-#[must_use]
 pub fn text_or_empty(path: &Path, limit: u64) -> String {
     String::from_utf8_lossy(&read_bounded(path, limit).unwrap_or_default()).into_owned()
 }
@@ -159,7 +158,6 @@ fn check_size(bytes: u64, limit: u64) -> io::Result<()> {
 }
 
 /// A path without symbolic links, as far as it exists.
-#[must_use]
 pub fn real(path: &Path) -> PathBuf {
     for (rest, there) in path.ancestors().enumerate() {
         if there.as_os_str().len() < PATH_BYTES_MAX
@@ -191,7 +189,6 @@ fn is_private(path: &Path, mountinfo: &str) -> bool {
 }
 
 /// Returns true for a regular file with an execute bit.
-#[must_use]
 pub fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.mode() & 0o111 != 0)
 }
@@ -232,7 +229,6 @@ impl crate::key_text::KeyText for Stamp {
 impl Stamp {
     /// Returns the stamp of a file, unless it is so recent that another write could leave it
     /// unchanged (git's Documentation/technical/racy-git.txt).
-    #[must_use]
     pub fn unless_racy(path: &Path) -> Option<Stamp> {
         let before =
             SystemClock::default().now().checked_sub_signed(COARSEST)?.timestamp_nanos_opt()?;
@@ -247,7 +243,6 @@ impl Stamp {
     }
 
     /// The stamp of what `path` names, links followed. Unreadable counts as absent.
-    #[must_use]
     pub fn of(path: &Path) -> Stamp {
         match fs::metadata(path) {
             Err(_) => Stamp::Absent,
@@ -283,7 +278,6 @@ pub(crate) fn is_full(path: &Path) -> bool {
 }
 
 /// Returns true if the file system of `path` is mounted `noexec` (mount(8)).
-#[must_use]
 pub fn is_noexec(path: &Path) -> bool {
     rustix::fs::statvfs(path)
         .is_ok_and(|stat| stat.f_flag.contains(rustix::fs::StatVfsMountFlags::NOEXEC))

@@ -23,7 +23,6 @@ impl Identity {
 
     /// The identity of a file's owner. A user without an account gets the file's group, but never
     /// root's.
-    #[must_use]
     pub fn of_owner(meta: &std::fs::Metadata) -> Identity {
         let gid = match (super::env::account(meta.uid()), meta.gid()) {
             (Some(account), _) => account.gid,

@@ -35,7 +35,6 @@ pub fn overwrite(path: &Path, mut content: Vec<u8>) -> io::Result<()> {
 }
 
 /// Returns true if `path` is a regular file that begins with `start`.
-#[must_use]
 pub fn starts_with(path: &Path, start: &[u8]) -> bool {
     if !path.symlink_metadata().is_ok_and(|meta| meta.is_file()) {
         return false;

@@ -35,7 +35,6 @@ impl OwnAddresses {
     }
 
     /// Exactly these blocks, besides what [`OwnAddresses::contains`] knows by itself.
-    #[must_use]
     #[cfg(test)]
     pub fn from_blocks(blocks: Vec<Cidr>) -> OwnAddresses {
         OwnAddresses { blocks }
@@ -44,7 +43,6 @@ impl OwnAddresses {
     /// Returns true for an address of an interface, 127.0.0.1, `::1` and the unspecified address.
     /// The rest of 127.0.0.0/8 does not count, although the kernel calls it local: each such
     /// address can stand for another host.
-    #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         match address.to_canonical() {
             IpAddr::V4(v4) if v4.is_loopback() => v4 == Ipv4Addr::LOCALHOST,

@@ -107,7 +107,6 @@ impl Lock {
     }
 
     /// The file that carries the lock.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -90,7 +90,6 @@ impl Marks {
     }
 
     /// The time of a mark, if it is set.
-    #[must_use]
     pub fn get(&self, name: &str) -> Option<DateTime<Utc>> {
         let meta = self.0.join(name).symlink_metadata().ok()?;
         DateTime::from_timestamp(meta.mtime(), meta.mtime_nsec().try_into().ok()?)
@@ -98,7 +97,6 @@ impl Marks {
 }
 
 /// Time of the boot of this host. No mark was set before it.
-#[must_use]
 pub fn booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
     let uptime = super::env::uptime().and_then(|uptime| chrono::TimeDelta::from_std(uptime).ok());
     uptime.and_then(|uptime| now.checked_sub_signed(uptime)).unwrap_or(now)

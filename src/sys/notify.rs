@@ -14,7 +14,6 @@ pub struct SystemdNotifier {
 
 impl SystemdNotifier {
     /// Reads `NOTIFY_SOCKET`: a path, or an abstract name after `@`.
-    #[must_use]
     pub fn find() -> SystemdNotifier {
         let address = env::text("NOTIFY_SOCKET").and_then(|name| match name.strip_prefix('@') {
             Some(name) => SocketAddr::from_abstract_name(name).ok(),
@@ -35,7 +34,6 @@ impl SystemdNotifier {
     }
 
     /// Returns the interval for watchdog pings: half of systemd's timeout (sd_watchdog_enabled(3)).
-    #[must_use]
     pub fn watchdog(&self) -> Option<Duration> {
         self.to.as_ref()?;
         let of_us =

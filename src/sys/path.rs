@@ -9,7 +9,6 @@ use super::fs::PATH_BYTES_MAX;
 pub const LINKS_MAX: usize = 40;
 
 /// Removes `.` and resolves `..` without following links. An absolute path cannot climb above `/`.
-#[must_use]
 pub fn normal(path: &Path) -> PathBuf {
     let mut clean = PathBuf::new();
     for component in path.components() {

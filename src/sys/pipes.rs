@@ -48,7 +48,6 @@ impl Pipes {
     }
 
     /// Returns true if both output pipes are closed.
-    #[must_use]
     pub fn all_closed(&self) -> bool {
         self.out.is_none() && self.err.is_none()
     }

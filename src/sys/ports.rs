@@ -19,7 +19,6 @@ pub enum Protocol {
 
 impl Protocol {
     /// As docker writes it.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Protocol::Tcp => "tcp",
@@ -28,7 +27,6 @@ impl Protocol {
     }
 
     /// Parses docker's name. Returns `None` for an unsupported protocol such as `sctp`.
-    #[must_use]
     pub fn named(name: &str) -> Option<Protocol> {
         [Protocol::Tcp, Protocol::Udp].into_iter().find(|protocol| protocol.name() == name)
     }
@@ -68,7 +66,6 @@ const RANGE_MAX: usize = 64;
 impl Port {
     /// The ports of `8080` or of a range such as `8080-8089`, at most 64 of them. None for 0, which
     /// is "any", and for what is no port.
-    #[must_use]
     pub fn numbers(published: &str) -> Option<impl Iterator<Item = u16>> {
         let (first, last) = published.split_once('-').unwrap_or((published, published));
         let (first, last) = (first.parse::<u16>().ok()?, last.parse::<u16>().ok()?);
@@ -76,7 +73,6 @@ impl Port {
     }
 
     /// Returns true if the two ports cannot be bound at the same time.
-    #[must_use]
     pub fn overlaps(&self, other: &Port) -> bool {
         let meet = match (self.address, other.address) {
             (Some(a), Some(b)) => {
@@ -107,7 +103,6 @@ pub struct Holder {
 impl Holder {
     /// Returns true if the process's control group (cgroups(7)) belongs to the container with this
     /// id, or if the process is unknown.
-    #[must_use]
     pub fn is_in(&self, container: &str) -> bool {
         let Some((id, _)) = &self.process else { return true };
         let groups = fs::read_to_string(format!("/proc/{id}/cgroup"));
@@ -117,7 +112,6 @@ impl Holder {
 
 /// Finds the listener that keeps a port from being bound. The tables do not show if an IPv6
 /// wildcard socket also covers IPv4, so a conflict is confirmed by binding.
-#[must_use]
 pub fn holder(port: &Port) -> Option<Holder> {
     // `thread-self` shows the network namespace of the calling thread.
     let net = Path::new("/proc/thread-self/net");

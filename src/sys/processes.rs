@@ -27,7 +27,6 @@ pub struct HostProcess {
 }
 
 /// Lists the visible processes whose name begins with `prefix`.
-#[must_use]
 pub fn named(prefix: &str) -> Vec<HostProcess> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {

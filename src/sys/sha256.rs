@@ -5,7 +5,6 @@ use std::io::{self, Read, Write};
 use sha2::{Digest, Sha256};
 
 /// Returns the SHA-256 of `content` as 64 hex digits.
-#[must_use]
 pub fn sha256(content: &(impl AsRef<[u8]> + ?Sized)) -> String {
     hex(&Sha256::digest(content.as_ref()))
 }
@@ -24,7 +23,6 @@ pub fn copy_hashing(from: &mut dyn Read, to: &mut dyn Write) -> io::Result<Strin
 }
 
 /// Writes bytes as lower-case hex digits.
-#[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let mut text = String::with_capacity(2 * bytes.len());

@@ -8,7 +8,6 @@ use super::fs::text_or_empty;
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 
 /// A command, followed by the text of the scripts that it names.
-#[must_use]
 pub fn with_scripts(command: &str) -> String {
     let (mut text, mut folder) = (command.to_owned(), PathBuf::from("/"));
     for word in words(command) {
@@ -26,7 +25,6 @@ pub fn with_scripts(command: &str) -> String {
 }
 
 /// Returns true if one of `verbs` follows a word that ends in `program`.
-#[must_use]
 pub fn calls(line: &str, program: &str, verbs: &[&str]) -> bool {
     words(line).skip_while(|word| !word.ends_with(program)).any(|word| verbs.contains(&word))
 }

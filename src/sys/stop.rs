@@ -23,7 +23,6 @@ struct State {
 
 impl Stop {
     /// The flag that is set while the present piece of work must end.
-    #[must_use]
     pub fn cancel(&self) -> &Cancel {
         &self.cancel
     }
@@ -37,13 +36,11 @@ impl Stop {
     }
 
     /// Returns true if a stop was requested.
-    #[must_use]
     pub fn is_asked(&self) -> bool {
         locked(&self.state).asked
     }
 
     /// Returns true if a change may begin. From then on a stop request does not cancel it.
-    #[must_use]
     pub fn may_change(&self) -> bool {
         let mut state = locked(&self.state);
         state.changing |= !state.asked;
@@ -51,13 +48,11 @@ impl Stop {
     }
 
     /// Returns true if the present piece of work has begun a change.
-    #[must_use]
     pub fn is_changing(&self) -> bool {
         locked(&self.state).changing
     }
 
     /// Returns true if any piece of work has begun a change, also one that waits for its turn.
-    #[must_use]
     pub fn has_change(&self) -> bool {
         let state = locked(&self.state);
         state.changing || state.n_others > 0

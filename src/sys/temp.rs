@@ -73,7 +73,6 @@ impl TempDir {
     }
 
     /// The path of the directory.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -142,7 +141,6 @@ fn open_dir(files: Files, path: &Path) -> Option<File> {
 const TEMP_DIR: &str = "renew~";
 
 /// Returns true if a text contains a path into a temporary folder.
-#[must_use]
 pub fn is_in_temp_dir(text: &str) -> bool {
     let mut names = text.split(['/', ':', ' ', ',', '=']);
     names.any(|name| name.starts_with(TEMP_DIR) && creator_pid(name).is_some())

@@ -32,7 +32,6 @@ pub struct TimedCommand {
 }
 
 /// Lists the commands of the host whose `/` is `root`, as far as this user may read them.
-#[must_use]
 pub fn commands(root: &Path) -> Vec<TimedCommand> {
     let mut found = Vec::new();
     for link in UNITS.iter().flat_map(|units| list(&root.join(units).join("timers.target.wants"))) {

@@ -48,7 +48,6 @@ pub struct Distrust {
 
 impl Distrust {
     /// Returns advice for the operator.
-    #[must_use]
     pub fn way_out(&self) -> String {
         match &self.fix {
             Some(command) => format!("run `{command}`"),
@@ -157,7 +156,6 @@ pub fn check_below(trusted: &Path, part: &Path, levels: u32) -> Result<(), Distr
 
 /// Returns true for a folder, not a link, that only root can write. That says as much as [`check`]
 /// if its parent has passed it.
-#[must_use]
 pub fn is_closed_folder(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|meta| meta.is_dir() && is_closed(&meta))
 }
@@ -167,7 +165,6 @@ fn is_closed(meta: &Metadata) -> bool {
 }
 
 /// Returns true if only its owner can enter this folder, or one above it.
-#[must_use]
 pub fn is_private(dir: &Path) -> bool {
     fs::real(dir)
         .ancestors()
@@ -189,7 +186,6 @@ pub fn check_before_making(dir: &Path) -> Result<(), Distrust> {
 
 /// The home directory of renew's user. `HOME` counts only if it passes [`check`]: sudo may have
 /// kept somebody else's.
-#[must_use]
 pub fn home() -> PathBuf {
     match env::var("HOME").map(PathBuf::from) {
         Some(from_env) if check(&from_env, Owners::Root).is_ok() => from_env,
@@ -199,7 +195,6 @@ pub fn home() -> PathBuf {
 
 /// The folder for temporary files: `TMPDIR`, unless somebody else could replace what root makes
 /// there.
-#[must_use]
 pub fn temp_dir() -> PathBuf {
     let from_env = std::env::temp_dir();
     let is_trusted = env::effective_uid() != 0 || Walk::along(&from_env, Owners::Root).is_ok();

@@ -53,7 +53,6 @@ fn is_hex_digit(c: char) -> bool {
 
 /// Replaces volatile parts by `…`, and removes the local end of a connection (`10.0.0.2:42353->`),
 /// whose port changes.
-#[must_use]
 pub fn normalize(message: String) -> String {
     let mut result = without_local_ends(message);
     for (before, class, after) in VOLATILE {

@@ -19,7 +19,6 @@ fn needs_escape(c: char) -> bool {
 }
 
 /// Returns the text as one line, with control and invisible characters escaped.
-#[must_use]
 pub fn one_line(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
@@ -34,7 +33,6 @@ pub fn one_line(text: &str) -> String {
 
 /// Removes the colours and other terminal sequences that programs write into their logs
 /// (ECMA-48: `ESC [`, and `ESC ]` up to its terminator).
-#[must_use]
 pub fn uncoloured(text: &str) -> String {
     let (mut plain, mut chars) = (String::with_capacity(text.len()), text.chars().peekable());
     while let Some(c) = chars.next() {
@@ -69,7 +67,6 @@ pub fn shell_word(text: impl AsRef<std::ffi::OsStr>) -> String {
 }
 
 /// Shortens the id of an image or a commit, or a digest, as `docker images` does.
-#[must_use]
 pub fn short_id(id: &str) -> &str {
     let hex = id.strip_prefix("sha256:").unwrap_or(id);
     hex.get(..12).unwrap_or(hex)

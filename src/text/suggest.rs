@@ -1,7 +1,6 @@
 //! Suggestions for mistyped words ("did you mean").
 
 /// The known word nearest to `word`, if one is near enough to have been meant.
-#[must_use]
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     const SIMILARITY_MIN: f64 = 0.6;
     let (mut best, mut best_score) = (None, SIMILARITY_MIN);

@@ -52,7 +52,6 @@ pub fn install(updater: &Updater<'_>, lock: &Lock, version: &Version) -> Result<
 }
 
 /// Returns true if it is time to ask the source.
-#[must_use]
 pub fn is_due(updater: &Updater<'_>, slots: &Slots) -> bool {
     let (settings, search) = (&updater.config.self_update, &slots.search);
     if !settings.enabled || slots.halted || slots.trial.is_some() || slots.restore.is_some() {

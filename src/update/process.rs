@@ -21,7 +21,6 @@ const PACKAGE_VARIABLE: &str = "RENEW_PACKAGE";
 const ASK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The version of this binary.
-#[must_use]
 pub fn own_version() -> Version {
     Version::parse(env!("CARGO_PKG_VERSION")).unwrap_or(Version::new(0, 0, 0))
 }
@@ -36,7 +35,6 @@ pub struct Package {
 
 impl Package {
     /// The package that launched this process; `None` if this is the package.
-    #[must_use]
     pub fn launcher() -> Option<Package> {
         let text = env::text(SLOT_VARIABLE).and(env::text(PACKAGE_VARIABLE))?;
         let (version, path) = text.split_once(' ')?;
@@ -44,7 +42,6 @@ impl Package {
     }
 
     /// The package, whichever binary this is.
-    #[must_use]
     pub fn find() -> Package {
         Package::launcher().unwrap_or_else(|| Package {
             version: own_version(),

@@ -33,7 +33,6 @@ impl TrialEvidence {
     }
 
     /// Returns true if the service had a run without a new kind of error.
-    #[must_use]
     pub fn is_good(&self, trial: &Trial, service: &str) -> bool {
         self.runs.contains_key(service) && self.new_errors(trial).all(|(name, _)| name != service)
     }
@@ -51,7 +50,6 @@ impl TrialEvidence {
 }
 
 /// The trial, if this process has one of its tries.
-#[must_use]
 pub fn own(slots: &Slots) -> Option<&Trial> {
     slots.trial.as_ref().filter(|trial| trial.process == Some(ChildRecord::own()))
 }

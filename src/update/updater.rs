@@ -48,7 +48,6 @@ impl<'a> Updater<'a> {
     }
 
     /// The version that runs outside a trial.
-    #[must_use]
     pub fn in_force(slots: &Slots) -> Version {
         slots.kept().map(|kept| kept.version.clone()).fold(Package::find().version, Version::max)
     }
@@ -206,7 +205,6 @@ impl<'a> Updater<'a> {
     }
 
     /// Returns true if a daemon listens on the control socket.
-    #[must_use]
     pub fn has_daemon(&self) -> bool {
         UnixStream::connect(&self.config.control_socket).is_ok()
     }

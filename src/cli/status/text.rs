@@ -18,7 +18,6 @@ use crate::text::sanitize::short_id;
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.
-#[must_use]
 pub fn text(status: &HostStatus, screen: Screen) -> String {
     let all: Vec<&ServiceStatus> = status.services.iter().collect();
     let (well, others): (Vec<_>, Vec<_>) =

@@ -17,7 +17,6 @@ macro_rules! choices {
             pub const WORDS: &[&str] = &[$($word),+];
 
             /// The word of this choice.
-            #[must_use]
             pub fn word(self) -> &'static str {
                 match self { $($name::$variant => $word,)+ }
             }

@@ -31,7 +31,6 @@ pub fn parse(text: &str) -> Result<Duration, ValueError> {
 }
 
 /// The shortest exact text for a duration in whole units of `d`, `h`, `m`, `s`, `ms`.
-#[must_use]
 pub fn show(duration: Duration) -> String {
     let mut rest_ms = duration.as_millis();
     if rest_ms == 0 {

@@ -22,19 +22,16 @@ impl HostGlob {
     }
 
     /// Returns true if the pattern has no wildcard.
-    #[must_use]
     pub fn is_literal(&self) -> bool {
         !self.0.contains(['*', '?'])
     }
 
     /// The pattern, lower case.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
     /// Returns true if the pattern matches `host`. Linear in practice, quadratic at worst.
-    #[must_use]
     pub fn matches(&self, host: &str) -> bool {
         let (pattern, host) = (self.0.as_bytes(), host.to_ascii_lowercase());
         let host = host.as_bytes();

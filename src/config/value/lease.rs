@@ -55,7 +55,6 @@ impl LeaseUrl {
     }
 
     /// The whole address, with its credentials.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         match self {
             LeaseUrl::FleetLock(url) => url.as_str(),
@@ -64,7 +63,6 @@ impl LeaseUrl {
     }
 
     /// Returns true if connections use TLS.
-    #[must_use]
     pub fn is_encrypted(&self) -> bool {
         matches!(self.as_str().split_once("://"), Some(("https" | "etcds", _)))
     }

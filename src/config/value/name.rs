@@ -22,7 +22,6 @@ impl ServiceName {
     }
 
     /// The name as text.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -71,7 +70,6 @@ pub fn compose_project(text: &str) -> Result<String, ValueError> {
 }
 
 /// Derives a project name from a directory name, as compose does.
-#[must_use]
 pub fn normalised_project(directory: &str) -> String {
     let kept = directory.to_ascii_lowercase();
     let kept: String =

@@ -75,7 +75,6 @@ impl fmt::Display for Ask {
 
 impl Ask {
     /// A capability, as compose files may write it: `CAP_NET_ADMIN`, `net_admin`.
-    #[must_use]
     pub fn capability(text: &str) -> Ask {
         let upper = text.to_ascii_uppercase();
         let name = upper.strip_prefix("CAP_").unwrap_or(&upper);

@@ -65,13 +65,11 @@ impl HttpUrl {
     }
 
     /// The whole address, for the request itself.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
     /// The scheme with the authority, the path without a final slash, and the query with its `?`.
-    #[must_use]
     pub fn parts(&self) -> (&str, &str, &str) {
         let text = self.text.split('#').next().unwrap_or_default();
         let (base, query) = text.split_at(text.find('?').unwrap_or(text.len()));
@@ -81,7 +79,6 @@ impl HttpUrl {
     }
 
     /// The value of a query parameter as it is written, unless it is empty.
-    #[must_use]
     pub fn parameter(&self, name: &str) -> Option<&str> {
         let mut pairs = self.parts().2.split(['?', '&']);
         pairs
@@ -90,13 +87,11 @@ impl HttpUrl {
     }
 
     /// The host, lower case, without brackets.
-    #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
 
     /// Returns true if the host is `localhost`, in 127.0.0.0/8, or `::1`.
-    #[must_use]
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     }

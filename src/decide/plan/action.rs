@@ -30,19 +30,16 @@ impl Action {
     pub const ADOPTED: &str = "first seen; taken over as it runs";
 
     /// The key of its compose service.
-    #[must_use]
     pub fn key(&self) -> ServiceKey {
         ServiceKey::new(&self.project, &self.compose_service)
     }
 
     /// Returns true if its compose service is `key`.
-    #[must_use]
     pub fn belongs_to(&self, key: &ServiceKey) -> bool {
         self.project == key.project && self.compose_service == key.service
     }
 
     /// Returns true if compose creates containers for this action.
-    #[must_use]
     pub fn makes(&self) -> bool {
         match self.step {
             Step::Recreate => true,
@@ -52,20 +49,17 @@ impl Action {
     }
 
     /// Returns true if it only starts existing containers.
-    #[must_use]
     pub fn starts_again(&self) -> bool {
         self.step == Step::Start && !self.containers.is_empty()
     }
 
     /// Returns true for a restart that rejoins the namespaces of a restarted parent. Such a restart
     /// is useless until the parent is healthy.
-    #[must_use]
     pub fn restarts(&self) -> bool {
         self.starts_again() && self.reason == Reason::Dependent
     }
 
     /// Returns true if it recreates containers to follow git, not to repair them.
-    #[must_use]
     pub fn follows(&self) -> bool {
         self.step == Step::Recreate && !self.reason.is_repair()
     }
@@ -79,7 +73,6 @@ impl Action {
     }
 
     /// The step and its reason, to be quoted when the action is cancelled.
-    #[must_use]
     pub fn wanted(&self) -> String {
         format!("wanted: {} ({})", self.step.name(), self.reason.name())
     }
@@ -182,7 +175,6 @@ enum Group {
 
 impl Reason {
     /// Returns true if a wanted change is postponed.
-    #[must_use]
     pub fn puts_off(self) -> bool {
         matches!(
             self.group(),
@@ -191,13 +183,11 @@ impl Reason {
     }
 
     /// Returns true if the compose service stays as it is, whatever git wants of it.
-    #[must_use]
     pub fn stays(self) -> bool {
         self.puts_off() || self.group() == Group::Observed
     }
 
     /// Returns true if the run found a change and left it undone.
-    #[must_use]
     pub fn is_pending(self) -> bool {
         matches!(
             self.group(),
@@ -206,31 +196,26 @@ impl Reason {
     }
 
     /// Returns true if a change is stuck and the operator should hear of it.
-    #[must_use]
     pub fn needs_operator(self) -> bool {
         self.group() == Group::NeedsOperator
     }
 
     /// Returns true if the current release is used in place of the target.
-    #[must_use]
     pub fn is_fallback(self) -> bool {
         matches!(self.group(), Group::Fallback | Group::Deferred)
     }
 
     /// Returns true if containers are replaced or restarted although their target is unchanged.
-    #[must_use]
     pub fn is_repair(self) -> bool {
         self.group() == Group::Repair
     }
 
     /// Returns true if no drift was found. A completed one-shot does not count.
-    #[must_use]
     pub fn is_in_sync(self) -> bool {
         self.group() == Group::InSync
     }
 
     /// Returns true if an action with this reason keeps the record from naming the target commit.
-    #[must_use]
     pub fn keeps_commit(self) -> bool {
         match self {
             Reason::Refused | Reason::Deferred | Reason::Held | Reason::Unverified => true,
@@ -261,7 +246,6 @@ impl Reason {
     }
 
     /// Returns true if the mode, a window or a back-off keeps a change from being made.
-    #[must_use]
     pub fn is_withheld_by_policy(self) -> bool {
         matches!(self.group(), Group::Observed | Group::Deferred)
     }

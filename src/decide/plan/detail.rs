@@ -16,7 +16,6 @@ pub enum DetailKind<'d> {
 
 impl DetailKind<'_> {
     /// Classifies the detail of an action.
-    #[must_use]
     pub fn from_text(detail: &str) -> DetailKind<'_> {
         if detail.starts_with(BACK) || FORMER_BACK.iter().any(|words| detail.starts_with(words)) {
             return DetailKind::WentBack;
@@ -29,7 +28,6 @@ impl DetailKind<'_> {
 }
 
 /// Returns the changed keys of the definition that a detail lists at its end.
-#[must_use]
 pub fn changed_keys_in(detail: &str) -> Option<&str> {
     detail.split_once(CHANGED).map(|(_, keys)| keys)
 }

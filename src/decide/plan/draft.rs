@@ -11,7 +11,6 @@ use super::stop_tool::StopTool;
 use super::types::{ContainerFact, Desired, Memory, Observed, Orphans, Renamed};
 
 /// The actions that would be taken if nothing were refused.
-#[must_use]
 pub fn wanted(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Action> {
     let mut actions = follow(own_actions(desired, memory, observed), desired, observed);
     actions.extend(orphans(desired, observed));

@@ -18,7 +18,6 @@ use super::waits::at_rest;
 
 /// Refuses the actions that cause an unaccepted danger. For an accepted change of a network, either
 /// all compose services on it are recreated or none.
-#[must_use]
 pub fn guard(
     mut actions: Vec<Action>,
     desired: &Desired,
@@ -54,7 +53,6 @@ pub fn guard(
 
 /// Checks accepted network changes again after the gate. If one running compose service has to
 /// stay, all stay, and stopped containers are started unchanged.
-#[must_use]
 pub fn keep_whole(
     mut actions: Vec<Action>,
     desired: &Desired,
@@ -95,7 +93,6 @@ fn started_as_it_was(
 }
 
 /// Returns true if the plan starts old containers in place of a refused change.
-#[must_use]
 pub fn withholds(
     actions: &[Action],
     desired: &Desired,

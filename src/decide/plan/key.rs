@@ -11,7 +11,6 @@ pub struct ServiceKey {
 
 impl ServiceKey {
     /// The key of the compose service `service` in `project`.
-    #[must_use]
     pub fn new(project: &str, service: &str) -> ServiceKey {
         ServiceKey { project: project.to_owned(), service: service.to_owned() }
     }

@@ -11,7 +11,6 @@ use super::types::{
 
 /// Cancels an action that would bring up containers which `heal` leaves down. An interrupted change
 /// of renew (`begun`) is resumed regardless of `heal`.
-#[must_use]
 pub fn apply_heal(
     mut action: Action,
     service: &DesiredService,
@@ -68,7 +67,6 @@ pub fn apply_heal(
 
 /// Cancels an action on a compose service that a `tool` has stopped, whatever `heal` says. Only a
 /// replica that exited by itself is still started, and only sablier's containers may be removed.
-#[must_use]
 pub fn apply_suspension(mut action: Action, tool: Option<StopTool>) -> Action {
     let Some(tool) = tool else { return action };
     if action.starts_again() || (action.step, tool) == (Step::Remove, StopTool::Sablier) {
@@ -85,7 +83,6 @@ pub fn apply_suspension(mut action: Action, tool: Option<StopTool>) -> Action {
 }
 
 /// Cancels the actions of compose services in `observe` mode.
-#[must_use]
 pub fn apply_observe_mode(mut actions: Vec<Action>, desired: &Desired) -> Vec<Action> {
     for action in &mut actions {
         let declared = desired.service(&action.key());

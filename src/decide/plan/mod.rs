@@ -47,7 +47,6 @@ pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};
 use dependents::follow;
 
 /// Plans one action for every compose service and every orphan, ordered by stack, then by name.
-#[must_use]
 pub fn plan(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Action> {
     let mut judged = draft::own_actions(desired, memory, observed);
     let orphans = draft::orphans(desired, observed);

@@ -53,7 +53,6 @@ pub struct Mounts {
 
 /// Describes the old and the new source, if a new container would not keep `mount`. `image` holds
 /// the `VOLUME` paths of the new image, if they are known.
-#[must_use]
 pub fn moved(
     mount: &Mount,
     mounts: &Mounts,

@@ -61,7 +61,6 @@ pub enum Fetch {
 
 impl Fetch {
     /// Returns true if the tag is compared with the registry.
-    #[must_use]
     pub fn follows(self) -> bool {
         matches!(self, Fetch::Follow | Fetch::Every(_))
     }
@@ -96,7 +95,6 @@ impl Heal {
     pub const WORDS: &[&str] = &[Heal::All.word(), Heal::Crashed.word(), Heal::Nothing.word()];
 
     /// The word in the configuration file.
-    #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
             Heal::All => "all",

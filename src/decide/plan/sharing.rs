@@ -27,13 +27,11 @@ pub enum Shared {
 
 impl Shared {
     /// Returns true for a namespace, which the dependent loses as soon as the parent stops.
-    #[must_use]
     pub fn is_namespace(self) -> bool {
         self.mode_key().is_some()
     }
 
     /// The key that declares a shared namespace in a compose file.
-    #[must_use]
     pub fn mode_key(self) -> Option<&'static str> {
         match self {
             Shared::Network => Some("network_mode"),
@@ -44,7 +42,6 @@ impl Shared {
     }
 
     /// The phrase for messages, as in "shares the network of x".
-    #[must_use]
     pub fn phrase(self) -> &'static str {
         match self {
             Shared::Network => "shares the network of",

@@ -11,7 +11,6 @@ pub type Ties = BTreeMap<ServiceKey, Vec<(Shared, ServiceKey)>>;
 
 /// Resolves the ties between the compose services of all stacks. Ties to foreign containers are
 /// left out, because they can only be observed.
-#[must_use]
 pub fn ties(desired: &Desired) -> Ties {
     let mut ties = Ties::new();
     for stack in &desired.stacks {
@@ -45,7 +44,6 @@ fn owner(desired: &Desired, container: &str) -> Option<ServiceKey> {
 }
 
 /// Returns true if compose gives a container of `key` this name. `own` is its `container_name`.
-#[must_use]
 pub fn is_name_of(container: &str, key: &ServiceKey, own: Option<&str>) -> bool {
     if let Some(own) = own {
         return container == own;
@@ -65,7 +63,6 @@ pub enum Sequence {
 
 /// The order in which stacks are applied: as configured, except that a stack comes after the stacks
 /// whose containers, networks or volumes it uses.
-#[must_use]
 pub fn stack_order(desired: &Desired, sequence: Sequence) -> Vec<usize> {
     let ties = ties(desired);
     let stacks = &desired.stacks;
@@ -86,7 +83,6 @@ pub fn stack_order(desired: &Desired, sequence: Sequence) -> Vec<usize> {
 }
 
 /// Returns true if `stack` uses a network, a volume or a container of `other`.
-#[must_use]
 pub fn needs(stack: &DesiredStack, other: &DesiredStack, ties: &Ties) -> bool {
     !stack.takes.is_disjoint(&other.makes)
         || ties.iter().any(|(key, parents)| {

@@ -43,13 +43,11 @@ pub struct Renamed {
 
 impl Renamed {
     /// Identifies this rename for `renew accept`.
-    #[must_use]
     pub fn fingerprint(&self) -> String {
         format!("project_renamed {} -> {}", self.from, self.to)
     }
 
     /// Returns true if the compose service leaves the old project.
-    #[must_use]
     pub fn leaves(&self, key: &ServiceKey) -> bool {
         self.from == key.project && self.services.contains(&key.service)
     }
@@ -79,7 +77,6 @@ impl Desired {
     }
 
     /// One compose service.
-    #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
         self.stacks.iter().find_map(|stack| stack.service(key))
     }
@@ -129,7 +126,6 @@ pub struct Blanks {
 
 impl DesiredStack {
     /// The compose service `key`, if this stack declares it.
-    #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
         self.services.get(&key.service).filter(|_| self.project == key.project)
     }
@@ -184,14 +180,12 @@ pub struct Memory {
 
 impl Memory {
     /// The recorded state of one compose service.
-    #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&ServiceMemory> {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
 
     /// Returns true if this run takes over any compose service. A takeover cannot tell which
     /// compose services are new.
-    #[must_use]
     pub fn is_takeover(&self) -> bool {
         let mut services = self.projects.values().flat_map(|past| past.services.values());
         services.any(|one| one.first_seen.is_some())
@@ -255,7 +249,6 @@ impl Observed {
     }
 
     /// Returns true if a container of the compose service is running.
-    #[must_use]
     pub fn is_running(&self, key: &ServiceKey) -> bool {
         self.containers_of(key).any(|container| container.state == ContainerState::Running)
     }
@@ -298,13 +291,11 @@ pub struct ContainerFact {
 
 impl ContainerFact {
     /// The key of its compose service.
-    #[must_use]
     pub fn key(&self) -> ServiceKey {
         ServiceKey::new(&self.project, &self.compose_service)
     }
 
     /// Returns true if its compose service is `key`.
-    #[must_use]
     pub fn belongs_to(&self, key: &ServiceKey) -> bool {
         self.project == key.project && self.compose_service == key.service
     }

@@ -35,7 +35,6 @@ impl Wait {
     }
 
     /// The description for people.
-    #[must_use]
     pub fn description(&self) -> &str {
         match self {
             Wait::Deferred(description)
@@ -47,7 +46,6 @@ impl Wait {
     }
 
     /// Returns true if the wait began with a failed change.
-    #[must_use]
     pub fn follows_failure(&self) -> bool {
         match self {
             Wait::Retry(_) | Wait::Quarantine(_) | Wait::Companion(_) => true,
@@ -56,7 +54,6 @@ impl Wait {
     }
 
     /// Returns true if containers are rolled back to the current release, not only kept running.
-    #[must_use]
     pub fn restores(&self) -> bool {
         !matches!(self, Wait::Deferred(_))
     }
@@ -73,20 +70,17 @@ pub struct Waits {
 
 impl Waits {
     /// The wait that applies to `key`.
-    #[must_use]
     pub fn get(&self, key: &ServiceKey) -> Option<&Wait> {
         self.by_service.get(key).or(self.all.as_ref())
     }
 
     /// Returns true if no compose service waits.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.all.is_none() && self.by_service.is_empty()
     }
 }
 
 /// A copy of the current release that ignores all drift, so that its plan only heals.
-#[must_use]
 pub fn at_rest(current: &Desired) -> Desired {
     resting(
         current,
@@ -96,7 +90,6 @@ pub fn at_rest(current: &Desired) -> Desired {
 
 /// A copy of the current release in which compose services that wait for a window ignore all drift.
 /// Every waiting compose service ignores a changed env file.
-#[must_use]
 pub fn resting(current: &Desired, waits: &Waits) -> Desired {
     let mut resting = current.clone();
     for stack in &mut resting.stacks {
@@ -122,7 +115,6 @@ pub struct HealingPlan<'a> {
 }
 
 /// Replaces the actions of waiting compose services with their actions in `healed`.
-#[must_use]
 pub fn put_off(
     mut actions: Vec<Action>,
     healed: &HealingPlan<'_>,
@@ -224,7 +216,6 @@ fn roll_back(
 }
 
 /// Returns true if an action deploys part of the target, rather than healing the current release.
-#[must_use]
 pub fn is_change(action: &Action, desired: &Desired, memory: &Memory) -> bool {
     match action.step {
         Step::Recreate => !action.reason.is_repair(),

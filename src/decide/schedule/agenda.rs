@@ -48,26 +48,22 @@ impl<Id: Ord + Clone> Agenda<Id> {
     }
 
     /// The earliest time and its id.
-    #[must_use]
     pub fn next(&self) -> Option<(DateTime<Utc>, &Id)> {
         let (next, ids) = self.queue.first_key_value()?;
         ids.first().map(|id| (*next, id))
     }
 
     /// The next time of one id.
-    #[must_use]
     pub fn next_of(&self, id: &Id) -> Option<DateTime<Utc>> {
         self.times.get(id).copied()
     }
 
     /// The number of scheduled ids.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.times.len()
     }
 
     /// Returns true if nothing is scheduled.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.times.is_empty()
     }

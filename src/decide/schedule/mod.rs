@@ -101,7 +101,6 @@ impl Schedule {
     }
 
     /// Warnings about legal but surprising expressions, one sentence each.
-    #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         match &self.kind {
             Kind::Cron(cron) => cron.warning().into_iter().collect(),
@@ -110,13 +109,11 @@ impl Schedule {
     }
 
     /// The text as it was written, without surrounding blanks.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
     /// Returns true for `@every`, the only kind whose times depend on an anchor.
-    #[must_use]
     pub fn needs_anchor(&self) -> bool {
         matches!(self.kind, Kind::Every(_))
     }

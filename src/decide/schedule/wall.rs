@@ -52,7 +52,6 @@ impl<'z, Z: TimeZone> Moment<'z, Z> {
     }
 
     /// The instant itself.
-    #[must_use]
     pub fn after(&self) -> DateTime<Utc> {
         self.after
     }

@@ -30,7 +30,6 @@ pub struct Scope {
 
 impl Scope {
     /// The options as arguments of compose.
-    #[must_use]
     pub fn args(&self) -> Vec<&OsStr> {
         let mut options: Vec<(&str, &OsStr)> = Vec::new();
         options.extend(self.project.iter().map(|project| ("-p", project.as_ref())));

@@ -54,7 +54,6 @@ impl Compose<'_> {
     }
 
     /// Names the containers that a plain `up` would recreate; `None` if a dry run cannot tell.
-    #[must_use]
     pub fn would_recreate(&self, scope: &Scope, deadline: Duration) -> Option<Vec<String>> {
         let args = ["--dry-run", "up", "--no-start", "--no-build", "--pull", "never"];
         let done = self.exec.run(&self.scoped(scope, deadline).args(args)).ok()?;

@@ -84,7 +84,6 @@ impl Engine {
     }
 
     /// The API version in use, such as `1.41`.
-    #[must_use]
     pub fn api_version(&self) -> &str {
         &self.version
     }

@@ -71,7 +71,6 @@ impl EngineError {
     }
 
     /// Returns advice for the operator.
-    #[must_use]
     pub fn way_out(&self) -> String {
         let way = match self {
             EngineError::BadHost(_) => "name a socket, as in unix:///var/run/docker.sock",

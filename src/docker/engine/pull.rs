@@ -150,7 +150,6 @@ impl ImagePull {
     }
 
     /// The progress at the last poll.
-    #[must_use]
     pub fn progress(&self) -> PullProgress {
         self.layers.sum()
     }

@@ -62,7 +62,6 @@ pub struct InsecureRegistries {
 
 impl InsecureRegistries {
     /// Creates the list. `named` maps `host:port` to true where a certificate is required.
-    #[must_use]
     pub fn new(named: BTreeMap<String, bool>, blocks: Vec<Cidr>) -> InsecureRegistries {
         InsecureRegistries { named, blocks }
     }
@@ -70,7 +69,6 @@ impl InsecureRegistries {
     /// Returns true if the engine accepts an unverified certificate or plain http from this
     /// registry (`host` or `host:port`). As in docker, that always holds for loopback. Names are
     /// not resolved: a name whose address lies in a listed block must be listed itself.
-    #[must_use]
     pub fn contains(&self, registry: &str) -> bool {
         if let Some(secure) = self.named.get(registry) {
             return !*secure;
@@ -101,7 +99,6 @@ pub struct Platform {
 
 impl Platform {
     /// Converts from the processor name that `uname -m` prints.
-    #[must_use]
     pub fn from_machine(os: &str, machine: &str) -> Platform {
         let (architecture, variant) = match machine {
             "x86_64" => ("amd64", None),
@@ -121,7 +118,6 @@ impl Platform {
 
     /// Returns true if this processor runs `architecture` without emulation. As in containerd
     /// (`platforms.Only`), that includes the 32-bit member of its family.
-    #[must_use]
     pub fn runs(&self, architecture: &str) -> bool {
         let smaller = match self.architecture.as_str() {
             "amd64" => "386",
@@ -196,13 +192,11 @@ pub struct Container {
 
 impl Container {
     /// The key of its compose service.
-    #[must_use]
     pub fn key(&self) -> ServiceKey {
         ServiceKey::new(&self.project, &self.compose_service)
     }
 
     /// Returns true if its compose service is `key`.
-    #[must_use]
     pub fn belongs_to(&self, key: &ServiceKey) -> bool {
         self.project == key.project && self.compose_service == key.service
     }
@@ -213,13 +207,11 @@ impl Container {
     }
 
     /// The compose files that it was created from.
-    #[must_use]
     pub fn compose_files(&self) -> Vec<PathBuf> {
         self.paths_in(self.config_files.as_ref())
     }
 
     /// The env files that compose was given.
-    #[must_use]
     pub fn env_files(&self) -> Vec<PathBuf> {
         self.paths_in(self.labels.get("com.docker.compose.project.environment_file"))
     }
@@ -232,7 +224,6 @@ impl Container {
     }
 
     /// Finds a bind mount that contains the real path `path` of the host.
-    #[must_use]
     pub fn mount_around(&self, path: &Path) -> Option<&ContainerMount> {
         let mut binds = self.mounts.iter().filter(|mount| mount.kind == "bind");
         binds.find(|mount| path.starts_with(crate::sys::fs::real(Path::new(&mount.source))))
@@ -240,7 +231,6 @@ impl Container {
 
     /// Returns true if the status text shows an uptime below two minutes (docker/go-units
     /// `HumanDuration`: from "Less than a second" over "59 seconds" to "About a minute").
-    #[must_use]
     pub fn is_young(&self) -> bool {
         StatusText::UpUnderTwoMinutes.is_in(&self.status)
     }
@@ -334,13 +324,11 @@ pub struct Inspected {
 
 impl Inspected {
     /// Returns true if the container's process exists: running or paused, not awaiting a restart.
-    #[must_use]
     pub fn has_process(&self) -> bool {
         matches!(self.state, State::Running | State::Paused)
     }
 
     /// Returns true if the container exited with code 0.
-    #[must_use]
     pub fn has_succeeded(&self) -> bool {
         self.state == State::Exited && self.exit_code == 0
     }
@@ -363,7 +351,6 @@ impl Inspected {
     }
 
     /// Returns true if the container has a health check that fails.
-    #[must_use]
     pub fn is_unhealthy(&self) -> bool {
         self.health == Some(HealthStatus::Unhealthy)
     }
@@ -420,7 +407,6 @@ pub struct Image {
 impl Image {
     /// Returns true if the image was pulled from, or pushed to, this repository under this digest.
     /// `name` is [`crate::docker::reference::Named::familiar_name`].
-    #[must_use]
     pub fn has_digest(&self, name: &str, digest: &Digest) -> bool {
         let wanted = format!("{name}@{digest}");
         self.repo_digests.contains(&wanted)

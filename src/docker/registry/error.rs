@@ -108,7 +108,6 @@ impl RegistryError {
     }
 
     /// Returns advice for the operator.
-    #[must_use]
     pub fn way_out(&self) -> &'static str {
         match self {
             RegistryError::NotFound(_) => "correct `image:` in git, or push the image",

@@ -73,7 +73,6 @@ enum SkipReason {
 
 impl RegistryClient {
     /// A client that looks credentials up only when a registry asks for some.
-    #[must_use]
     pub fn new(config: RegistryConfig, credentials: Arc<dyn Credentials>) -> RegistryClient {
         RegistryClient {
             mirrors: Vec::new(),

@@ -4,7 +4,6 @@ const WARNING: &str = "level=warning";
 const UNSET: &str = "variable is not set";
 
 /// Returns true if compose was not allowed to fetch a remote file, or took its URL for a path.
-#[must_use]
 pub fn is_remote_refused(output: &str) -> bool {
     ["remote resource is disabled", "/https:/", "/http:/"]
         .iter()
@@ -12,7 +11,6 @@ pub fn is_remote_refused(output: &str) -> bool {
 }
 
 /// Returns the path in `env file PATH not found` or `Couldn't find env file: PATH`.
-#[must_use]
 pub fn missing_env_file(output: &str) -> Option<&str> {
     match rest_of_line(output, "env file ").and_then(|rest| rest.split_once(" not found")) {
         Some((path, _)) => Some(path),
@@ -21,7 +19,6 @@ pub fn missing_env_file(output: &str) -> Option<&str> {
 }
 
 /// Returns true if an error is about the file at `path`. Compose names a file that it cannot parse.
-#[must_use]
 pub fn blames_file(output: &str, path: &str) -> bool {
     output.contains(path)
 }
@@ -31,7 +28,6 @@ fn rest_of_line<'o>(output: &'o str, phrase: &str) -> Option<&'o str> {
 }
 
 /// Returns the name in `The "NAME" variable is not set`.
-#[must_use]
 pub fn unset_variable(line: &str) -> Option<&str> {
     let (_, rest) = line.split_once("The ")?;
     let (name, _) = rest.split_once(" variable")?;
@@ -39,13 +35,11 @@ pub fn unset_variable(line: &str) -> Option<&str> {
 }
 
 /// Removes warnings. They explain no failure, and may name a part of a password as a variable.
-#[must_use]
 pub fn without_warnings(output: &str) -> String {
     output.lines().filter(|line| !line.contains(WARNING)).collect::<Vec<_>>().join("\n")
 }
 
 /// Joins the last five lines of a failed `compose up`, without progress lines.
-#[must_use]
 pub fn error_summary(output: &str) -> String {
     let mut lines = Vec::new();
     for line in output.lines().map(str::trim) {
@@ -61,7 +55,6 @@ pub fn error_summary(output: &str) -> String {
 
 /// Returns true if a dry run (`DRY-RUN MODE - Container shop-db-1 Running`) mentions all `others`
 /// and changes only its own containers. A new network or volume is no change; an unknown verb is.
-#[must_use]
 pub fn touches_only(dry_run: &str, is_own: impl Fn(&str) -> bool, others: &[&str]) -> bool {
     for line in dry_run.lines() {
         let event: Vec<&str> = line
@@ -79,7 +72,6 @@ pub fn touches_only(dry_run: &str, is_own: impl Fn(&str) -> bool, others: &[&str
 }
 
 /// Returns the names in the lines `Container shop-db-1 Recreate` of a dry run.
-#[must_use]
 pub fn recreated(dry_run: &str) -> Vec<String> {
     let lines = dry_run.lines().filter_map(|line| line.trim_end().strip_suffix(" Recreate"));
     lines.filter_map(|line| Some(line.split_whitespace().last()?.to_owned())).collect()

@@ -5,7 +5,6 @@ const NO_KEY: &[&str] =
     &["no identity matched", "age: error: reading \"", "Failed to get the data key"];
 
 /// Returns true if the error output says that no key can decrypt the file.
-#[must_use]
 pub fn lacks_key(output: &str) -> bool {
     NO_KEY.iter().any(|phrase| output.contains(phrase))
 }
@@ -14,7 +13,6 @@ pub fn lacks_key(output: &str) -> bool {
 const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 
 /// Returns true for a value as sops stores it.
-#[must_use]
 pub fn is_encrypted(value: &str) -> bool {
     value.starts_with(CIPHERTEXT)
 }

@@ -16,7 +16,6 @@ pub enum StatusText {
 
 impl StatusText {
     /// Returns true if `status` states this fact.
-    #[must_use]
     pub fn is_in(self, status: &str) -> bool {
         let is_up = status.starts_with("Up ");
         match self {
@@ -31,14 +30,12 @@ impl StatusText {
 }
 
 /// Returns the container name that the engine reports as already in use.
-#[must_use]
 pub fn taken_name(message: &str) -> Option<&str> {
     let (before, _) = message.split_once("is already in use by container")?;
     Some(before.split('"').rev().nth(1).unwrap_or_default().trim_start_matches('/'))
 }
 
 /// Returns true if a container did not start because its network was removed.
-#[must_use]
 pub fn is_network_gone(message: &str) -> bool {
     message.contains("network") && message.contains("not found")
 }

@@ -37,7 +37,6 @@ pub enum GitMessage {
 
 impl GitMessage {
     /// Returns true if `output` has this message. It may have others as well.
-    #[must_use]
     pub fn is_in(self, output: &str) -> bool {
         let phrases: &[&str] = match self {
             Self::Denied => &[
@@ -87,7 +86,6 @@ impl GitMessage {
 }
 
 /// Returns true if `git clone` reports that the remote lacks `branch`.
-#[must_use]
 pub fn lacks_branch(output: &str, branch: &str) -> bool {
     output.contains(&format!("Remote branch {branch} not found"))
 }
@@ -107,7 +105,6 @@ pub enum KeygenMessage {
 
 impl KeygenMessage {
     /// Returns true if `output` has this message. It may have others as well.
-    #[must_use]
     pub fn is_in(self, output: &str) -> bool {
         let phrases: &[&str] = match self {
             Self::Expired => &["key has expired", "key is not yet valid"],

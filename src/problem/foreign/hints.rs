@@ -70,7 +70,6 @@ const DISK: &str = "docker's disk is full: free space there, see `docker system 
                     `docker image prune`; renew tries again by itself";
 
 /// Returns the cause and the resolution of a known error message.
-#[must_use]
 pub fn diagnose(message: &str) -> Option<(Cause, String)> {
     if let Some(name) = missing(message, "network ") {
         let resolution =

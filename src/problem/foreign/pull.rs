@@ -21,7 +21,6 @@ pub enum LayerStatus {
 
 impl LayerStatus {
     /// Reads the `status` of a progress line.
-    #[must_use]
     pub fn from_text(status: &str) -> Self {
         match status {
             "Downloading" => Self::Downloading,
@@ -35,7 +34,6 @@ impl LayerStatus {
 }
 
 /// Returns true if a credential helper reports that it has no entry for the registry.
-#[must_use]
 pub fn has_no_credentials(output: &str) -> bool {
     output.contains("credentials not found")
 }
@@ -75,7 +73,6 @@ const FAILURES: &[(Cause, &[&str])] = &[
 ];
 
 /// Returns the cause of a failed pull. `names` are the path segments and the tag of the image.
-#[must_use]
 pub fn pull_cause(message: &str, names: &[&str]) -> Cause {
     let message = without_names(message, names);
     for (cause, phrases) in FAILURES {

@@ -51,7 +51,6 @@ pub struct HostMembership {
 
 impl HostMembership {
     /// Writes the content of [`MEMBERSHIP_FILE`].
-    #[must_use]
     pub fn to_pem(&self) -> String {
         let certificates = [&self.certificate, &self.trust.authority].map(certificate_pem).concat();
         let revocations = self.trust.revocations.as_ref().map(revocations_pem);
@@ -107,7 +106,6 @@ pub struct PendingInvitation {
 
 impl PendingInvitation {
     /// The key that the host will have, and the code.
-    #[must_use]
     pub fn open(&self) -> Option<(PrivateKey, InvitationCode)> {
         let key = PrivateKey::from_pem(&self.key)?;
         let code = InvitationCode { pin: pin(&key.public()), secret: self.secret };
@@ -115,7 +113,6 @@ impl PendingInvitation {
     }
 
     /// Returns true within its time. A clock that is set back does not extend that.
-    #[must_use]
     pub fn is_valid(&self, now: DateTime<Utc>) -> bool {
         (self.from..self.until).contains(&now)
     }
@@ -128,7 +125,6 @@ pub struct HostKeys {
 
 impl HostKeys {
     /// The keys in a state directory.
-    #[must_use]
     pub fn at(state_dir: &Path) -> HostKeys {
         HostKeys { dir: state_dir.join("pki") }
     }

@@ -47,7 +47,6 @@ struct Runs {
 
 impl PushHost {
     /// Creates an idle host. Nothing listens yet.
-    #[must_use]
     pub fn new(config: Arc<Config>, passes: Box<dyn PushPasses>) -> Arc<PushHost> {
         let clock = SystemClock::default();
         Arc::new(PushHost {
@@ -67,7 +66,6 @@ impl PushHost {
     }
 
     /// Returns true while a run may be changing containers. Receiving a pack does not count.
-    #[must_use]
     pub fn is_working(&self) -> bool {
         locked(&self.runs).is_started
     }

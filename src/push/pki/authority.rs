@@ -42,20 +42,17 @@ impl PrivateKey {
     }
 
     /// Reads the first PKCS #8 key of a PEM text.
-    #[must_use]
     pub fn from_pem(text: &str) -> Option<PrivateKey> {
         let der: PrivatePkcs8KeyDer<'_> = from_pem(text)?;
         KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256).ok().map(PrivateKey)
     }
 
     /// Writes the key as PEM.
-    #[must_use]
     pub fn to_pem(&self) -> String {
         pem("PRIVATE KEY", self.0.serialized_der())
     }
 
     /// The `SubjectPublicKeyInfo` of the key.
-    #[must_use]
     pub fn public(&self) -> Vec<u8> {
         self.0.subject_public_key_info()
     }
@@ -71,7 +68,6 @@ impl PrivateKey {
     }
 
     /// Pairs the key with its certificate for TLS; `None` if that is for another key.
-    #[must_use]
     pub fn certified(&self, certificate: &CertificateBytes) -> Option<Arc<CertifiedKey>> {
         let der = PrivatePkcs8KeyDer::from(self.0.serialize_der());
         let chain = vec![certificate.clone()];

@@ -30,27 +30,23 @@ pub struct Validity {
 
 impl Validity {
     /// Reads the fifth field of a certificate (RFC 5280, section 4.1).
-    #[must_use]
     pub fn of(certificate: &[u8]) -> Option<Validity> {
         let validity = field(&field(certificate, 0)?, 4)?;
         Some(Validity { from: time(&field(&validity, 0)?)?, until: time(&field(&validity, 1)?)? })
     }
 
     /// Returns true once two thirds of the time have passed.
-    #[must_use]
     pub fn is_due(self, now: DateTime<Utc>) -> bool {
         now >= self.until - (self.until - self.from) / 3
     }
 }
 
 /// Reads `thisUpdate`, the fourth field of a revocation list (RFC 5280, section 5.1).
-#[must_use]
 pub fn issued_at(list: &[u8]) -> Option<DateTime<Utc>> {
     time(&field(&field(list, 0)?, 3)?)
 }
 
 /// Reads the serial numbers on a revocation list. Those that renew issues fit 64 bits.
-#[must_use]
 pub fn revoked_serials(list: &[u8]) -> BTreeSet<u64> {
     let Ok(list) = BorrowedCertRevocationList::from_der(list) else { return BTreeSet::new() };
     let mut serials = BTreeSet::new();
@@ -61,13 +57,11 @@ pub fn revoked_serials(list: &[u8]) -> BTreeSet<u64> {
 }
 
 /// Reads the `SubjectPublicKeyInfo` of a certificate.
-#[must_use]
 pub fn public_key(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
     Some(EndEntityCert::try_from(certificate).ok()?.subject_public_key_info().to_vec())
 }
 
 /// Reads the id of the fleet that a certificate names as its issuer. For messages only.
-#[must_use]
 pub fn fleet_id(certificate: &CertificateDer<'_>) -> Option<String> {
     let parsed = EndEntityCert::try_from(certificate).ok()?;
     let id = parsed.issuer().last_chunk::<FLEET_ID_CHARS>()?;
@@ -75,19 +69,16 @@ pub fn fleet_id(certificate: &CertificateDer<'_>) -> Option<String> {
 }
 
 /// Reads the first section of the wanted kind from a PEM text.
-#[must_use]
 pub fn from_pem<T: PemObject>(text: &str) -> Option<T> {
     T::from_pem_slice(text.as_bytes()).ok()
 }
 
 /// Writes a certificate as PEM.
-#[must_use]
 pub fn certificate_pem(certificate: &CertificateDer<'_>) -> String {
     pem("CERTIFICATE", certificate)
 }
 
 /// Writes a revocation list as PEM.
-#[must_use]
 pub fn revocations_pem(list: &RevocationList) -> String {
     pem("X509 CRL", list)
 }

@@ -36,14 +36,12 @@ pub struct Operator(String);
 
 impl Operator {
     /// Identifies the client of a finished handshake.
-    #[must_use]
     pub fn of(tls: &ServerConnection, trust: &FleetTrust, now: DateTime<Utc>) -> Option<Operator> {
         let certificate = tls.peer_certificates().filter(|_| !tls.is_handshaking())?.first()?;
         trust.verify(certificate, FleetRole::Operator, now).ok().map(Operator)
     }
 
     /// The name in the certificate's URI.
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.0
     }
@@ -125,7 +123,6 @@ pub fn client(
 }
 
 /// Returns the pin of a `SubjectPublicKeyInfo` (RFC 7469, section 2.4).
-#[must_use]
 pub fn pin(key: &[u8]) -> [u8; 32] {
     Sha256::digest(key).into()
 }

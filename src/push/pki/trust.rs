@@ -29,7 +29,6 @@ pub enum FleetRole {
 
 impl FleetRole {
     /// The word for the role in URIs and messages.
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             FleetRole::Host => "host",
@@ -38,14 +37,12 @@ impl FleetRole {
     }
 
     /// The URI of the member `name`.
-    #[must_use]
     pub fn uri(self, name: &str) -> String {
         format!("renew://{}/{name}", self.word())
     }
 }
 
 /// Returns true for letters, digits, `.`, `_` and `-`, with a letter or digit first.
-#[must_use]
 pub fn is_name(text: &str) -> bool {
     text.len() <= NAME_BYTES_MAX
         && text.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -53,7 +50,6 @@ pub fn is_name(text: &str) -> bool {
 }
 
 /// The date of this build. An earlier clock has not been set, as on a board without a battery.
-#[must_use]
 pub fn build_date() -> DateTime<Utc> {
     let built = option_env!("SOURCE_DATE_EPOCH").and_then(|seconds| seconds.parse().ok());
     DateTime::from_timestamp(built.unwrap_or(0).max(WRITTEN_S), 0).unwrap_or_default()
@@ -139,13 +135,11 @@ impl FleetTrust {
     }
 
     /// The serial numbers on the revocation list.
-    #[must_use]
     pub fn revoked(&self) -> BTreeSet<u64> {
         self.revocations.as_deref().map(revoked_serials).unwrap_or_default()
     }
 
     /// The date of the revocation list.
-    #[must_use]
     pub fn revocations_at(&self) -> Option<DateTime<Utc>> {
         issued_at(self.revocations.as_ref()?)
     }
@@ -176,7 +170,6 @@ impl FleetTrust {
 }
 
 /// Reads the name from the one URI of a certificate, without verifying it.
-#[must_use]
 pub fn name_in(certificate: &CertificateDer<'_>, role: FleetRole) -> Option<String> {
     let parsed = EndEntityCert::try_from(certificate).ok()?;
     let [uri] = parsed.valid_uri_names().collect::<Vec<_>>()[..] else { return None };

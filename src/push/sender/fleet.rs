@@ -93,7 +93,6 @@ pub struct IssuedCertificate {
 
 impl Roster {
     /// Writes the content of [`ROSTER`].
-    #[must_use]
     pub fn render(self) -> String {
         let current = Roster { format: ROSTER_FORMAT, ..self };
         serde_json::to_string_pretty(&current).unwrap_or_default() + "\n"
@@ -105,7 +104,6 @@ pub struct FleetDir(pub PathBuf);
 
 impl FleetDir {
     /// The folder of this user, by the XDG Base Directory Specification.
-    #[must_use]
     pub fn of_user() -> FleetDir {
         let configured =
             sys::env::var("XDG_CONFIG_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
@@ -113,7 +111,6 @@ impl FleetDir {
     }
 
     /// Returns true if the folder holds a fleet.
-    #[must_use]
     pub fn has_fleet(&self) -> bool {
         self.0.join(AUTHORITY_CERTIFICATE).exists()
     }
@@ -274,7 +271,6 @@ impl Fleet {
     }
 
     /// Returns true if the key of the authority is on this machine.
-    #[must_use]
     pub fn has_authority(&self) -> bool {
         self.dir.0.join(AUTHORITY_KEY).exists()
     }

@@ -46,7 +46,6 @@ pub struct HostAddress {
 
 impl HostAddress {
     /// Reads a name or an IP address, with or without a port.
-    #[must_use]
     pub fn parse(text: &str) -> Option<HostAddress> {
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => {
@@ -67,7 +66,6 @@ impl fmt::Display for HostAddress {
 }
 
 /// Returns true for a DNS name or an IP address.
-#[must_use]
 pub fn is_host(text: &str) -> bool {
     text.parse::<IpAddr>().is_ok() || DnsName::try_from(text).is_ok()
 }
@@ -108,7 +106,6 @@ impl HostAnswer {
     }
 
     /// The first error in the answer, be it of a service or of the whole request.
-    #[must_use]
     pub fn error(&self) -> Option<Problem> {
         let services = self.document["services"].as_array().into_iter().flatten();
         let mut errors =
@@ -120,7 +117,6 @@ impl HostAnswer {
     }
 
     /// The problem of an answer that is not the expected one.
-    #[must_use]
     pub fn refusal(&self) -> Problem {
         self.error().unwrap_or_else(|| {
             let message = format!("the host's answer ({}) makes no sense here", self.status);
@@ -178,7 +174,6 @@ impl HostLink {
     }
 
     /// The TLS session.
-    #[must_use]
     pub fn tls(&self) -> &ClientConnection {
         &self.stream.get_ref().conn
     }

@@ -51,7 +51,6 @@ enum Signal {
 
 impl Rollout<'_> {
     /// Takes the errand to the hosts. A plan changes nothing, so all of them are asked at once.
-    #[must_use]
     pub fn carry_out(&self, names: &[String]) -> Vec<HostResult> {
         match self.errand {
             Errand::Deploy(_) => in_batches(names, self.batch, |batch| self.deploy_batch(batch)),

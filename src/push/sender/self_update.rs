@@ -31,7 +31,6 @@ pub enum UpdateEnd {
 
 impl UpdateEnd {
     /// The public name.
-    #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
             Self::Updated(_) => "updated",
@@ -57,7 +56,6 @@ impl UpdateEnd {
 }
 
 /// Updates a host. It is given up after `patience` without an answer.
-#[must_use]
 pub fn carry_out(host: FleetMember<'_>, patience: Duration) -> UpdateEnd {
     let request = UpdateRequest { confirm: true };
     let sent = host.connect().and_then(|mut link| link.post_json("/v1/update-self", "", &request));

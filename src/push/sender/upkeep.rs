@@ -107,7 +107,6 @@ impl FleetMember<'_> {
     }
 
     /// Puts the name of the host before a problem.
-    #[must_use]
     pub fn named(self, problem: Problem) -> Problem {
         let message = format!("{}: {}", self.name, problem.message);
         problem.with_message(message)

@@ -31,7 +31,6 @@ fn changed_networks<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(String
 }
 
 /// Returns true if the networks or volumes of a project are about to change.
-#[must_use]
 pub fn changes(desired: &Desired, record: &Record, project: &str) -> bool {
     let mut stacks = desired.stacks.iter().filter(|stack| stack.project == project);
     stacks.any(|stack| !changed_topology(stack, &record.memory()).is_empty())

@@ -72,7 +72,6 @@ fn after_one_shots(
 
 /// Blocks the replacement of a running service while a dependency that it needs healthy is
 /// unhealthy and has no action. The new container would not start, and the change would be blamed.
-#[must_use]
 pub fn blocked_by_unhealthy(
     actions: &[&Action],
     depends_on: &BTreeMap<String, Dependencies>,

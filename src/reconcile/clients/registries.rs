@@ -87,7 +87,6 @@ impl Clients<'_> {
     }
 
     /// Returns true if the registry answers for an image now. Does not count as a pull on docker.io.
-    #[must_use]
     pub fn registry_lists(&self, image: &str) -> bool {
         let Ok(Reference::Named(named)) = Reference::parse(image) else { return false };
         self.pull_auth(&named).is_ok() && self.request_digest(&named).is_ok()
@@ -101,7 +100,6 @@ impl Clients<'_> {
     }
 
     /// Returns the error of this pass's request for an image's digest, if it failed.
-    #[must_use]
     pub fn lookup_failure(&self, image: &str) -> Option<LookupFailure> {
         let reference = Reference::parse(image).ok()?;
         self.digests.borrow().get(reference.named()?)?.clone().err()
@@ -114,7 +112,6 @@ impl Clients<'_> {
 
     /// Returns the registries that timed out, to be stored for a later process. Returns `None` if
     /// the process cache keeps them.
-    #[must_use]
     pub fn silence(&self) -> Option<Silences> {
         self.shared.is_none().then(|| self.silences.borrow().clone())
     }
@@ -148,7 +145,6 @@ impl Clients<'_> {
 
     /// Returns the problem that a pull is certain to meet: a missing image or denied access. With
     /// `None` the pull may still fail. Does not count as a pull on docker.io.
-    #[must_use]
     pub fn refusal(&self, image: &str) -> Option<Problem> {
         let reference = Reference::parse(image).ok()?;
         let named = reference.named()?;
@@ -165,7 +161,6 @@ impl Clients<'_> {
 
     /// Returns a problem if the registry has the image only for other processors. Requests its
     /// size, which counts as a pull on docker.io.
-    #[must_use]
     pub fn other_platform(&self, image: &str) -> Option<Problem> {
         let None = self.pull_size(image) else { return None };
         let failure = match self.sizes.borrow().get(image)? {
@@ -179,7 +174,6 @@ impl Clients<'_> {
 
     /// Returns the compressed size of an image, if the registry reports it. Requested once in a
     /// pass.
-    #[must_use]
     pub fn pull_size(&self, image: &str) -> Option<u64> {
         if let Some(known) = self.sizes.borrow().get(image) {
             return known.as_ref().ok().copied();
@@ -193,7 +187,6 @@ impl Clients<'_> {
     }
 
     /// Like [`Clients::pull_size`], without the layers of local images of the same repository.
-    #[must_use]
     pub fn missing_size(&self, image: &str) -> Option<u64> {
         let reference = Reference::parse(image).ok()?;
         let platform = &self.info()?.platform;

@@ -77,7 +77,6 @@ impl RunQueue {
     }
 
     /// Returns true if every run has begun.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.borrow().queued.is_empty()
     }
@@ -133,7 +132,6 @@ impl RunQueue {
     }
 
     /// Returns true if an unfinished run has a footprint.
-    #[must_use]
     pub fn has_footprints(&self) -> bool {
         !self.0.borrow().footprints.is_empty()
     }
@@ -160,7 +158,6 @@ impl RunQueue {
     }
 
     /// Returns true if the present run of a service was postponed and has no result.
-    #[must_use]
     pub fn is_postponed(&self, name: &str) -> bool {
         self.0.borrow().postponed.contains(name)
     }
@@ -183,25 +180,21 @@ impl RunQueue {
     }
 
     /// Returns true if a service takes part in a handover in this pass.
-    #[must_use]
     pub fn has_partner(&self, name: &str) -> bool {
         self.0.borrow().partners.contains(name)
     }
 
     /// Returns true if a service belongs to this pass and its run has not finished.
-    #[must_use]
     pub fn is_pending(&self, name: &str) -> bool {
         self.0.borrow().pending.contains(name)
     }
 
     /// Returns true if a service has finished its run.
-    #[must_use]
     pub fn has_run(&self, name: &str) -> bool {
         self.0.borrow().finished.contains(name)
     }
 
     /// Returns true if a service must not be postponed again, because the waiting is circular.
-    #[must_use]
     pub fn is_deadlocked(&self, name: &str) -> bool {
         self.0.borrow().deadlocked.contains(name)
     }

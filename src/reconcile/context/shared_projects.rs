@@ -26,7 +26,6 @@ pub struct SharedProjects {
 
 impl SharedProjects {
     /// Returns true if a service of this pass declares the compose service in an active profile.
-    #[must_use]
     pub fn is_claimed(&self, key: &ServiceKey) -> bool {
         self.owners.borrow().contains_key(key)
     }

@@ -20,7 +20,6 @@ pub struct PredictedRun {
 
 impl PredictedRun {
     /// Returns true if the run releases a claim of one of its own containers.
-    #[must_use]
     pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {
         let own = container.key();
         let keeps =
@@ -33,7 +32,6 @@ impl PredictedRun {
     }
 
     /// Returns true if the run creates a container of `wanted` that needs the claim.
-    #[must_use]
     pub fn takes(&self, wanted: &ServiceKey, claim: &Claim) -> bool {
         let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(wanted));
         made && declared(&self.made, wanted)
@@ -42,7 +40,6 @@ impl PredictedRun {
 
     /// Returns true if a compose service is still to be created, now or later. False if it is
     /// settled or only observed.
-    #[must_use]
     pub fn is_awaited(&self, wanted: &ServiceKey) -> bool {
         let action = self.actions.iter().find(|action| action.belongs_to(wanted));
         action.is_none_or(|action| action.step != Step::Nothing || action.reason.puts_off())
@@ -85,7 +82,6 @@ pub struct UnresolvedTaker {
 
 impl Exchange {
     /// Returns the containers of other services that release a claim to `own`.
-    #[must_use]
     pub fn given_to(&self, own: &str) -> Vec<ContainerId> {
         let mut given = Vec::new();
         for Transfer { container, handover } in &self.transfers {
@@ -100,21 +96,18 @@ impl Exchange {
     }
 
     /// Returns the services that hand a claim to `own`.
-    #[must_use]
     pub fn givers(&self, own: &str) -> BTreeSet<String> {
         let taken = self.agreed_handovers().filter(|handover| handover.taker.service == own);
         taken.map(|handover| handover.giver.service.clone()).collect()
     }
 
     /// Returns the services that take a claim from `own`.
-    #[must_use]
     pub fn takers(&self, own: &str) -> BTreeSet<String> {
         let given = self.agreed_handovers().filter(|handover| handover.giver.service == own);
         given.map(|handover| handover.taker.service.clone()).collect()
     }
 
     /// Returns the takers that have to pull an image first.
-    #[must_use]
     pub fn pulling_takers(&self, own: &str) -> BTreeSet<String> {
         self.takers(own).intersection(&self.pulling).cloned().collect()
     }
@@ -128,7 +121,6 @@ impl Exchange {
     }
 
     /// Returns the compose services of `own` that keep a claim because its taker is blocked.
-    #[must_use]
     pub fn blocked_givers(&self, own: &str) -> Blocked {
         let mut blocked = Blocked::new();
         if let Some(UnresolvedTaker { service, claim, giver }) = &self.unresolved {
@@ -148,7 +140,6 @@ impl Exchange {
     }
 
     /// Returns the compose services of `own` that keep a claim because another run locks `taker`.
-    #[must_use]
     pub fn blocked_by_busy_taker(&self, own: &str, taker: &str, busy: &Problem) -> Blocked {
         let mut blocked = Blocked::new();
         for handover in self.agreed_handovers() {
@@ -178,7 +169,6 @@ fn taker_is_blocked(handover: &HandOver<Claim>) -> Problem {
 }
 
 /// Returns the claims that a service needs and that containers of other services have now.
-#[must_use]
 pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]) -> Vec<Transfer> {
     let mut transfers = Vec::new();
     for stack in stacks {
@@ -207,7 +197,6 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]
 
 /// Returns true if the text of compose files mentions a claim. A number after the last colon is a
 /// port inside a container and does not count.
-#[must_use]
 pub fn is_named(text: &str, claim: &Claim) -> bool {
     let word = match claim {
         Claim::Port(port) => port.number.to_string(),

@@ -146,7 +146,6 @@ pub fn containers_of_others(cx: &Context<'_>, own: &str) -> Result<Vec<Container
 }
 
 /// Returns true if this host has services besides `own`.
-#[must_use]
 pub fn has_other_services(cx: &Context<'_>, own: &str) -> bool {
     others(cx, own).next().is_some()
 }

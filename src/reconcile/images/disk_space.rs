@@ -80,7 +80,6 @@ pub fn add_disk_details(clients: &Clients<'_>, image: &str, problem: Problem) ->
 
 /// The planned pulls that would fail for lack of space or because the registry refuses them.
 /// A plan for a person also checks the platform, since it fetches the manifests for sizes anyway.
-#[must_use]
 pub fn failing_pulls(
     cx: &Context<'_>,
     actions: &[Action],
@@ -115,7 +114,6 @@ fn refused_size(
 }
 
 /// A number of bytes as people read it: decimal units, as docker prints them.
-#[must_use]
 pub fn bytes(count: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB"];
     let mut whole = count;

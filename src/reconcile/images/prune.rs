@@ -20,7 +20,6 @@ pub struct ImagesBeforePull(Option<BTreeSet<ImageId>>);
 
 impl ImagesBeforePull {
     /// Lists the images. If pruning is off or the request fails, no pull counts as renew's own.
-    #[must_use]
     pub fn list(clients: &Clients<'_>, service: &Service) -> ImagesBeforePull {
         let asked = service.prune_images.then(|| clients.engine().ok()?.image_ids().ok());
         ImagesBeforePull(asked.flatten())

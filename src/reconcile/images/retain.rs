@@ -18,7 +18,6 @@ use crate::state::Record;
 pub type Retainers = BTreeMap<String, String>;
 
 /// The retainers needed for the current images of services that change their image or are removed.
-#[must_use]
 pub fn outgoing<'a>(
     record: &Record,
     changes: impl Iterator<Item = &'a Action>,
@@ -46,7 +45,6 @@ pub fn outgoing<'a>(
 
 /// Creates the retainers, and returns the ids of the images for which that failed. The change
 /// goes on regardless; its rollback may then need the registry.
-#[must_use]
 pub fn create(engine: &Engine, retainers: &Retainers) -> Vec<String> {
     let mut unretained = Vec::new();
     for (id, name) in retainers {

@@ -20,7 +20,6 @@ pub enum Address {
 
 impl Address {
     /// Returns true if the endpoint has this address.
-    #[must_use]
     pub fn is_of(&self, endpoint: &Network) -> bool {
         match self {
             Address::Ip(address) => endpoint.addresses.contains(address),
@@ -29,7 +28,6 @@ impl Address {
     }
 
     /// Returns true if both addresses are of the same kind, so that an interface can have only one.
-    #[must_use]
     pub fn replaces(&self, other: &Address) -> bool {
         match (self, other) {
             (Address::Ip(own), Address::Ip(other)) => own.is_ipv4() == other.is_ipv4(),
@@ -49,7 +47,6 @@ impl fmt::Display for Address {
 }
 
 /// Returns true if a compose service has a fixed address. Such a service starts before others.
-#[must_use]
 pub fn fixes_an_address(model: Model<'_>, name: &str) -> bool {
     model.service(name).is_some_and(|declared| !fixed(model, declared).is_empty())
 }

@@ -26,14 +26,12 @@ pub enum Data {
 
 impl Data {
     /// Returns true if `mount` gives write access to this data.
-    #[must_use]
     pub fn is_written_by(&self, mount: &ContainerMount) -> bool {
         written(mount).as_ref() == Some(self)
     }
 
     /// Returns true for the same data, and for something in this folder. A mount near the root of
     /// the host, as backups and monitors have, does not stand for all the data below it.
-    #[must_use]
     pub fn contains(&self, other: &Data) -> bool {
         match (self, other) {
             (Data::Path(outer), Data::Path(inner)) if outer.iter().count() > GENERAL_DEPTH => {
@@ -44,7 +42,6 @@ impl Data {
     }
 
     /// Returns true if either contains the other.
-    #[must_use]
     pub fn overlaps(&self, other: &Data) -> bool {
         self.contains(other) || other.contains(self)
     }
@@ -60,7 +57,6 @@ impl fmt::Display for Data {
 }
 
 /// Lists the data that a declared compose service can write.
-#[must_use]
 pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
     let mut data = Vec::new();
     for volume in declared["volumes"].as_array().into_iter().flatten() {
@@ -78,7 +74,6 @@ pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
 }
 
 /// Like [`writes`], with the folders of the host that volumes are backed by.
-#[must_use]
 pub fn reaches(model: Model<'_>, declared: &Value) -> Vec<Data> {
     let mut data = writes(model, declared);
     for volume in declared["volumes"].as_array().into_iter().flatten() {
@@ -90,13 +85,11 @@ pub fn reaches(model: Model<'_>, declared: &Value) -> Vec<Data> {
 }
 
 /// Lists the data that a container can write.
-#[must_use]
 pub fn written_by(container: &Container) -> Vec<Data> {
     container.mounts.iter().filter_map(written).collect()
 }
 
 /// Lists the data that a container can read or write.
-#[must_use]
 pub fn mounted_by(container: &Container) -> Vec<Data> {
     container.mounts.iter().filter_map(mounted).collect()
 }

@@ -13,7 +13,6 @@ use crate::sys::path::normal;
 
 impl Model<'_> {
     /// Lists the mounts of a service, with bind sources as they are written.
-    #[must_use]
     pub fn mounts(&self, service: &Value) -> Mounts {
         let mut mounts = Mounts::default();
         for volume in service["volumes"].as_array().into_iter().flatten() {
@@ -46,7 +45,6 @@ impl Model<'_> {
 
     /// Lists the paths of the host whose content a service gets: bind sources, the folders behind
     /// volumes, the files of configs and secrets, and a seccomp profile with its `seccomp=`.
-    #[must_use]
     pub fn host_sources(&self, service: &Value) -> Vec<String> {
         let volumes = service["volumes"].as_array().into_iter().flatten();
         let mut paths: Vec<&str> = volumes.filter_map(|one| host_path(*self, one)).collect();

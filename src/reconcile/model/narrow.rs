@@ -9,7 +9,6 @@ use super::{Model, referred};
 impl Model<'_> {
     /// Returns the model with only the networks and volumes that the named services use. Compose
     /// creates or requires all of them, so an unavailable one would block unrelated services.
-    #[must_use]
     pub fn narrowed_to(&self, names: &[&str]) -> Value {
         let mut model = self.0.clone();
         for section in ["networks", "volumes"] {
@@ -28,7 +27,6 @@ impl Model<'_> {
     }
 
     /// Returns the transitive dependencies of the named services, excluding those services.
-    #[must_use]
     pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
         let mut found: BTreeSet<String> = BTreeSet::new();
         let mut next: Vec<&str> = names.to_vec();

@@ -27,7 +27,6 @@ struct Asks(BTreeSet<Ask>);
 
 /// Lists all requests of an active compose service, including those for its own resources. Paths
 /// are as written; networks, volumes and containers have their engine names.
-#[must_use]
 pub fn asks(model: Model<'_>, name: &str) -> BTreeSet<Ask> {
     let mut asks = Asks::default();
     for (key, _) in members(model.0) {
@@ -57,7 +56,6 @@ pub enum Access {
 
 /// Lists the host paths that a compose service mounts: binds, volumes backed by folders, and the
 /// files of its secrets and configs.
-#[must_use]
 pub fn mounted_paths(model: Model<'_>, service: &Value) -> Vec<(String, Access)> {
     let (mut read, mut written) = (Asks::default(), Asks::default());
     for mount in list(&service["volumes"]) {
@@ -292,7 +290,6 @@ fn names(value: &Value) -> Value {
 }
 
 /// Returns the unescaped paths of a string, an object with a `path`, or a list of either.
-#[must_use]
 pub fn paths(value: &Value) -> Vec<String> {
     list(value)
         .flat_map(|entry| if entry.is_object() { paths(&entry["path"]) } else { texts(entry) })

@@ -9,28 +9,24 @@ use crate::problem::foreign::decrypt::{ciphertexts, is_document};
 pub const ENVIRONMENT: &str = "/service/environment/";
 
 /// The definition of a compose service together with its image. Null if the model lacks it.
-#[must_use]
 pub fn of_service(model: Model<'_>, name: &str) -> Value {
     let Some(service) = model.service(name) else { return Value::Null };
     with_image(model.definition(service), &model.image(name, service))
 }
 
 /// Adds the image to a definition.
-#[must_use]
 pub fn with_image(mut definition: Value, image: &str) -> Value {
     definition.as_object_mut().map(|whole| whole.insert("image".to_owned(), image.into()));
     definition
 }
 
 /// The JSON pointer to the member `key` of the value at `pointer` (RFC 6901).
-#[must_use]
 pub fn below(pointer: &str, key: &str) -> String {
     format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
 /// Lists the strings of a definition that hold ciphertext of sops, with their pointers. A whole file
 /// of sops in a config or a label is left to its reader.
-#[must_use]
 pub fn encrypted(definition: &Value) -> Vec<(String, &str)> {
     let (mut found, mut open) = (Vec::new(), vec![(String::new(), definition)]);
     while let Some((pointer, value)) = open.pop() {

@@ -20,7 +20,6 @@ const ANSWERS: &str = "x-renew-values";
 const SECTIONS: &[&str] = &["configs", "secrets"];
 
 /// Unescapes a string of a model, in which compose doubles every dollar sign.
-#[must_use]
 pub fn plain(text: &str) -> String {
     text.replace("$$", "$")
 }
@@ -121,7 +120,6 @@ pub fn complete(definition: &mut Value, other: &Value) -> bool {
 
 /// Returns the two forms in which an earlier renew may have recorded a definition: without values,
 /// and with the `content` of configs that some versions of compose print.
-#[must_use]
 pub fn as_before(definition: &Value) -> [Value; 2] {
     let mut silent = definition.clone();
     for entry in definitions_mut(&mut silent) {
@@ -140,7 +138,6 @@ pub fn as_before(definition: &Value) -> [Value; 2] {
 ///
 /// Each value gets its own variable, because the current release and the target may have different
 /// values for one name. Dependencies on services of inactive profiles are removed.
-#[must_use]
 pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     let mut model = model.clone();
     let mut variables = BTreeMap::new();

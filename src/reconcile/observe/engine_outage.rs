@@ -34,7 +34,6 @@ impl OutageWatch {
     /// A stopping engine first refuses new connections, then stops the containers, and closes open
     /// connections last (moby `cmd/dockerd/daemon.go`), so a new connection is tried first. If
     /// systemd owns the socket, the next engine accepts it, and only the old connection breaks.
-    #[must_use]
     pub fn outage(&self, clients: &Clients<'_>) -> Option<Problem> {
         match clients.connect_engine() {
             Err(problem) if problem.trouble == Trouble::Interrupted => None,
@@ -51,7 +50,6 @@ impl OutageWatch {
 }
 
 /// Returns true if the problem is that the engine did not answer.
-#[must_use]
 pub fn is_unreachable(problem: &Problem) -> bool {
     matches!(problem.cause, Cause::Engine | Cause::EngineNotRunning)
 }

@@ -47,7 +47,6 @@ pub enum IncidentKind {
 
 impl IncidentKind {
     /// Describes an incident, as in `exit 137, OOM`.
-    #[must_use]
     pub fn describe(&self) -> String {
         match *self {
             IncidentKind::Exited { code, oom, restarts, runs } => {

@@ -14,7 +14,6 @@ use crate::state::{Record, ServiceRecord};
 /// file below `models` or the repository's `files`. A manual `docker compose up` names those files
 /// too, so for an attempt of an earlier run the config hash must match. If the attempt has no hash
 /// yet, `is_foreign` decides.
-#[must_use]
 pub fn apply_attempts(
     record: &Record,
     containers: &[Container],

@@ -19,7 +19,6 @@ use crate::sys::fs::real;
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked
 /// file, a socket or a device. `files` are the mounted paths of the repository at `top`.
-#[must_use]
 pub fn observed(
     mounts: &[engine::ContainerMount],
     top: &Path,

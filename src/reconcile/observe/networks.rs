@@ -18,7 +18,6 @@ use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
 
 /// The engine's names of the networks that a [`Model::definition`] asks for.
-#[must_use]
 pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
     let service = &definition["service"];
     match service["network_mode"].as_str() {
@@ -98,7 +97,6 @@ pub fn lost_by(
 }
 
 /// The networks of `definition` that containers lack at their takeover.
-#[must_use]
 pub fn apart<'c>(definition: &Value, all: impl Iterator<Item = &'c Container>) -> BTreeSet<String> {
     all.flat_map(|c| missing(&asked_for(definition, &c.project), &c.state, &c.networks)).collect()
 }

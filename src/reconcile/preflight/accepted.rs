@@ -9,7 +9,6 @@ use crate::state::Record;
 
 /// Returns true if the plan refuses a change. No files move then, even if stopped containers are
 /// started again.
-#[must_use]
 pub fn refuses(
     actions: &[Action],
     stacks: &Stacks,
@@ -23,7 +22,6 @@ pub fn refuses(
 
 /// Returns the acceptances whose danger still exists after a run. The others were used up, or no
 /// longer match git or the containers.
-#[must_use]
 pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,

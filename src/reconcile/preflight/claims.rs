@@ -29,7 +29,6 @@ pub enum Claim {
 
 impl Claim {
     /// Returns true if the container has this resource.
-    #[must_use]
     pub fn is_of(&self, container: &Container) -> bool {
         match self {
             Claim::Port(port) => container.ports.iter().any(|theirs| theirs.overlaps(port)),
@@ -43,13 +42,11 @@ impl Claim {
     }
 
     /// Returns true if this is data that one of the containers writes.
-    #[must_use]
     pub fn is_shared_by<'c>(&self, mut containers: impl Iterator<Item = &'c Container>) -> bool {
         self.is_data() && containers.any(|container| self.is_of(container))
     }
 
     /// Returns true for data, the only claim that containers can share.
-    #[must_use]
     pub fn is_data(&self) -> bool {
         matches!(self, Claim::Data(_))
     }
@@ -68,7 +65,6 @@ impl fmt::Display for Claim {
 
 /// Lists the resources of a container that another service might want. Leaves out a name chosen by
 /// compose, addresses chosen by the engine, and addresses in the networks of its own project.
-#[must_use]
 pub fn claims_of(container: &Container) -> Vec<Claim> {
     let Container { name, project, compose_service, networks, ports, .. } = container;
     let mut claims = Vec::new();
@@ -87,7 +83,6 @@ pub fn claims_of(container: &Container) -> Vec<Claim> {
 
 /// Lists the resources that a definition needs. Leaves out a port range with more ports than
 /// replicas, since no particular port of it is needed.
-#[must_use]
 pub fn needed(model: Model<'_>, declared: &Value) -> Vec<Claim> {
     let n_all = usize::try_from(model.replicas(declared)).unwrap_or(usize::MAX);
     let ports = wanted(declared).into_iter().filter(|choices| choices.len() <= n_all.max(1));
@@ -109,7 +104,6 @@ fn with_ports(
 
 /// Lists the resources of `other` that a definition may want, including every port of a range.
 /// Leaves out data that the definition's `own` containers already share with `other`.
-#[must_use]
 pub fn claimed(
     other: &Container,
     own: &[&Container],
@@ -128,7 +122,6 @@ pub fn claimed(
 }
 
 /// Returns true if a definition still asks for the resource.
-#[must_use]
 pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
     match claim {
         Claim::Port(port) => wanted(declared).iter().flatten().any(|own| own.overlaps(port)),
@@ -147,7 +140,6 @@ pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
 
 /// Returns true if the engine may assign the resource unasked: an address in a network that the
 /// definition joins without a fixed address.
-#[must_use]
 pub fn may_get(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
     let Claim::Address(network, address) = claim else { return false };
     let own = fixed(model, declared);

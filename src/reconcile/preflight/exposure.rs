@@ -29,7 +29,6 @@ pub struct Exposure {
 
 impl Exposure {
     /// The warning, as a sentence without a secret.
-    #[must_use]
     pub fn warning(&self) -> String {
         let (name, directory) = (&self.key.service, &self.directory);
         match self.access {
@@ -40,7 +39,6 @@ impl Exposure {
 }
 
 /// Lists the exposures of some stacks, wherever the links of the commit and of this host lead.
-#[must_use]
 pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
     let sensitive = LazyCell::new(|| {
         Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()])
@@ -99,7 +97,6 @@ pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
 }
 
 /// Reports the first exposure of a `refused` compose service that no operator has accepted.
-#[must_use]
 pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) -> Option<Problem> {
     let mut open = desired.stacks.iter().flat_map(exposing);
     open.find_map(|danger| {

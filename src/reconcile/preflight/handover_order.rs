@@ -48,7 +48,6 @@ impl Turn {
 
 /// Lists the handovers of a plan. Includes takers that are put off, so that their givers wait too;
 /// only the `target` has their new definitions.
-#[must_use]
 pub fn turns(
     stacks: &[Stack],
     target: &[Stack],
@@ -171,7 +170,6 @@ fn resolution(reason: Reason) -> &'static str {
 
 /// Blocks the other half of each handover that is `stuck`. A giver keeps the resource until its
 /// taker can be created, and a taker waits until the resource is given up.
-#[must_use]
 pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
     let mut waits = Blocked::new();
     loop {
@@ -200,7 +198,6 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
 
 /// Adds the order of the handovers to the dependencies of one project. Skips a handover that would
 /// form a cycle, such as a swap or a giver that depends on its taker.
-#[must_use]
 pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Dependencies {
     let mut all = depends_on.clone();
     for (first, then) in turns.iter().map(Turn::in_order) {
@@ -215,7 +212,6 @@ pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Depe
 
 /// Splits the units of one project into rounds that follow the order of the handovers. The units
 /// of a cycle share the last round.
-#[must_use]
 pub fn rounds<'n>(
     units: Vec<Vec<&'n str>>,
     turns: &[Turn],
@@ -246,7 +242,6 @@ pub fn rounds<'n>(
 
 /// Lists the other services whose change makes sense only with that of `keys`: their dependents
 /// and handover partners, transitively.
-#[must_use]
 pub fn bound_to(
     keys: &BTreeSet<ServiceKey>,
     depends_on: &BTreeMap<String, Dependencies>,

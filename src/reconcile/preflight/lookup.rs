@@ -38,7 +38,6 @@ pub struct Preflight<'a> {
 
 impl<'a> Preflight<'a> {
     /// Prepares the checks of `actions`. `top` is the root of the working tree.
-    #[must_use]
     pub fn new(
         clients: &'a Clients<'a>,
         stacks: &'a Stacks,

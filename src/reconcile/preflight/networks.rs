@@ -199,7 +199,6 @@ fn subnets(definition: &Value) -> Vec<Cidr> {
 }
 
 /// Returns true if compose created the network for this key of a compose file.
-#[must_use]
 pub fn is_own(found: &NetworkInspected, key: &str) -> bool {
     found.labels.get(NAME).is_some_and(|name| name == key)
 }

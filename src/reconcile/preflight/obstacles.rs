@@ -35,7 +35,6 @@ pub struct Obstacles<'a> {
 
 impl Obstacles<'_> {
     /// Returns true if no obstacle stands in the way of the action itself.
-    #[must_use]
     pub fn allow(&self, action: &Action) -> bool {
         let image = action.image.declared.as_deref().unwrap_or_default();
         let lost = action.pull && self.failed.contains_key(image);
@@ -64,7 +63,6 @@ impl Obstacles<'_> {
     /// Returns true if the containers would get files of another commit than their definition. A
     /// container may be healed with the files that it had. It never mounts a missing path, because
     /// docker would create an empty directory there.
-    #[must_use]
     pub fn waits_for_files(&self, action: &Action) -> bool {
         if self.is_restored(action) {
             return false;
@@ -112,7 +110,6 @@ impl Obstacles<'_> {
 }
 
 /// Selects the actions that are possible, permitted by `may`, and not yet `tried`.
-#[must_use]
 pub fn possible(
     planned: &[Action],
     obstacles: &Obstacles<'_>,
@@ -169,7 +166,6 @@ fn as_a_whole(
 
 /// Selects the starts that need no pull and depend on nothing that is about to change. They are
 /// carried out first, so that a slow pull keeps nothing down.
-#[must_use]
 pub fn before_pull(
     planned: &[Action],
     depends_on: &BTreeMap<String, Dependencies>,
@@ -206,7 +202,6 @@ fn can_start_early(action: &Action, unmoved: &Unmoved, desired: &Desired) -> boo
 
 /// Merges the `fresh` plan from after the pulls with the earlier one. Keeps the actions that were
 /// `healed` before the pulls or whose pull `failed`, and marks those whose image was pulled.
-#[must_use]
 pub fn replanned(
     planned: &[Action],
     mut fresh: Vec<Action>,

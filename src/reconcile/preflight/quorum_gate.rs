@@ -48,7 +48,6 @@ pub struct GateMemory {
 
 impl GateMemory {
     /// No answers yet. `answered` is a `local_url` known to have answered.
-    #[must_use]
     pub fn new(answered: Option<String>) -> GateMemory {
         let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
         let (own_url_silent, decision) = (Cell::new(false), Cell::new(Gate::Unasked));
@@ -58,19 +57,16 @@ impl GateMemory {
 
 impl<'a> QuorumGate<'a> {
     /// The gate of a service, which keeps its answers in `memory`.
-    #[must_use]
     pub fn new(clients: &'a Clients<'a>, service: &'a Service, memory: &'a GateMemory) -> Self {
         QuorumGate { clients, service, memory }
     }
 
     /// Returns the gate's latest decision.
-    #[must_use]
     pub fn decision(&self) -> Gate {
         self.memory.decision.get()
     }
 
     /// Returns the configured `local_url`, without secrets, if it is known to have answered.
-    #[must_use]
     pub fn answered(&self) -> Option<String> {
         let (url, raw) = (self.own_address()?, self.service.health.local_url.as_ref()?);
         let known = self.memory.answered.borrow().clone()?;
@@ -278,7 +274,6 @@ impl<'a> QuorumGate<'a> {
 }
 
 /// Returns true if an action would stop a running container that still has its network.
-#[must_use]
 pub fn stops(action: &Action, observation: &Observation) -> bool {
     let mut running = observation.containers.iter().filter(|container| runs(container));
     running.any(|container| touches(action, container) && !is_cut_off(container, observation))

@@ -11,7 +11,6 @@ use crate::state::{Attempt, Record, ServiceRecord};
 
 /// Returns the record with an attempt for each action that creates containers. A service that
 /// keeps some of its containers gets none, because their definition does not change.
-#[must_use]
 pub fn begin(
     record: &Record,
     todo: &[Action],

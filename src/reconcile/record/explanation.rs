@@ -9,7 +9,6 @@ const FILES_MAX: usize = 3;
 
 /// Returns whether the commit caused any of the actions, and the other causes. `moved` is true if
 /// files that the service uses changed since the previous release.
-#[must_use]
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
     for action in tried {

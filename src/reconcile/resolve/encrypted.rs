@@ -9,7 +9,6 @@ use crate::reconcile::model::{Model, values};
 
 /// The files among `texts` whose ciphertext each compose service would get. A compose service with
 /// ciphertext of unknown origin has no files.
-#[must_use]
 pub fn by_service(
     model: Model<'_>,
     texts: &[(PathBuf, String)],
@@ -24,7 +23,6 @@ pub fn by_service(
 }
 
 /// The files among `texts` that have a ciphertext which `text` quotes.
-#[must_use]
 pub fn origins(text: &str, texts: &[(PathBuf, String)]) -> BTreeSet<String> {
     let mut files = BTreeSet::new();
     for quoted in ciphertexts(text) {
@@ -36,7 +34,6 @@ pub fn origins(text: &str, texts: &[(PathBuf, String)]) -> BTreeSet<String> {
 }
 
 /// The problem of a `subject` that would get the ciphertext of `files`.
-#[must_use]
 pub fn encrypted_values(subject: &str, files: &BTreeSet<String>) -> Problem {
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
     let origin = if files.is_empty() { "its definition".to_owned() } else { files.join(", ") };

@@ -78,13 +78,11 @@ impl Env {
     }
 
     /// Returns true if a file is configured but cannot be read.
-    #[must_use]
     pub fn is_lost(&self) -> bool {
         matches!(self, Env::Lost)
     }
 
     /// SHA-256 of the content.
-    #[must_use]
     pub fn sha256(&self) -> Option<&str> {
         match self {
             Env::Read(file) => Some(&file.sha256),
@@ -93,7 +91,6 @@ impl Env {
     }
 
     /// The content, which must never be printed.
-    #[must_use]
     pub fn text(&self) -> Cow<'_, str> {
         match self {
             Env::Read(file) => String::from_utf8_lossy(&file.content),
@@ -102,7 +99,6 @@ impl Env {
     }
 
     /// The path of the file, if it was read.
-    #[must_use]
     pub fn path(&self) -> Option<&Path> {
         match self {
             Env::Read(file) => Some(&file.path),
@@ -112,7 +108,6 @@ impl Env {
 
     /// Returns true if the file still has the content that was read, or none is configured. The
     /// output of a command is in no file that could be read again.
-    #[must_use]
     pub fn is_unchanged(&self) -> bool {
         match self {
             Env::None => true,
@@ -135,7 +130,6 @@ impl Env {
     }
 
     /// Turns an error of compose that names the copy into a syntax error of the original file.
-    #[must_use]
     pub fn attribute_to_original(&self, copy: Option<&TempFile>, problem: Problem) -> Problem {
         let (Env::Read(file), Some(copy)) = (self, copy) else { return problem };
         let (copy, real) = (copy.path.to_string_lossy(), file.path.to_string_lossy());

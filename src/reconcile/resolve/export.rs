@@ -107,25 +107,21 @@ impl Export {
     }
 
     /// The folder that corresponds to the root of the working tree.
-    #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
 
     /// The folders around the export.
-    #[must_use]
     pub fn surroundings(&self) -> &Surroundings {
         &self.surroundings
     }
 
     /// The entry of the commit at `path`.
-    #[must_use]
     pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
         self.listing.entry(path)
     }
 
     /// The object id of each of `paths` that the commit has.
-    #[must_use]
     pub fn object_ids(&self, paths: &BTreeSet<String>) -> BTreeMap<String, String> {
         paths
             .iter()
@@ -134,7 +130,6 @@ impl Export {
     }
 
     /// Like [`Export::object_ids`], for mounted paths: the id of an executable ends in [`PROGRAM`].
-    #[must_use]
     pub fn mount_ids(&self, paths: &BTreeSet<String>) -> BTreeMap<String, String> {
         let mut ids = BTreeMap::new();
         for path in paths {
@@ -146,14 +141,12 @@ impl Export {
     }
 
     /// The submodules that contain any of `paths`. A submodule is updated as a whole.
-    #[must_use]
     pub fn submodules_of<'p>(&self, paths: impl Iterator<Item = &'p String>) -> BTreeSet<String> {
         paths.filter_map(|path| self.listing.submodule_of(path)).map(str::to_owned).collect()
     }
 
     /// Maps each path that passes through links of the commit to those links and to the entry of
     /// the commit at which it ends.
-    #[must_use]
     pub fn link_chains(&self, paths: &BTreeSet<String>) -> BTreeMap<String, BTreeSet<String>> {
         let mut chains = BTreeMap::<String, BTreeSet<String>>::new();
         for path in paths {
@@ -168,7 +161,6 @@ impl Export {
 
     /// The object ids of a stack's compose files, its `.env`, the `named` files of the working
     /// tree, and the links that lead to any of them.
-    #[must_use]
     pub fn input_ids(
         &self,
         spec: &StackSpec,
@@ -191,7 +183,6 @@ impl Export {
 
     /// The path on the host of a file that compose may read, unless the commit alone decides about
     /// it. The export leaves out `state_dir`, but compose by hand would read a file there.
-    #[must_use]
     pub fn host_input(&self, file: &Path, state_dir: &Path) -> Option<PathBuf> {
         let Ok(inside) = file.strip_prefix(&self.root) else {
             return Some(self.surroundings.to_host_path(file));
@@ -202,7 +193,6 @@ impl Export {
     }
 
     /// The links of the commit.
-    #[must_use]
     pub fn links(&self) -> &Links {
         &self.links
     }
@@ -257,14 +247,12 @@ impl Export {
     }
 
     /// The text of the opened compose files. It is in the repository, so it is not secret.
-    #[must_use]
     pub fn compose_text(&self, opened: &Opened) -> String {
         let files = opened.tracked.iter().filter(|path| is_yaml(path));
         files.map(|path| text_or_empty(&self.root.join(path), BYTES_MAX)).collect()
     }
 
     /// Classifies the paths that the watch reported.
-    #[must_use]
     pub fn classify(&self, opened: &BTreeSet<PathBuf>) -> Opened {
         let mut classified = Opened::default();
         for path in opened {
@@ -289,7 +277,6 @@ impl Export {
     }
 
     /// Every YAML and env file. These count as opened when the watch fails.
-    #[must_use]
     pub fn possible_inputs(&self) -> Opened {
         let mut opened = Opened::default();
         for entry in self.listing.entries() {

@@ -13,7 +13,6 @@ const BYTES_MAX: u64 = 1 << 20;
 const SIGNS: &[&[u8]] = &[b"profiles", b"include", b"extends", b"\\"];
 
 /// Returns true unless all `files` can be read and none shows a sign of profiles.
-#[must_use]
 pub fn may_hide_services(files: &[PathBuf]) -> bool {
     !files.iter().all(|file| read_bounded(file, BYTES_MAX).is_ok_and(|text| shows_all(&text)))
 }

@@ -13,7 +13,6 @@ const NAME_CHARS_MAX: usize = 40;
 
 /// The secrets of an env file, even a malformed one: the values as compose parses them, the raw
 /// text after each `NAME=`, and every line without a name.
-#[must_use]
 pub fn of_env_file(text: &str) -> Secrets {
     let mut secrets = Secrets::default();
     for assignment in assignments(text) {
@@ -40,7 +39,6 @@ pub fn of_env_file(text: &str) -> Secrets {
 
 /// Hides the values of `env_files` in an error of compose. Hides their pieces too, because compose
 /// splits a value before it rejects it. Text that is `written` in compose files is not secret.
-#[must_use]
 pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &str) -> String {
     let mut values = Secrets::default();
     env_files.iter().for_each(|(_, text)| values.join(of_env_file(text)));
@@ -51,7 +49,6 @@ pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &s
 
 /// The secrets that occur in a model. They are stored with it, because the env files may have
 /// changed by the time a message quotes the model.
-#[must_use]
 pub fn in_model(model: &Value, texts: &[(PathBuf, String)]) -> BTreeSet<String> {
     for (path, text) in texts {
         // Only env files supply variables; the other files are read by containers.

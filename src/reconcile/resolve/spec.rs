@@ -39,21 +39,18 @@ impl KeyText for StackSpec {
 impl StackSpec {
     /// The folder compose takes for the project directory: that of the first file, relative to the
     /// root of the working tree.
-    #[must_use]
     pub fn folder(&self) -> PathBuf {
         let first = self.files.first().and_then(|file| file.parent());
         first.map(Path::to_path_buf).unwrap_or_default()
     }
 
     /// The project directory below `root`, without a trailing slash, like `PWD` in a shell.
-    #[must_use]
     pub fn folder_in(&self, root: &Path) -> PathBuf {
         root.join(self.folder()).components().collect()
     }
 }
 
 /// The options with which compose reads a stack's `files` in the folder `here` of the working tree.
-#[must_use]
 pub fn scope_in_tree(
     service: &Service,
     files: &[PathBuf],
@@ -76,7 +73,6 @@ pub fn scope_in_tree(
 
 /// SHA-256 of the files and arguments that compose resolved a stack from. If the model changes
 /// while this hash does not, compose itself has changed.
-#[must_use]
 pub fn inputs(resolved: &Resolved, spec: &StackSpec) -> String {
     let untracked: Vec<(&PathBuf, String)> =
         resolved.untracked.iter().map(|(path, _)| (path, fingerprint(path))).collect();

@@ -8,7 +8,6 @@ use crate::problem::foreign::compose::unset_variable;
 
 /// Maps the variables that compose left blank to the words for them: their name, or a file and
 /// line. `texts` are the files that compose may have read.
-#[must_use]
 pub fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> BTreeMap<String, String> {
     let named = warnings.lines().filter_map(unset_variable).map(|name| (name, None));
     let mut labels: BTreeMap<&str, Option<String>> = named.collect();

@@ -21,7 +21,6 @@ pub struct Fallback {
 impl Fallback {
     /// Replaces the `actions` of waiting compose services by actions that heal or restore the
     /// current release.
-    #[must_use]
     pub fn put_off(
         &self,
         actions: Vec<Action>,

@@ -52,7 +52,6 @@ pub fn remove_expired(cx: &Context<'_>, service: &Service) {
 }
 
 /// Describes the end and the reason of a pause: `until 2026-11-21 16:00:00 +01:00: a new disk`.
-#[must_use]
 pub fn describe(pause: &Pause) -> String {
     let until = match pause.until {
         Some(until) => {

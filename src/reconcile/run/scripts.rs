@@ -33,7 +33,6 @@ pub struct Scripts<'a> {
 
 impl<'a> Scripts<'a> {
     /// The scripts of a service.
-    #[must_use]
     pub fn new(cx: &'a Context<'a>, service: &'a Service, previous: &str) -> Scripts<'a> {
         Scripts { cx, service, previous: previous.to_owned() }
     }
@@ -69,7 +68,6 @@ impl<'a> Scripts<'a> {
     }
 
     /// The problem that would keep `pre_script` from starting.
-    #[must_use]
     pub fn unusable(&self) -> Option<Problem> {
         if let Some(problem) = self.forbidden() {
             return Some(problem);

@@ -66,7 +66,6 @@ impl Ownership {
     ///
     /// A service that never ran is assumed to use the folders of its compose files. A service that
     /// is not meant for this host uses nothing, since no run would ever move its paths.
-    #[must_use]
     pub fn read(config: &Config, git: &Git<'_>, state: &StateDir) -> Ownership {
         let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
         for service in config.here() {
@@ -119,7 +118,6 @@ impl Ownership {
     }
 
     /// The services whose record has a compose service, in the order of the configuration.
-    #[must_use]
     pub fn recorded_owners(&self, compose_service: &ServiceKey) -> &[String] {
         self.recorded.get(compose_service).map_or(&[], Vec::as_slice)
     }
@@ -130,19 +128,16 @@ impl Ownership {
     }
 
     /// Returns all paths that a service uses.
-    #[must_use]
     pub fn paths(&self, service: &str) -> BTreeSet<String> {
         self.used.get(service).cloned().unwrap_or_default()
     }
 
     /// Returns true if a service uses a path.
-    #[must_use]
     pub fn uses(&self, service: &str, path: &str) -> bool {
         self.used.get(service).is_some_and(|used| covers(used, path))
     }
 
     /// Returns true if a path follows the branch without waiting for a service.
-    #[must_use]
     pub fn is_free(&self, change: &Move) -> bool {
         let path = &change.path;
         self.config.as_deref() == Some(Path::new(path))
@@ -150,7 +145,6 @@ impl Ownership {
     }
 
     /// The other services that use a path.
-    #[must_use]
     pub fn others(&self, service: &str, path: &str) -> Vec<&str> {
         let users = self.used.iter().filter(|(name, used)| *name != service && covers(used, path));
         users.map(|(name, _)| name.as_str()).collect()
@@ -158,7 +152,6 @@ impl Ownership {
 }
 
 /// Returns true if `path` is in `used` or lies below one of its entries.
-#[must_use]
 pub fn covers(used: &BTreeSet<String>, path: &str) -> bool {
     used.contains("")
         || Path::new(path).ancestors().any(|part| used.contains(part.to_string_lossy().as_ref()))
@@ -166,7 +159,6 @@ pub fn covers(used: &BTreeSet<String>, path: &str) -> bool {
 
 /// Returns true if a changed path is covered by `used`, or contains one of its entries. The latter
 /// is a submodule, which moves as a whole.
-#[must_use]
 pub fn overlaps(used: &BTreeSet<String>, change: &str) -> bool {
     covers(used, change) || used.iter().any(|path| Path::new(path).starts_with(change))
 }

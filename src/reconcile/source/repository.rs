@@ -187,7 +187,6 @@ impl Repository<'_> {
 }
 
 /// Adds to a plan's error about a damaged repository that the next sync tries to repair it.
-#[must_use]
 pub fn with_repair_hint(problem: Problem) -> Problem {
     if problem.cause != Cause::GitCorrupt {
         return problem;

@@ -276,7 +276,6 @@ pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<
 }
 
 /// Returns the path of the configuration file within the repository, if it lies there.
-#[must_use]
 pub fn config_path(config: &Config, git: &Git<'_>) -> Option<PathBuf> {
     let real = std::fs::canonicalize(&config.path).ok()?;
     git.inside(&real).map(Path::to_path_buf)
@@ -296,7 +295,6 @@ fn check_branch(git: &Git<'_>, position: &TreePosition, branch: &str) -> Result<
 }
 
 /// Abbreviates a commit id for display.
-#[must_use]
 pub fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)
 }

@@ -9,7 +9,6 @@ pub struct Unmoved(pub BTreeSet<String>);
 
 impl Unmoved {
     /// Returns true if a mounted file or folder still differs from the target.
-    #[must_use]
     pub fn touches(&self, mounted: &str) -> bool {
         // The mount may lie inside a submodule, which moves as a whole.
         self.0.iter().any(|path| {
@@ -18,14 +17,12 @@ impl Unmoved {
     }
 
     /// Returns true if any of these mounted files and folders still differs from the target.
-    #[must_use]
     pub fn touches_any(&self, files: &BTreeMap<String, String>) -> bool {
         files.keys().any(|path| self.touches(path))
     }
 
     /// Returns the object ids that a container created now would mount: those of `past` for
     /// unmoved paths, and the `declared` ones for the rest.
-    #[must_use]
     pub fn files_on_disk(
         &self,
         declared: &BTreeMap<String, String>,

@@ -386,7 +386,6 @@ impl<'a> Worktree<'a> {
 
     /// Returns a note for each changed path that a service shares with others. Such a path moves
     /// with the first of them.
-    #[must_use]
     pub fn shared_paths(&self, service: &str, paths: BTreeSet<String>) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         self.ownership.borrow_mut().add(service, paths);

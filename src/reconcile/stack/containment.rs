@@ -52,7 +52,6 @@ pub struct Contained {
 impl Contained {
     /// Returns the limits of a service, or `None` if it is not contained. The service owns the
     /// working tree at `top`, except for the `closed` paths.
-    #[must_use]
     pub fn for_service(
         service: &Service,
         top: &Path,
@@ -139,7 +138,6 @@ impl Contained {
     }
 
     /// Lists the refused requests of a compose service, in the syntax of `contained.allow`.
-    #[must_use]
     pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
         // A recorded definition came from other files than the target's.
         let resolved = Some(&stack.resolved).filter(|_| !stack.recorded.contains(name));
@@ -157,7 +155,6 @@ impl Contained {
     }
 
     /// Lists the requests of a compose service for resources that it does not own, allowed or not.
-    #[must_use]
     pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
         let mut asked = BTreeSet::new();
         for path in paths_for(reached, "") {
@@ -189,7 +186,6 @@ impl Contained {
 
     /// Returns true if the configuration allows a request. An allowed path covers all paths below
     /// it, with links resolved. A path inside a folder that a container writes needs its own entry.
-    #[must_use]
     pub fn allows(&self, asked: &Ask) -> bool {
         if let Ask::One(Thing::Path, path) = asked
             && self.may_become_a_link(Path::new(path))
@@ -293,7 +289,6 @@ fn is_joined(stacks: &[Stack], name: &str) -> bool {
 }
 
 /// Returns true if an entry of `contained.allow` covers a request.
-#[must_use]
 pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
     match (allowed, asked) {
         (Ask::One(Thing::Path, above), Ask::One(Thing::Path, path))
@@ -308,7 +303,6 @@ pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
 }
 
 /// Returns the problem to report if any of the compose services has a refused request.
-#[must_use]
 pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = ServiceKey>) -> Option<Problem> {
     let (mut asked, mut all) = (Vec::new(), BTreeSet::new());
     for key in keys {

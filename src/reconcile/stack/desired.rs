@@ -17,7 +17,6 @@ use crate::sys::fs::real;
 
 /// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
 /// the result can change when the working tree at `top` moves.
-#[must_use]
 pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Changes) -> Desired {
     let mut desired = Desired {
         service: service.name.as_str().to_owned(),

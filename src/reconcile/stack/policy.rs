@@ -11,14 +11,12 @@ use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
 use crate::reconcile::source::worktree::Moving;
 
 /// Returns the policy of a compose service. `changes` applies unless its mode is `observe`.
-#[must_use]
 pub fn for_compose_service(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
     let effective = service.for_compose_service(compose_service);
     Policy { changes: in_mode(effective.mode, changes), ..effective.planner }
 }
 
 /// Returns the permission to change containers under `mode`.
-#[must_use]
 pub fn in_mode(mode: choice::Mode, changes: &Changes) -> Changes {
     match mode {
         choice::Mode::Apply => changes.clone(),
@@ -28,7 +26,6 @@ pub fn in_mode(mode: choice::Mode, changes: &Changes) -> Changes {
 
 /// Returns the rule for pulling the image of a compose service. It follows `pull_policy`, except
 /// that `image_check: local` never pulls a moved tag.
-#[must_use]
 pub fn fetch(service: &Service, compose_service: &str, declared: &Value) -> Fetch {
     let fetch = parse_pull_policy(
         declared["pull_policy"].as_str(),
@@ -78,7 +75,6 @@ fn parse_period(text: &str) -> Option<Duration> {
 }
 
 /// Returns the files that may move to the target. Files that only waiting services mount stay.
-#[must_use]
 pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     if waits.all.is_some() {
         return Moving::Nothing;

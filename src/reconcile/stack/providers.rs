@@ -10,7 +10,6 @@ use crate::reconcile::model::{Model, referred};
 const NUMBERED_MAX: u32 = 100;
 
 /// Lists the resources that compose creates for a stack, as `network NAME` and `volume NAME`.
-#[must_use]
 pub fn made_by(stack: &Stack) -> BTreeSet<String> {
     used_by(stack, false)
 }
@@ -30,7 +29,6 @@ pub fn containers_of(model: Model<'_>) -> Vec<String> {
 }
 
 /// Lists the external resources that a stack uses, as `network NAME` and `volume NAME`.
-#[must_use]
 pub fn taken_by(stack: &Stack) -> BTreeSet<String> {
     used_by(stack, true)
 }

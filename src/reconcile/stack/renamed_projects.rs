@@ -14,7 +14,6 @@ use crate::reconcile::clients::Clients;
 use crate::state::{Record, Resolved};
 
 /// Finds the recorded compose services that their project no longer declares and another one does.
-#[must_use]
 pub fn renamed(stacks: &[Stack], record: &Record) -> Vec<Renamed> {
     let mut all: Vec<Renamed> = Vec::new();
     for (from, past) in &record.projects {
@@ -69,7 +68,6 @@ fn successor_by_files<'s>(stacks: &'s [Stack], record: &Record) -> Option<&'s st
 
 impl Stacks {
     /// Returns true if `project` is the old or the new name of a renamed project.
-    #[must_use]
     pub fn had_another_name(&self, project: &str) -> bool {
         self.renamed.iter().any(|rename| rename.from == project || rename.to == project)
     }

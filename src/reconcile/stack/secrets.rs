@@ -16,7 +16,6 @@ const BYTES_MAX: u64 = 1 << 20;
 const NAMING: &[&str] = &["services", "networks", "volumes", "secrets", "configs"];
 
 /// Collects the secrets in the configured URLs of a service.
-#[must_use]
 pub fn of_service(service: &Service) -> Secrets {
     let mut secrets = Secrets::default();
     service.lease.iter().for_each(|lease| secrets.add_address(lease.url.as_str()));
@@ -28,7 +27,6 @@ pub fn of_service(service: &Service) -> Secrets {
 /// Collects the possible secrets of a stack: environments, secrets, configs outside of git, and
 /// `.env`, whose values may appear in a command or a label. Files of the working tree at `top` are
 /// read below `place`.
-#[must_use]
 pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
     for (_, service) in stack.model().services() {

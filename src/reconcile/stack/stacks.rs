@@ -122,7 +122,6 @@ impl Stacks {
     ///
     /// A definition counts as unchanged if only compose's version changed. So does an unfinished
     /// rotation while the env file is unreadable, so that nothing restarts. Reads no disk.
-    #[must_use]
     pub fn memory(&self, record: &Record) -> Memory {
         let mut memory = record.memory();
         for stack in &self.list {
@@ -156,7 +155,6 @@ impl Stacks {
 
     /// Returns the hash of a recorded definition, or of the declared one if only compose's version
     /// changed. Reads no disk.
-    #[must_use]
     pub fn comparable_hash(&self, key: &ServiceKey, recorded: &ServiceRecord) -> String {
         for stack in &self.list {
             if stack.project() == key.project
@@ -171,26 +169,22 @@ impl Stacks {
     }
 
     /// Returns true if any stack declares the compose service, even in an inactive profile.
-    #[must_use]
     pub fn declares(&self, name: &str) -> bool {
         self.list.iter().any(|stack| stack.resolved.services.contains(name))
     }
 
     /// Like [`Stacks::declares`], but within one project.
-    #[must_use]
     pub fn declares_in(&self, key: &ServiceKey) -> bool {
         let mut of_project = self.list.iter().filter(|stack| stack.project() == key.project);
         of_project.any(|stack| stack.resolved.services.contains(&key.service))
     }
 
     /// The projects these stacks belong to.
-    #[must_use]
     pub fn projects(&self) -> BTreeSet<String> {
         self.list.iter().map(|stack| stack.project().to_owned()).collect()
     }
 
     /// The dependencies between compose services, by project.
-    #[must_use]
     pub fn depends_on(&self) -> BTreeMap<String, Dependencies> {
         let mut all: BTreeMap<String, Dependencies> = BTreeMap::new();
         for stack in &self.list {
@@ -200,7 +194,6 @@ impl Stacks {
     }
 
     /// Paths of the repository that the stacks use.
-    #[must_use]
     pub fn paths(&self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         for Stack { spec, resolved, .. } in &self.list {
@@ -212,7 +205,6 @@ impl Stacks {
     }
 
     /// Returns the paths that the stacks use of the working tree at `top`.
-    #[must_use]
     pub fn used_paths(&self, top: &Path) -> UsedPaths {
         let mut used =
             UsedPaths { all: self.paths(), large: BTreeSet::new(), mounted: BTreeMap::new() };
@@ -227,14 +219,12 @@ impl Stacks {
     }
 
     /// The condition that changes wait for, if the target does not resolve.
-    #[must_use]
     pub fn deferred_until(&self) -> Option<&'static str> {
         self.fallen_back.as_ref()?;
         Some(if self.env.is_lost() { "the env file can be read" } else { "the target resolves" })
     }
 
     /// The variables that nothing defines, by project.
-    #[must_use]
     pub fn unset_variables(&self) -> BTreeMap<&str, &[String]> {
         self.list
             .iter()

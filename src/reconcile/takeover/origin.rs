@@ -38,14 +38,12 @@ pub struct Unrecorded {
 
 impl Unrecorded {
     /// Returns true unless a container's label names another working directory.
-    #[must_use]
     pub fn was_created_in(&self, folder: &Path) -> bool {
         let mut made_in = self.containers.iter().filter_map(|c| c.working_dir.as_deref());
         made_in.all(|dir| Path::new(dir) == folder)
     }
 
     /// The reason, if any, why its hash label cannot be compared with a hash computed here.
-    #[must_use]
     pub fn incomparable_reason(&self, stack: &Stack, top: &Path) -> Option<String> {
         let made_by = bare_version(self.first.labels.get(VERSION).map_or("", String::as_str));
         let here = bare_version(&stack.resolved.compose_version);
@@ -133,7 +131,6 @@ impl Origin {
     }
 
     /// Returns true if all containers of the compose service were created from this stack.
-    #[must_use]
     pub fn matches(&self, unrecorded: &Unrecorded) -> bool {
         let meant: Vec<&String> =
             self.hashes.iter().filter_map(|all| all.get(&unrecorded.name)).collect();

@@ -36,7 +36,6 @@ impl ContainerEvidence {
 }
 
 /// Returns the last non-empty lines of a text, each passed through `shown` and shortened.
-#[must_use]
 pub fn last_lines(text: &str, shown: impl Fn(&str) -> String) -> Vec<String> {
     let filled = text.lines().map(str::trim_end).filter(|line| !line.trim().is_empty());
     let mut lines: Vec<String> = filled.map(|line| cut(&shown(line))).collect();

@@ -84,7 +84,6 @@ impl DaemonCounters {
 
     /// The counters as metrics. Each series exists from the start, so that `increase` sees its
     /// first step.
-    #[must_use]
     pub fn text(&self) -> String {
         let mut out = Exposition::default();
         out.family("config_load_timestamp_seconds", "Time at which the configuration was loaded.")

@@ -27,7 +27,6 @@ impl MemoryFile {
     }
 
     /// The path at which a child opens it.
-    #[must_use]
     pub fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.0.as_raw_fd()).into()
     }

@@ -94,7 +94,6 @@ impl Job {
     }
 
     /// The command line for a message. Arguments never carry secrets: those go by file or stdin.
-    #[must_use]
     pub fn command_line(&self) -> String {
         let mut line = self.program.display().to_string();
         for arg in &self.args {

@@ -13,14 +13,12 @@ pub struct Cidr {
 
 impl Cidr {
     /// Returns true if `address` lies in this block. IPv4 and IPv6 never match each other.
-    #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         let other = Cidr { address, bits: self.bits };
         address.is_ipv4() == self.address.is_ipv4() && other.start() == self.start()
     }
 
     /// The address of the block itself.
-    #[must_use]
     pub fn start(&self) -> IpAddr {
         match self.address {
             IpAddr::V4(address) => {
@@ -35,7 +33,6 @@ impl Cidr {
     }
 
     /// The address after [`Cidr::start`].
-    #[must_use]
     pub fn first(&self) -> IpAddr {
         match self.start() {
             IpAddr::V4(start) => Ipv4Addr::from_bits(start.to_bits().saturating_add(1)).into(),
@@ -44,7 +41,6 @@ impl Cidr {
     }
 
     /// Returns true if the blocks share an address, in which case one contains the other.
-    #[must_use]
     pub fn overlaps(&self, other: &Cidr) -> bool {
         self.contains(other.address) || other.contains(self.address)
     }

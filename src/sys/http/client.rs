@@ -117,7 +117,6 @@ impl Client {
     }
 
     /// A client over the Unix socket at `path`; all its requests end when `cancel` is set.
-    #[must_use]
     pub fn unix(path: &Path, cancel: &Cancel) -> Client {
         let connector = UnixConnector { path: path.to_owned(), cancel: cancel.clone() };
         let agent = Agent::with_parts(common().build(), connector, NoNames);

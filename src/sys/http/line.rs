@@ -52,7 +52,6 @@ impl OpenConnection {
     }
 
     /// Returns true if the server has neither closed the connection nor died.
-    #[must_use]
     pub fn is_alive(&self) -> bool {
         let mut answer = [0; 4096];
         loop {

@@ -40,7 +40,6 @@ pub struct Request {
 
 impl Request {
     /// A request without headers or body, for an answer of at most 1 MiB.
-    #[must_use]
     pub fn new(method: Method, url: impl Into<String>, timeout: Duration) -> Request {
         Request {
             method,
@@ -92,13 +91,11 @@ pub struct Head {
 
 impl Head {
     /// Returns true for a 2xx status.
-    #[must_use]
     pub fn ok(&self) -> bool {
         (200..300).contains(&self.status)
     }
 
     /// The first header of this name; the name is compared without regard to case.
-    #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         self.all(name).next()
     }
@@ -122,13 +119,11 @@ pub struct Response {
 }
 
 /// Percent-encodes everything but unreserved characters, for a query value or a path segment.
-#[must_use]
 pub fn escape(text: &str) -> String {
     escape_except(text, "")
 }
 
 /// Like [`escape`], for a path that keeps its slashes, as in an image reference.
-#[must_use]
 pub fn escape_path(text: &str) -> String {
     escape_except(text, "/:@")
 }

@@ -41,7 +41,6 @@ impl PolledResponse {
     }
 
     /// The status, once the head has arrived.
-    #[must_use]
     pub fn status(&self) -> Option<u16> {
         self.decoder.status
     }

@@ -8,7 +8,6 @@ use crate::decide::plan::ties::ties;
 
 /// The actions that remain when only some are `possible`. A dependent stays if its parent stays,
 /// and a running parent stays if a dependent cannot follow.
-#[must_use]
 pub fn together(
     planned: &[Action],
     desired: &Desired,
@@ -35,7 +34,6 @@ pub fn together(
 }
 
 /// The plan as the gate left it, with [`together`] applied to it.
-#[must_use]
 pub fn settle(mut planned: Vec<Action>, desired: &Desired, observed: &Observed) -> Vec<Action> {
     let going = together(&planned, desired, observed, |action| action.step != Step::Nothing);
     for action in planned.iter_mut().filter(|action| action.step != Step::Nothing) {

@@ -54,7 +54,6 @@ pub enum DangerKind {
 
 impl DangerKind {
     /// The public word.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             DangerKind::MountMoved | DangerKind::VolumeMoved => "mount_moved",
@@ -71,7 +70,6 @@ impl DangerKind {
 
 impl Danger {
     /// Returns true if `action` would cause this danger.
-    #[must_use]
     pub fn is_caused_by(&self, action: &Action) -> bool {
         let named = self.services.is_empty() || self.services.contains(&action.compose_service);
         let causes = match self.kind {

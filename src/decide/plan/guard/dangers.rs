@@ -11,7 +11,6 @@ use crate::decide::plan::types::{
 };
 
 /// All dangers in the stacks, including accepted ones and those that no planned action causes.
-#[must_use]
 pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Danger> {
     let mut found = foreign_projects(desired, observed);
     for renamed in &desired.renamed {
@@ -150,7 +149,6 @@ fn not_allowed(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
 
 /// Finds the compose services that could write a directory of renew, except those that are already
 /// refused as not allowed.
-#[must_use]
 pub fn exposing(stack: &DesiredStack) -> Vec<Danger> {
     let mut found = Vec::new();
     for (name, service) in
@@ -191,7 +189,6 @@ fn is_borrowed(mount: &Mount, stack: &DesiredStack, name: &str, observed: &Obser
 ///
 /// Compose applies a changed network by stopping everything on it, and a changed volume by asking
 /// to delete it. Done for a part of the stack, the first wedges and the second loses data.
-#[must_use]
 pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
     let Some(past) = memory.projects.get(&stack.project) else { return Vec::new() };
     let mut found = Vec::new();

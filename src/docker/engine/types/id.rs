@@ -14,13 +14,11 @@ macro_rules! text_id {
     ($name:ident) => {
         impl $name {
             /// The whole id.
-            #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
             }
 
             /// The first 12 hex digits, as docker shows them.
-            #[must_use]
             pub fn short(&self) -> &str {
                 crate::text::sanitize::short_id(&self.0)
             }

@@ -25,7 +25,6 @@ pub struct Network {
 
 impl Network {
     /// Returns true if `name` is the name or the id of this network.
-    #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         self.name == name || self.id == name
     }
@@ -60,7 +59,6 @@ pub struct AddressPool {
 impl AddressPool {
     /// Parses a declared pool. If a bridge names no gateway, the engine gives it the first
     /// assignable address without reporting that (libnetwork `ipam`).
-    #[must_use]
     pub fn declared<'t>(
         (subnet, range, gateway): (&str, &str, &'t str),
         set_aside: impl Iterator<Item = &'t str>,

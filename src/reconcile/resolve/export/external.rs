@@ -65,7 +65,6 @@ impl Export {
     }
 
     /// The entries of the root folder that get checked out.
-    #[must_use]
     pub fn top_level(&self) -> Vec<String> {
         let entries = self.listing.entries().filter(|entry| !entry.path.contains('/'));
         let present = entries.filter(|entry| !self.is_left_out(Path::new(entry.path)));
@@ -73,7 +72,6 @@ impl Export {
     }
 
     /// The problem to report. For a submodule that could not be fetched, it gives the reason.
-    #[must_use]
     pub fn explain(&self, unsupported: &Unsupported) -> Problem {
         let known = match unsupported {
             Unsupported::Submodule(path) => self.listing.lacks(path).cloned(),
@@ -177,7 +175,6 @@ impl Export {
     }
 
     /// The first file with a failed filter, or else empty submodule, that `text` mentions.
-    #[must_use]
     pub fn unsupported_in(&self, text: &str) -> Option<Unsupported> {
         let place = |name: &str| self.root.join(name).display().to_string();
         if let Some(name) = self.filters.failed().iter().find(|name| text.contains(&place(name))) {

@@ -42,7 +42,6 @@ pub struct Links {
 
 impl Links {
     /// Creates an empty set for the working tree `top`, which is exported at `copy` in `space`.
-    #[must_use]
     pub fn new(top: &Path, copy: &Path, space: &Path) -> Links {
         // `space` mirrors the root of the host, which has no entry of this name.
         let placeholders = space.join("renew~outside");
@@ -83,13 +82,11 @@ impl Links {
     }
 
     /// The folder of the placeholders for links that lead out of the tree.
-    #[must_use]
     pub fn placeholders(&self) -> &Path {
         &self.placeholders
     }
 
     /// The link that points to the placeholder at `place`.
-    #[must_use]
     pub fn link_to_placeholder(&self, place: &Path) -> Option<&str> {
         let number =
             place.strip_prefix(&self.placeholders).ok()?.to_str()?.parse::<usize>().ok()?;
@@ -108,7 +105,6 @@ impl Links {
 
     /// The links that `path` passes through, and its end if that is in the repository. Empty if it
     /// passes through no link.
-    #[must_use]
     pub fn trace(&self, path: &Path) -> BTreeSet<PathBuf> {
         let mut steps = BTreeSet::new();
         let end = follow(path, &self.top, |link| {
@@ -134,7 +130,6 @@ impl Links {
     }
 
     /// Follows a path of the commit to its end on the host, inside the working tree or not.
-    #[must_use]
     pub fn on_host(&self, path: &Path) -> PathBuf {
         match self.destination(path) {
             Destination::Inside(real) => self.top.join(real),
@@ -165,7 +160,6 @@ impl Links {
 
     /// The problem to report if compose tried to read through a link out of the tree: one that it
     /// `opened`, or else one that its error `message` mentions.
-    #[must_use]
     pub fn escape_problem(&self, opened: &BTreeSet<String>, message: &str) -> Option<Problem> {
         let link = opened.first().or_else(|| {
             self.escaping.iter().find(|link| mentions(message, &self.copy.join(link)))

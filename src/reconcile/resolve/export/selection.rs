@@ -34,7 +34,6 @@ pub struct Selection {
 impl Selection {
     /// The initial selection: the files that `services` name, relative to the folder `here` of the
     /// working tree, and the files that compose reads by default.
-    #[must_use]
     pub fn for_services(services: &[Service], here: &Path) -> Selection {
         let mut selection = Selection::default();
         IMPLICIT.iter().for_each(|name| selection.add_names(name));
@@ -86,7 +85,6 @@ impl Selection {
     }
 
     /// Returns true if a name seen so far may refer to the file at `path`.
-    #[must_use]
     pub fn includes(&self, path: &str) -> bool {
         let name = file_name(path);
         let mut parts = name.split(SEPARATORS).map(|part| part.trim_start_matches(['-', '?', '+']));
@@ -106,13 +104,11 @@ pub(super) fn is_exportable(entry: &TreeEntry<'_>) -> bool {
 }
 
 /// Returns true if a file is named like a compose file or an env file.
-#[must_use]
 pub fn is_yaml_or_env(path: &str) -> bool {
     is_yaml(path) || file_name(path).contains("env")
 }
 
 /// Returns true if a file is named like a compose file.
-#[must_use]
 pub fn is_yaml(path: &str) -> bool {
     path.ends_with(".yml") || path.ends_with(".yaml")
 }

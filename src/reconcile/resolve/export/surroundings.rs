@@ -80,7 +80,6 @@ impl Surroundings {
     }
 
     /// Replaces a relinked alias at the start of a path, of the host or of the mirror.
-    #[must_use]
     pub fn without_alias(&self, path: &Path) -> PathBuf {
         for (alias, real) in locked(&self.aliases).iter() {
             for (alias, real) in [(alias, real), (&self.place(alias), &self.place(real))] {
@@ -93,32 +92,27 @@ impl Surroundings {
     }
 
     /// The path in the mirror that corresponds to an absolute path of the host.
-    #[must_use]
     pub fn place(&self, path: &Path) -> PathBuf {
         self.space.join(path.strip_prefix("/").unwrap_or(path))
     }
 
     /// Like [`Surroundings::place`], but keeps the spelling, so that [`Surroundings::to_host`]
     /// restores it exactly.
-    #[must_use]
     pub fn place_text(&self, absolute: &str) -> String {
         format!("{}{absolute}", self.space.display())
     }
 
     /// The reverse of [`Surroundings::place`]. A path of the host stays as it is.
-    #[must_use]
     pub fn to_host_path(&self, path: &Path) -> PathBuf {
         Path::new("/").join(path.strip_prefix(&self.space).unwrap_or(path))
     }
 
     /// Replaces the paths of the mirror in `text` with those of the host.
-    #[must_use]
     pub fn to_host(&self, text: &str) -> String {
         strip_folder(text, &self.space.to_string_lossy())
     }
 
     /// Like [`Surroundings::to_host`], for the JSON of a model, in which compose doubles each `$`.
-    #[must_use]
     pub fn to_host_in_model(&self, json: &str) -> String {
         let quoted = Value::from(self.space.to_string_lossy().replace('$', "$$")).to_string();
         strip_folder(json, quoted.trim_matches('"'))

@@ -23,7 +23,6 @@ pub type Variables = BTreeMap<String, String>;
 
 /// Paths in a compose file that compose may read: the values of [`KEYS`], and items of lists.
 /// Variables are interpolated, and a relative path is joined to each of `folders`.
-#[must_use]
 pub fn named_files(text: &str, folders: &[&Path], variables: &Variables) -> BTreeSet<PathBuf> {
     let mut paths = BTreeSet::new();
     // True while the list items belong to one of `KEYS`.
@@ -157,7 +156,6 @@ fn closing(text: &str) -> BTreeMap<usize, usize> {
 
 /// The paths that containers mount. Compose does not read them to resolve, and they may change at
 /// any time. Mount targets are included, since a compose file names both ends in one string.
-#[must_use]
 pub fn mounted(model: &Value) -> BTreeSet<PathBuf> {
     let mut paths = ends_of_mounts(model, "source");
     paths.extend(ends_of_mounts(model, "target"));
@@ -170,7 +168,6 @@ pub fn mounted(model: &Value) -> BTreeSet<PathBuf> {
 
 /// Drops from `opened` the mounted files, which a container may open at any time. YAML and env
 /// files are always kept.
-#[must_use]
 pub fn without_mounted(opened: &BTreeSet<PathBuf>, model: &Value) -> BTreeSet<PathBuf> {
     let sources = ends_of_mounts(model, "source");
     let mut inputs = opened.clone();

@@ -14,7 +14,6 @@ const FILES_NAMED: usize = 10;
 
 impl Worktree<'_> {
     /// Describes the local work that a sync would save when it moves the paths no service uses.
-    #[must_use]
     pub fn unowned_local_work_notes(&self) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         if self.only_observes() {
@@ -25,7 +24,6 @@ impl Worktree<'_> {
     }
 
     /// Describes the local work that a sync would save when it moves the files of a service.
-    #[must_use]
     pub fn local_work_notes(
         &self,
         service: &Service,
