@@ -1,29 +1,10 @@
 //! renew keeps the docker compose stacks of one host in step with a git repository.
 //!
-//! The modules in reading order; imports point down only (`tests/tidy.rs` holds them to it):
+//! The supported interface is the `renew` command. The modules are public so that the binary, the
+//! tests and the benchmarks can use them.
 //!
-//! - [`cli`]: one file per command, the only place that prints or picks an exit code.
-//! - [`daemon`]: the scheduler's thread, the workers, hot reload, the stop.
-//! - [`init`]: drafts a first configuration.
-//! - [`doctor`]: checks the host.
-//! - [`push`]: ships commits to hosts over mutual TLS, and takes them in there.
-//! - [`control`]: the socket on which a running daemon answers and is asked.
-//! - [`status`]: how everything stands, as one document.
-//! - [`reconcile`]: one run of one service: fetch, resolve, observe, plan, pull, move, apply, record.
-//! - [`update`]: puts a newer renew into a slot, and judges its trial.
-//! - [`notices`]: tells chats, pagers, forges and commands of events.
-//! - [`events`]: the one stream of events, and its readers.
-//! - [`lease`]: slots in etcd or at a FleetLock server, which limit how many hosts change at once.
-//! - [`docker`]: the engine's socket, the compose plugin, registries and their credentials.
-//! - [`git`]: the working tree and its remote, driven through the git command.
-//! - [`health`]: asks this host and its peers whether the service works there.
-//! - [`state`]: what must survive a restart, written atomically under a lock.
-//! - [`config`]: renew.json, from text with positions to validated types.
-//! - [`problem`]: a failure as every surface shows it.
-//! - [`decide`]: pure deciders: what a service needs, and when it is due.
-//! - [`sys`]: the narrow door to clock, processes, files, network and environment.
-//! - `secrets`: takes out of every text what must not be said.
-//! - `key_text`, `text`: small tools that know nothing of renew.
+//! `docs/internals/architecture.md` lists the layers. Imports only point down that list, which
+//! `tests/repo/tidy/imports.rs` checks.
 
 #![cfg_attr(
     test,
