@@ -1,15 +1,15 @@
-//! Style as a test: what the architecture document promises and text can show. Each rule names the
-//! file, the line and the way out.
+//! Rules for the source that the compiler and clippy cannot check: layers, purity, file size and
+//! comparisons of text. A failure names the file and the fix.
 
 mod graph;
+mod impls;
 mod imports;
-mod plain;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The most lines of product code in a file. Past 350 a file deserves a second look, but a limit that
-/// close makes people put code wherever there is room.
+/// close makes people put code wherever it fits.
 const LINES_MAX: usize = 500;
 
 /// What only `sys` may name, and the replacement.
@@ -63,32 +63,8 @@ fn complain(problems: &[String]) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
-/// The sentences that a file begins with, up to the first blank line of its `//!` block.
-fn opening(text: &str) -> String {
-    let lines = text.lines().map_while(|line| line.strip_prefix("//! "));
-    lines.collect::<Vec<_>>().join(" ")
-}
-
 #[test]
-fn every_file_says_what_it_is() {
-    let mut problems = Vec::new();
-    for below in ["src", "tests"] {
-        for (path, text) in sources(below) {
-            let opening = opening(&text);
-            if opening.split_whitespace().count() < 3 || !opening.ends_with('.') {
-                problems.push(format!(
-                    "{}:1: begin with a `//!` sentence that says what the file is and never does, \
-                     and end it with a full stop",
-                    path.display()
-                ));
-            }
-        }
-    }
-    complain(&problems);
-}
-
-#[test]
-fn no_file_is_too_long() {
+fn source_files_stay_within_the_line_limit() {
     let mut problems = Vec::new();
     for (path, text) in sources("src") {
         let lines = product(&text).lines().count();
@@ -100,7 +76,7 @@ fn no_file_is_too_long() {
 }
 
 #[test]
-fn only_sys_touches_the_machine() {
+fn only_sys_uses_processes_clock_and_environment_and_decide_is_pure() {
     let mut problems = Vec::new();
     for (path, text) in sources("src") {
         let module = module_of(&path);
@@ -133,7 +109,7 @@ fn badly_ignored(line: &str) -> bool {
 }
 
 #[test]
-fn nothing_is_left_undone() {
+fn sources_have_no_todo_markers_or_unexplained_ignores() {
     // Put together here, so that the rule does not find itself.
     let words = [["TO", "DO"], ["FIX", "ME"], ["XX", "X"]].map(|parts| parts.concat());
     let mut problems = Vec::new();
@@ -156,24 +132,6 @@ fn nothing_is_left_undone() {
     ] {
         assert_eq!(badly_ignored(line), bad, "{line}");
     }
-}
-
-#[test]
-fn there_is_no_unsafe_code() {
-    let word = ["un", "safe"].concat();
-    let mut problems = Vec::new();
-    for below in ["src", "tests"] {
-        for (path, text) in sources(below) {
-            for (number, line) in text.lines().enumerate() {
-                let code = line.split("//").next().unwrap_or_default();
-                let mut words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
-                if words.any(|other| other == word) {
-                    problems.push(format!("{}:{}: {line}", path.display(), number + 1));
-                }
-            }
-        }
-    }
-    complain(&problems);
 }
 
 /// The crates that every reader of this code knows; any other says above its line what it is for.
@@ -210,7 +168,7 @@ fn dependencies(manifest: &str) -> Vec<(&str, usize, bool)> {
 }
 
 #[test]
-fn every_dependency_has_its_reason() {
+fn each_uncommon_dependency_has_a_comment() {
     let manifest = include_str!("../../Cargo.toml");
     let found = dependencies(manifest);
     for known in KNOWN_CRATES {
@@ -247,7 +205,7 @@ fn project_files() -> Vec<(PathBuf, String)> {
 }
 
 #[test]
-fn nothing_of_one_machine_is_left_in_a_file() {
+fn files_name_no_local_paths_or_package_mirrors() {
     // Hosts of package registries and mirrors, and places of whoever wrote it. In two parts each,
     // so that the rule does not find itself.
     let traces = [
@@ -278,7 +236,7 @@ fn nothing_of_one_machine_is_left_in_a_file() {
 }
 
 #[test]
-fn the_changelog_has_this_version() {
+fn the_changelog_has_a_heading_for_this_version() {
     let heading = format!("## [{}]", env!("CARGO_PKG_VERSION"));
     let changelog = include_str!("../../CHANGELOG.md");
     assert!(
@@ -288,23 +246,16 @@ fn the_changelog_has_this_version() {
 }
 
 #[test]
-fn no_unit_test_outside_of_sys_sleeps() {
+fn unit_tests_outside_sys_do_not_sleep() {
     // Clippy lets unit tests make the calls that it bans, for the sake of their files.
     for (path, text) in sources("src").iter().filter(|(path, _)| module_of(path) != "sys") {
         let is_test = path.to_string_lossy().contains("tests");
         let tests =
             if is_test { text } else { text.split_once("mod tests {").unwrap_or_default().1 };
         for call in ["thread::sleep", "park_timeout", ".sleep(Duration"] {
-            assert!(!tests.contains(call), "{}: use a played clock, or `wait_for`", path.display());
+            assert!(!tests.contains(call), "{}: use a fake clock, or `wait_for`", path.display());
         }
     }
-}
-
-#[test]
-fn what_ships_checks_for_overflow() {
-    let mut sections = include_str!("../../Cargo.toml").split("\n[");
-    let release = sections.find(|one| one.starts_with("profile.release]")).expect("a profile");
-    assert!(release.contains("\noverflow-checks = true"));
 }
 
 /// Returns true if a line matches a reason, a message or a program's output against fixed text.

@@ -1,4 +1,4 @@
-//! Imports run one way: down the layers, down the rooms of `reconcile`, and never in a circle.
+//! Imports run one way: down the layers, down the modules of `reconcile`, and never in a circle.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -113,8 +113,8 @@ const LAYERS: &[(&str, &[&str])] = &[
 /// Modules that know nothing of renew. Every layer may import them.
 const TOOLS: &[&str] = &["key_text", "secrets", "text"];
 
-/// The rooms of `reconcile` from the top down. A room imports only from later rows.
-const ROOMS: &[&[&str]] = &[
+/// The modules of `reconcile` from the top down. A module imports only from later rows.
+const RECONCILE_ROWS: &[&[&str]] = &[
     &["operator"],
     &["engine_events"],
     &["pass"],
@@ -136,7 +136,7 @@ const ROOMS: &[&[&str]] = &[
 ];
 
 #[test]
-fn imports_point_down() {
+fn imports_follow_the_order_of_layers() {
     let texts = modules();
     for name in texts.keys().filter(|name| !["", "main"].contains(&name.as_str())) {
         assert!(LAYERS.iter().any(|row| row.0 == layer(name)), "{name} has no layer: add it");
@@ -184,7 +184,7 @@ fn only_product_code_counts_and_the_facade_is_for_other_layers() {
 }
 
 #[test]
-fn a_circle_needs_real_use_in_both_directions() {
+fn a_circle_is_reported_only_for_use_in_both_directions() {
     for (parent, child, count) in [
         ("fn f() { policy::g(); }", "use super::Stack;", 1),
         ("pub use policy::g; fn f() { g(); }", "use super::Stack;", 1),
@@ -202,7 +202,7 @@ fn violations(graph: &Graph<'_>) -> Vec<String> {
     for Import { from, to, item, through } in graph.imports() {
         if !may_import(&from, &to) {
             problems.push(format!("{from} must not import {item} from {to}"));
-        } else if room(&from).is_some() && through == "reconcile" {
+        } else if reconcile_module(&from).is_some() && through == "reconcile" {
             problems.push(format!("{from} must import {item} from {to}, not from the facade"));
         }
     }
@@ -210,7 +210,7 @@ fn violations(graph: &Graph<'_>) -> Vec<String> {
 }
 
 fn may_import(from: &str, to: &str) -> bool {
-    if let (Some(from), Some(to)) = (room(from), room(to)) {
+    if let (Some(from), Some(to)) = (reconcile_module(from), reconcile_module(to)) {
         return from == to || row(from) < row(to);
     }
     let (from, to) = (layer(from), layer(to));
@@ -223,13 +223,13 @@ fn layer(module: &str) -> &str {
     module.split('/').next().unwrap_or(module)
 }
 
-fn room(module: &str) -> Option<&str> {
-    module.strip_prefix("reconcile/")?.split('/').next()
+fn reconcile_module(path: &str) -> Option<&str> {
+    path.strip_prefix("reconcile/")?.split('/').next()
 }
 
-fn row(room: &str) -> usize {
-    let found = ROOMS.iter().position(|row| row.contains(&room));
-    found.unwrap_or_else(|| panic!("reconcile/{room} has no row: add it"))
+fn row(module: &str) -> usize {
+    let found = RECONCILE_ROWS.iter().position(|row| row.contains(&module));
+    found.unwrap_or_else(|| panic!("reconcile/{module} has no row: add it"))
 }
 
 /// The texts below `src` by module path.
